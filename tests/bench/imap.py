@@ -4,7 +4,7 @@ import random
 import statistics
 import time
 
-from servers import USERS, Connection, Load, milliseconds, percentile
+from servers import USERS, Connection, milliseconds, percentile
 
 random.seed(1)
 WORDS = ["".join(random.choices("etaoinshrdlucmfwyp", k=random.randint(3, 10))) for _ in range(20_000)]
@@ -56,10 +56,11 @@ def literal(number):
 def commands(server):
     def rate(protocol, options):
         server.settle()
-        return Load(protocol, server.ports[protocol], f"-A u%d@bench.test:{server.password} {options}").result()["rate"]
+        return server.load(protocol, protocol, f"-A u%d@bench.test:{server.password} {options}").result()["rate"]
 
     rate("imap", "-o append -s 20 -n 4000")
-    yield "POP3 RETR, sessions: 20, per second", rate("pop3", "-s 20 -D 1")
+    if "pop3" in server.ports:
+        yield "POP3 RETR, sessions: 20, per second", rate("pop3", "-s 20 -D 1")
     for name, operation, counts in COMMANDS:
         for sessions in counts:
             yield f"{name}, sessions: {sessions}, per second", rate("imap", f"-o {operation} -s {sessions} -D 1")
@@ -68,11 +69,14 @@ def commands(server):
 def listing(server):
     """One mailbox with 10,000 messages. The first search makes Angarium build its index."""
     session = Session(server)
+    before = server.settle()
     session.fill("INBOX", 10_000)
+    # Some servers index new mail in the background, and would not find it before.
+    server.settle(1)
     session.ask("SELECT INBOX")
     yield "the first SEARCH BODY, ms", milliseconds(session.ask, "SEARCH BODY absentword")
     # The indexer pauses between its steps.
-    server.settle(2)
+    yield "CPU time of the APPENDs, that search and any indexing, s", (server.settle(2) - before) / 1000
     for name, command in {
         "FETCH FLAGS": "FETCH 1:* (FLAGS)",
         "FETCH ENVELOPE": "FETCH 1:* (ENVELOPE)",

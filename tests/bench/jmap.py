@@ -1,4 +1,7 @@
-"""The requests of the webmail in one mailbox with 500,000 messages. Messages have 1 KiB; two of three are replies."""
+"""The requests of a webmail in one mailbox. Messages have 1 KiB; two of three are replies.
+
+`jmap` runs on any server, with 10,000 messages. `webmail` is for Angarium, with 500,000.
+"""
 
 import base64
 import http.client
@@ -10,6 +13,7 @@ import smtplib
 import statistics
 import subprocess
 import time
+import urllib.parse
 
 import imap
 from servers import HERE, MESSAGES, USERS, milliseconds
@@ -22,10 +26,15 @@ class Client:
     """Has logged in and knows the inbox, but has made the server read no messages."""
 
     def __init__(self, server):
-        self.connection = http.client.HTTPConnection("127.0.0.1", server.ports["web"], timeout=120)
         self.credentials = base64.b64encode(f"{USERS[0]}:{server.password}".encode()).decode()
-        self.account = self.http("GET", "/jmap/session")["primaryAccounts"]["urn:ietf:params:jmap:mail"]
+        self.connect(server)
         [self.inbox] = self.request(("Mailbox/query", {"filter": {"role": "inbox"}}))[0]["ids"]
+
+    def connect(self, server):
+        self.connection = http.client.HTTPConnection("127.0.0.1", server.ports["web"], timeout=120)
+        session = self.http("GET", "/jmap/session")
+        self.account = session["primaryAccounts"]["urn:ietf:params:jmap:mail"]
+        self.api = urllib.parse.urlsplit(session["apiUrl"]).path
 
     def http(self, method, path, body=None):
         self.connection.request(method, path, body, {"Authorization": f"Basic {self.credentials}", "Content-Type": "application/json"})
@@ -34,7 +43,7 @@ class Client:
     def request(self, *calls):
         calls = [[name, {"accountId": self.account, **arguments}, name] for name, arguments in calls]
         request = {"using": ["urn:ietf:params:jmap:core", "urn:ietf:params:jmap:mail"], "methodCalls": calls}
-        responses = self.http("POST", "/jmap/api", json.dumps(request).encode())["methodResponses"]
+        responses = self.http("POST", self.api, json.dumps(request).encode())["methodResponses"]
         assert all(name != "error" for name, _, _ in responses), responses
         return [result for _, result, _ in responses]
 
@@ -52,6 +61,13 @@ class Client:
             ("Email/get", {"#ids": {"resultOf": "Email/query", "name": "Email/query", "path": "/ids"}, "properties": LISTED}),
             ("Thread/get", {"#ids": {"resultOf": "Email/get", "name": "Email/get", "path": "/list/*/threadId"}}),
         )
+
+    def flag(self, email):
+        [result] = self.request(("Email/set", {"update": {email: {"keywords/$flagged": True}}}))
+        assert email in result["updated"], result
+
+    def search(self, word):
+        assert self.ids({"text": word})["ids"], f"{word} was not found"
 
     def changes(self, mailboxes, query, emails, _):
         self.request(
@@ -83,6 +99,47 @@ def fill(server, count):
 
 def median(action):
     return statistics.median(milliseconds(action) for _ in range(ROUNDS))
+
+
+def jmap(server):
+    """All servers get the same messages and the same requests, on one connection without TLS."""
+    random.seed(1)
+    fill(server, 10_000)
+    server.settle(2)
+    client = Client(server)
+
+    cold = []
+    for _ in range(3):
+        server.restart()
+        server.settle()
+        client.connect(server)
+        cold.append(milliseconds(client.first_list))
+    yield "the first list after a start, ms", statistics.median(cold)
+    yield "the first list again, ms", median(client.first_list)
+
+    total = client.ids(calculateTotal=True)["total"]
+    positions = [random.randrange(total - 50) for _ in range(ROUNDS)]
+    queries = [milliseconds(lambda: client.ids(position=position, calculateTotal=True)) for position in positions]
+    yield "Email/query of 50 threads with the total, ms", statistics.median(queries)
+
+    pages = [client.ids(position=position)["ids"] for position in positions]
+    gets = [milliseconds(client.request, ("Email/get", {"ids": ids, "properties": LISTED})) for ids in pages]
+    yield "Email/get of 50 for a list, ms", statistics.median(gets)
+
+    sets, changes = [], []
+    for email in client.ids()["ids"][:ROUNDS]:
+        before = client.first_list()
+        sets.append(milliseconds(client.flag, email))
+        changes.append(milliseconds(client.changes, *before))
+    yield "Email/set of a keyword, ms", statistics.median(sets)
+    yield "changes of mailboxes, emails and the list after that, ms", statistics.median(changes)
+
+    # Each word is in about 60 messages.
+    words = [word for word in imap.WORDS if len(word) > 6]
+    yield "the first search, ms", milliseconds(client.search, words.pop())
+    server.settle(2)
+    client.connect(server)
+    yield "a later search for a word, ms", median(lambda: client.search(words.pop()))
 
 
 def measure(server):

@@ -7,6 +7,7 @@
  *   -s SESSIONS    -n OPERATIONS in total    -D SECONDS    -l OCTETS of a message
  *   -A USER:PASSWORD    -f SENDER    -r RECIPIENT    -u USERS: %d in -A and -r stands for a number below this
  *   -k MESSAGES of a connection    -P uses PIPELINING    -S uses STARTTLS
+ *   -m connects from many networks within 127.0.0.0/8, for a server that limits each
  *
  * It prints "ok=OPERATIONS rate=PER_SECOND p99_ms=LATENCY". Any refusal or lost connection ends it with the exit code 1. */
 
@@ -32,7 +33,7 @@ static struct sockaddr_in address = {.sin_family = AF_INET};
 static int sessions = 1, users = 1, size = 4096, per_connection;
 static long total;
 static double seconds;
-static bool pipelining;
+static bool pipelining, has_many_sources;
 static const char *recipient = "u%d@bench.test", *sender = "sender@peer.test", *credentials, *operation = "";
 static SSL_CTX *tls;
 
@@ -46,8 +47,17 @@ static void set_option(int fd, int level, int name) {
     setsockopt(fd, level, name, &(int){1}, sizeof(int));
 }
 
+/* Takes the 8,192 networks of 21 bits in turn. Each run begins elsewhere. */
+static void choose_source(int fd) {
+    static atomic_uint connections;
+    uint32_t network = (getpid() * 97u + connections++) % 8192;
+    struct sockaddr_in source = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK + (network << 11))};
+    require(!bind(fd, (void *)&source, sizeof source), "cannot choose the source address");
+}
+
 static int open_connection(int flags) {
     int fd = socket(AF_INET, SOCK_STREAM | flags, 0);
+    if (has_many_sources) choose_source(fd);
     set_option(fd, IPPROTO_TCP, TCP_NODELAY);
     require(!connect(fd, (void *)&address, sizeof address) || errno == EINPROGRESS, "cannot connect");
     return fd;
@@ -439,7 +449,7 @@ static void run_threads(void *(*run)(void *)) {
 }
 
 int main(int count, char **arguments) {
-    for (int option; (option = getopt(count, arguments, "s:n:D:l:A:f:r:u:k:o:PS")) != -1;) {
+    for (int option; (option = getopt(count, arguments, "s:n:D:l:A:f:r:u:k:o:PSm")) != -1;) {
         switch (option) {
         case 's': sessions = atoi(optarg); break;
         case 'n': total = atol(optarg); break;
@@ -451,6 +461,7 @@ int main(int count, char **arguments) {
         case 'u': users = atoi(optarg); break;
         case 'k': per_connection = atoi(optarg); break;
         case 'o': operation = optarg; break;
+        case 'm': has_many_sources = true; break;
         case 'P': pipelining = true; break;
         case 'S':
             tls = SSL_CTX_new(TLS_client_method());

@@ -43,6 +43,26 @@ def idle(server):
     yield from figures("after the first IMAP session with TLS", 15)
 
 
+def small(server):
+    """A server with 20 accounts. The figures are of all its processes."""
+
+    def figures(name):
+        time.sleep(15)
+        yield f"15 s after {name}: PSS, MiB", server.memory_mib()
+        yield f"15 s after {name}: of that not from files, MiB", server.memory_mib("Pss_Anon")
+
+    server.restart()
+    yield from figures("the start")
+
+    server.send("-s 4 -n 400")
+    sessions = [imap.Session(server, user, tls=True) for user in range(len(USERS))]
+    for session in sessions:
+        for command in "SELECT INBOX", "FETCH 1:* BODY[]", "SEARCH BODY absentword":
+            session.ask(command)
+        session.idle()
+    yield from figures("400 messages, and 20 IMAP clients that have read and searched them and now idle")
+
+
 def memory(server):
     token = server.command("token", "add", "bench")["token"]
     server.send("-s 20 -n 1000")

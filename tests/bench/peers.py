@@ -1,14 +1,29 @@
-"""Postfix and Dovecot as Debian installs them, with the configurations in peers/. They need root, and touch nothing in /etc or /var."""
+"""The other servers, with the configurations in peers/. They need root, and touch nothing in /etc or /var.
 
+Postfix and Dovecot are as Debian installs them. Stalwart and mox ask the DNS and listen on the standard ports, so they need `isolate`.
+"""
+
+import imaplib
 import os
 import pwd
+import re
 import shutil
+import socket
 import subprocess
 
+import isolation
+import mox
+from nameserver import MX, A, domain
 from servers import HERE, PEER_PORT, SINK_PORT, USERS, MeasuredServer, wait_for_port
 
 OWNER = pwd.getpwnam("nobody")
 CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mx.bench.test -keyout key.pem -out certificate.pem"
+
+
+def isolate():
+    """Starts this program again in a network without a way out. The domain of the load generator's sender exists there."""
+    isolation.enter_namespace()
+    isolation.start_name_server({("peer.test", MX): b"\0\x0a" + domain("peer.test"), ("peer.test", A): socket.inet_aton("127.0.0.1")})
 
 
 class Peer(MeasuredServer):
@@ -23,6 +38,7 @@ class Peer(MeasuredServer):
 
 class Postfix(Peer):
     name, ports = "Postfix", {"mx": PEER_PORT}
+    SYNCS = "Postfix syncs each queue file before it answers, and each file in a Maildir."
     VARIANTS = {
         "maildir": "virtual_mailbox_domains = bench.test",
         "discard": "virtual_mailbox_domains = bench.test\nvirtual_transport = discard:",
@@ -51,6 +67,7 @@ class Postfix(Peer):
 
 class Dovecot(Peer):
     ports = {"imap": PEER_PORT, "pop3": PEER_PORT + 1}
+    SYNCS = "Dovecot has mail_fsync=always: it syncs each message and each change, flags included."
 
     def __init__(self, variant):
         self.name, self.variant = f"Dovecot, {variant}", variant
@@ -64,3 +81,74 @@ class Dovecot(Peer):
     def stop(self):
         self.process.terminate()
         self.process.wait()
+
+
+class GivenProgram(MeasuredServer):
+    """A server whose program is named on the command line. Subclasses have `command`, and a `start` that calls `serve`."""
+
+    # They refuse a short one.
+    password = "plum-kettle-orbit-47"
+
+    def __init__(self, variant=None):
+        self.variant = variant
+        self.program = None
+
+    def serve(self):
+        with (self.directory / "log").open("a") as log:
+            self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.pid = self.process.pid
+        for port in self.ports.values():
+            wait_for_port(port)
+
+    def stop(self):
+        self.process.terminate()
+        self.process.wait()
+
+    def restart(self):
+        self.stop()
+        self.serve()
+
+    def memory_mib(self, kind="Pss"):
+        summaries = [(process / "smaps_rollup").read_text() for process, _ in self.processes()]
+        return sum(int(re.search(rf"{kind}: +(\d+)", summary)[1]) for summary in summaries) / 1024
+
+
+class Mox(GivenProgram):
+    name, ports = "mox", {"mx": 25, "submission": 587, "imap": 143}
+    load_options = "-m"
+    SYNCS = mox.SYNCS
+    SOURCES = "mox's limits for an address are fixed (30 connections, 300 new ones a minute), so its clients come from many addresses."
+    QUEUE = (
+        "mox's own limit sets its rate: it sends one message at a time to a domain, each on a new connection, and to 10 domains at once."
+        " So it gets 1,000 messages for 20 domains."
+    )
+    NOTES = {
+        "delivery": [SOURCES, "mox cannot leave out SPF, DMARC and the reverse lookup, which the others do not do here."],
+        "relay": [SOURCES, QUEUE, "mox relays only for a user who has logged in, so this is submission without a signature."],
+        "signing": [SOURCES, QUEUE],
+        "commands": [SOURCES, "mox has no POP3. It opens an account's database, with a sync, for a login if the account has no other session."],
+        "listing": ["mox has no full-text index."],
+        "small": ["mox has two processes. The one that keeps root's rights only waits for the other."],
+    }
+
+    def command(self):
+        return [*self.installation.command, "serve"]
+
+    def start(self):
+        subprocess.run(CERTIFICATE.split(), cwd=self.directory, check=True, capture_output=True)
+        self.installation = mox.Installation(self.program, self.directory)
+        self.installation.create()
+        signatures = ["rsa"] if self.variant == "signing" else []
+        self.installation.configure(USERS, signatures=signatures, has_filter=False, sink_port=SINK_PORT, sink_has_tls=False, log_level="error")
+        self.serve()
+        self.installation.set_passwords(USERS, self.password)
+        self.watchers = []
+
+    def delivered(self):
+        """The sessions stay open, as those of users do. Without one, mox would open an account's database for each message."""
+        if not self.watchers:
+            self.watchers = [imaplib.IMAP4("127.0.0.1", self.ports["imap"]) for _ in USERS]
+            for session, user in zip(self.watchers, USERS):
+                session.login(user, self.password)
+        replies = [session.status("INBOX", "(MESSAGES)")[1][0] for session in self.watchers]
+        return sum(int(re.search(rb"MESSAGES (\d+)", reply)[1]) for reply in replies)

@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Measures Angarium beside Postfix, Dovecot and rspamd, and prints the tables of docs/performance.md.
+"""Measures Angarium beside Postfix, Dovecot, rspamd, Stalwart and mox, and prints the tables of docs/performance.md.
 
 A benchmark is a function that takes a server and yields pairs of a name and a figure. In each round it runs once on every server that it
 is meant for, each freshly started, so that other work on the machine affects all alike.
 
 It needs root, 25 GB in the directory for temporary files, and what docs/performance.md lists. MESSAGES=10000 and BENCH_COUNT=100 in the
 environment make the large benchmarks small, to try the run.
+
+Stalwart and mox take part if their programs are given, which other users must be able to run. The whole run is then in a network
+namespace without a way out.
 """
 
 import argparse
@@ -13,6 +16,7 @@ import collections
 import os
 import pathlib
 import resource
+import shlex
 import shutil
 import statistics
 import subprocess
@@ -30,19 +34,21 @@ import memory
 import memory_limit
 import push
 import smtp
+import syncs
 import web
-from peers import Dovecot, Postfix
+from peers import Dovecot, GivenProgram, Mox, Postfix, isolate
 from servers import HERE, Angarium
 
 # Columns: the function, the settings of Angarium, and the servers that it is compared with.
 BENCHMARKS = [
     (smtp.intake, smtp.DISCARD, [Postfix("discard")]),
-    (smtp.delivery, [], [Postfix("maildir")]),
-    (smtp.relay, smtp.RELAY, [Postfix("relay")]),
-    (smtp.signing, smtp.SMART_HOST, []),
+    (smtp.delivery, [], [Postfix("maildir"), Mox()]),
+    (smtp.relay, smtp.RELAY, [Postfix("relay"), Mox()]),
+    (smtp.signing, smtp.SMART_HOST, [Mox("signing")]),
     (smtp.busy, smtp.DISCARD, []),
-    (imap.commands, [], [Dovecot("sdbox"), Dovecot("maildir")]),
-    (imap.listing, [], [Dovecot("sdbox")]),
+    (imap.commands, [], [Dovecot("sdbox"), Dovecot("maildir"), Mox()]),
+    (imap.listing, [], [Dovecot("sdbox"), Mox()]),
+    (jmap.jmap, [], []),
     (logins.logins, [], []),
     (logins.hashing, ["auth.remember=0s"], []),
     (inbound.checks, inbound.SETTINGS, [inbound.Rspamd()]),
@@ -51,6 +57,8 @@ BENCHMARKS = [
 ]
 # These run one round only: they vary little, or take minutes.
 SINGLE = [
+    (syncs.syncs, [], [Postfix("maildir"), Dovecot("sdbox"), Mox()]),
+    (memory.small, [], [Mox()]),
     (memory.idle, [], []),
     (memory.memory, web.SETTINGS, []),
     (memory_limit.limited, memory_limit.SETTINGS, []),
@@ -111,21 +119,49 @@ def table(figures, ours, others):
         yield f"| {name} | " + " | ".join(cells.get(server, "") for server in [ours, *others]) + " |"
 
 
+def notes(benchmark, servers):
+    for server in servers:
+        if server.SYNCS:
+            yield server.SYNCS
+        yield from server.NOTES.get(benchmark.__name__, [])
+
+
+def available(peers, options):
+    """Leaves out those whose program was not given."""
+    for peer in peers:
+        if isinstance(peer, GivenProgram):
+            peer.program = getattr(options, peer.name.lower())
+            if not peer.program:
+                continue
+        yield peer
+
+
 def run_benchmark(row, options):
     """Returns its table, with the figures from before a failure, and whether it has succeeded."""
     benchmark, settings, peers = row
     ours = Angarium("Angarium", options.program, settings)
-    others = [Angarium("before", options.before, settings)] if options.before else peers
+    others = [Angarium("before", options.before, settings)] if options.before else list(available(peers, options))
     figures, has_succeeded = collections.defaultdict(lambda: collections.defaultdict(list)), True
     try:
         measure(benchmark, [ours, *others], 1 if row in SINGLE else options.rounds, figures)
     except (Exception, SystemExit):
         traceback.print_exc()
         has_succeeded = False
-    return "\n".join(table(figures, ours, others)), has_succeeded
+    lines = list(table(figures, ours, others))
+    if others and not options.before:
+        lines += ["", *(f"- {note}" for note in dict.fromkeys(notes(benchmark, [ours, *others])))]
+    return "\n".join(lines), has_succeeded
+
+
+def day_options(options):
+    """The loaded sites are kept beside the tables."""
+    values = {"--stalwart": options.stalwart, "--mox": options.mox, "--state": options.state and options.state.resolve() / "day"}
+    return "".join(f" {name} {shlex.quote(str(value))}" for name, value in values.items() if value)
 
 
 def run_command(command, options):
+    if command == COMMANDS["day"]:
+        command += day_options(options)
     environment = os.environ | {"ANGARIUM": options.program}
     done = subprocess.run(command, shell=True, cwd=HERE.parent.parent, env=environment, stdout=subprocess.PIPE, text=True)
     return f"```text\n$ {command}\n{done.stdout}```", done.returncode == 0
@@ -138,9 +174,13 @@ def main():
     parser.add_argument("--only", nargs="+", choices=rows, default=rows, metavar="NAME", help=f"run only these: {' '.join(rows)}")
     parser.add_argument("--skip", nargs="+", choices=rows, default=[], metavar="NAME", help="leave these out")
     parser.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="compare with this build instead of other servers")
+    parser.add_argument("--stalwart", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of Stalwart")
+    parser.add_argument("--mox", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of mox")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--state", type=pathlib.Path, metavar="DIRECTORY", help="keep temporary files and tables there, and continue an earlier run")
     options = parser.parse_args()
+    if options.stalwart or options.mox:
+        isolate()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     if options.state:
         tempfile.tempdir = os.environ["TMPDIR"] = str(options.state.resolve() / "temporary")

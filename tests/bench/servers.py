@@ -98,6 +98,11 @@ class MeasuredServer:
     """Subclasses have `start`, which sets `pid` and `ports`, and `stop`."""
 
     password = PASSWORD
+    # Options that the load generator always needs for this server.
+    load_options = ""
+    # What the server syncs, and by the name of a benchmark what else a reader of its table has to know.
+    SYNCS = None
+    NOTES = {}
 
     @contextlib.contextmanager
     def running(self):
@@ -113,15 +118,21 @@ class MeasuredServer:
         # The next server must not pay for the writes of this one.
         os.sync()
 
-    def cpu_ms(self):
-        """The CPU time of the process and its children so far."""
-        ticks = 0
+    def processes(self):
+        """Yields the directories in /proc of the process and its children, each with the fields of `stat` after the name."""
         for path in pathlib.Path("/proc").glob("[0-9]*/stat"):
             with contextlib.suppress(OSError):
                 fields = path.read_text().rsplit(")", 1)[1].split()
                 if str(self.pid) in (path.parent.name, fields[1]):
-                    ticks += sum(map(int, fields[11:15]))
+                    yield path.parent, fields
+
+    def cpu_ms(self):
+        """The CPU time of the process and its children so far."""
+        ticks = sum(sum(map(int, fields[11:15])) for _, fields in self.processes())
         return ticks * 1000 / os.sysconf("SC_CLK_TCK")
+
+    def load(self, mode, listener, options):
+        return Load(mode, self.ports[listener], f"{self.load_options} {options}")
 
     def settle(self, seconds=0.25):
         """Waits until the server has been idle for this long, and returns its CPU time."""
@@ -134,11 +145,12 @@ class MeasuredServer:
     def send(self, options, listener="mx"):
         """Sends mail. The result includes the CPU time that a message has caused, also after it was accepted."""
         before = self.cpu_ms()
-        result = Load("smtp", self.ports[listener], options).result()
+        result = self.load("smtp", listener, options).result()
         return {**result, "cpu_ms": (self.settle() - before) / result["ok"]}
 
 
 class Angarium(MeasuredServer):
+    SYNCS = "Angarium syncs each message and each change, flags included, before it answers."
     SETTINGS = ["log.level=warn", "server.max_connections=16384"]
     SETTINGS += [f"listeners.{name}.max_connections=16384" for name in ("mx", "imap", "pop3", "sieve", "web")]
 

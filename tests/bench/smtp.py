@@ -2,6 +2,7 @@
 
 import time
 
+from peers import Mox
 from servers import SECONDS, SINK_PORT, USERS, Angarium, Connection, Load, milliseconds, percentile, wait_for_port
 
 
@@ -47,8 +48,9 @@ def intake(server):
 
 
 def delivery(server, seconds=2 * SECONDS):
-    before, stored, started = server.settle(), server.delivered(), time.monotonic()
-    count = Load("smtp", server.ports["mx"], f"-s 50 -D {seconds}").result()["ok"]
+    stored = server.delivered()
+    before, started = server.settle(), time.monotonic()
+    count = server.load("smtp", "mx", f"-s 50 -D {seconds}").result()["ok"]
     while server.delivered() < stored + count:
         assert time.monotonic() < started + seconds + 120, "mail was not delivered"
         time.sleep(0.05)
@@ -60,14 +62,16 @@ def pass_on(server, listener, count, options=""):
     sink = Load("sink", SINK_PORT, f"-n {count} -D 600")
     wait_for_port(SINK_PORT)
     before, started = server.settle(), time.monotonic()
-    Load("smtp", server.ports[listener], f"-s 50 -n {count} {options}").result()
+    server.load("smtp", listener, f"-s 50 -n {count} {options}").result()
     assert sink.result()["ok"] == count
     yield "accepted and at the next server, messages/s", count / (time.monotonic() - started)
     yield "CPU time of a message, ms", (server.settle() - before) / count
 
 
 def relay(server):
-    """Both servers take about three seconds."""
+    """Angarium and Postfix take about three seconds."""
+    if isinstance(server, Mox):
+        return submit(server)
     return pass_on(server, "mx", 20_000 if isinstance(server, Angarium) else 3000)
 
 
@@ -76,10 +80,16 @@ def submission(server, domain):
     return f"-A {USERS[0]}:{server.password} -f {USERS[0]} -r u%d@{domain}"
 
 
+def submit(server):
+    server.load("imap", "imap", f"-o login -n 1 -A {USERS[0]}:{server.password}").result()
+    if isinstance(server, Mox):
+        return pass_on(server, "submission", 1000, f"-A {USERS[0]}:{server.password} -f {USERS[0]} -r u@far%d.example")
+    return pass_on(server, "submission", 3000, submission(server, "far.example"))
+
+
 def signing(server):
     """A user's mail goes through a smart host, and so is signed with RSA alone."""
-    Load("imap", server.ports["imap"], f"-o login -n 1 -A {USERS[0]}:{server.password}").result()
-    return pass_on(server, "submission", 3000, submission(server, "far.example"))
+    return submit(server)
 
 
 def busy(server):

@@ -1,10 +1,13 @@
-"""Plays one day of mail against Angarium, and against Postfix with Dovecot and rspamd, and compares what they use.
+"""Plays one day of mail against Angarium, Postfix with Dovecot and rspamd, Stalwart and mox, and compares what they use.
 
 plan.py says what happens in the day. Each site is loaded with the old mail once. For a round, a copy of it is started with limited
 memory, its clients connect, and its files are dropped from the page cache. Only what follows is measured, until the site is idle again.
 
-It needs root, 12 GB, and these Debian packages: iproute2 python3-cryptography postfix dovecot-imapd dovecot-lmtpd dovecot-sieve
-dovecot-auth-lua dovecot-fts-xapian rspamd redis-server. Everything runs in a network namespace without a way out.
+It needs root, 8 GB and 4 more for each site, and these Debian packages: iproute2 python3-cryptography postfix dovecot-imapd
+dovecot-lmtpd dovecot-sieve dovecot-auth-lua dovecot-fts-xapian rspamd redis-server. Stalwart and mox take part if their programs are
+given, which other users must be able to run. Everything runs in a network namespace without a way out.
+
+Loading takes longer than a round. With --state, --sites and --load-only, each site can be loaded in a run of its own.
 """
 
 import argparse
@@ -19,18 +22,26 @@ import signal
 import sys
 import tempfile
 import time
+import traceback
 
+# The day shares modules with the other benchmarks and with the tests.
+sys.path.extend(str(pathlib.Path(__file__).resolve().parents[2] / name) for name in ("bench", "interop"))
+
+import isolation
 import network
 import report
 from chart import chart
+from clients import PASSWORD
 from corpus import Corpus
 from day import Day, load_old_mail
-from measuring import MIB, disk_usage, drop_page_cache, measured, profiled
-from peer import Peer
+from measuring import MIB, drop_page_cache, measured, profiled
+from mox_site import Mox
+from peer import Postfix
 from plan import Plan
 from sites import Angarium, run
 
 HERE = pathlib.Path(__file__).resolve().parent
+SITES = ["angarium", "before", "postfix", "stalwart", "mox"]
 
 
 @contextlib.contextmanager
@@ -44,7 +55,7 @@ def load(site, plan, corpus, state):
     """Leaves the site with its old mail in the directory of its key, unless it is there already."""
     directory = state / site.key
     stamp_file = directory / "stamp"
-    stamp = f"{corpus.stamp} {site.stamp}"
+    stamp = f"{corpus.stamp} {site.stamp} {PASSWORD}"
     if stamp_file.exists() and stamp_file.read_text() == stamp:
         return
 
@@ -58,6 +69,7 @@ def load(site, plan, corpus, state):
                 site.train(kind, [corpus.path(letter) for letter in letters])
             site.index(plan.searching)
             site.group.settle()
+    site.finish_loading()
 
     for log in directory.glob("*.log"):
         log.rename(log.with_suffix(".loading"))
@@ -99,7 +111,7 @@ def measure(site, plan, corpus, options):
     with site.running(directory, plan, options.memory * MIB):
         day = Day(plan, corpus, site)
         asyncio.run(play(day, options, figures))
-    figures["on disk, MiB"] = disk_usage(directory / name for name in site.STORE) / MIB
+    figures["on disk, MiB"] = site.disk_usage() / MIB
 
     figures.update(report.latencies(day.milliseconds))
     figures["deliveries with a verdict of the learned filter"] = day.counts["judged"]
@@ -108,30 +120,51 @@ def measure(site, plan, corpus, options):
     return figures
 
 
-def compare(options):
+def chosen_sites(options):
+    """Returns them in the order of SITES. A name whose program was not given has no site."""
+    sites = [Angarium("Angarium", options.program, options.setting)]
+    if options.before:
+        sites.append(Angarium("before", options.before, options.setting))
+    sites.append(Postfix())
+    if options.mox:
+        sites.append(Mox(options.mox))
+
+    if options.sites:
+        return [site for site in sites if site.key in options.sites]
+    if options.alone:
+        return sites[:1]
+    return sites[:2] if options.before else sites
+
+
+def compare(sites, options):
     with step("writing the mail"):
         plan = Plan(options.seed, options.scale)
         source = b"".join((HERE / name).read_bytes() for name in ("mail.py", "plan.py", "corpus.py"))
         corpus = Corpus(plan, options.state / "mail", f"{options.seed} {options.scale} {hashlib.sha256(source).hexdigest()}")
-    network.start_name_server(plan, corpus, options.state)
+    isolation.start_name_server(network.zone(plan, corpus))
     # SIGTERM too stops the sites and removes their groups.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
-    sites = [Angarium("Angarium", options.program, options.setting)]
-    if options.before:
-        sites.append(Angarium("before", options.before, options.setting))
-    elif not options.alone:
-        sites.append(Peer())
     for site in sites:
         load(site, plan, corpus, options.state)
+    if options.load_only:
+        return
 
+    # A site that fails has no figures, but those of the others are still printed.
     results = {site.name: [] for site in sites}
     for site in sites * options.rounds:
-        results[site.name].append(measure(site, plan, corpus, options))
+        try:
+            if site.name in results:
+                results[site.name].append(measure(site, plan, corpus, options))
+        except Exception:
+            traceback.print_exc()
+            del results[site.name]
 
-    print(*report.description(plan, corpus, options), "", *report.table(results), sep="\n")
+    print(*report.description(plan, corpus, sites, options), "", *report.table(results), sep="\n")
+    if failed := [site.name for site in sites if site.name not in results]:
+        sys.exit(f"failed: {'; '.join(failed)}")
     if options.chart:
-        options.chart.write_text("\n".join(chart(*map(report.medians, results.values()), sites[1].name)))
+        options.chart.write_text("\n".join(chart({name: report.medians(rounds) for name, rounds in results.items()})))
 
 
 def main():
@@ -140,6 +173,10 @@ def main():
     other = parser.add_mutually_exclusive_group()
     other.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="compare with this build instead of the other servers")
     other.add_argument("--alone", action="store_true", help="measure only Angarium")
+    parser.add_argument("--stalwart", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of Stalwart")
+    parser.add_argument("--mox", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of mox")
+    parser.add_argument("--sites", nargs="+", choices=SITES, metavar="NAME", help=f"only these: {' '.join(SITES)}")
+    parser.add_argument("--load-only", action="store_true", help="load the sites into --state, and measure nothing")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--scale", type=float, default=1.0, help="a factor for the accounts, the old mail and the length of the day")
@@ -148,11 +185,16 @@ def main():
     parser.add_argument("--memory", type=int, default=640, metavar="MIB", help="what a site may use, with its page cache")
     parser.add_argument("--setting", action="append", default=[], metavar="KEY=VALUE", help="a setting of Angarium; may be repeated")
     parser.add_argument("--profile", type=os.path.abspath, metavar="FILE", help="record Angarium's day with perf")
-    parser.add_argument("--chart", type=pathlib.Path, metavar="FILE.svg", help="draw the ratios")
+    parser.add_argument("--chart", type=pathlib.Path, metavar="FILE.svg", help="draw the figures of all sites")
     parser.add_argument("--state", metavar="DIRECTORY", help="keep the mail and the loaded sites there; other users must be able to enter")
     options = parser.parse_args()
-    if options.chart and options.alone:
+    sites = chosen_sites(options)
+    for key in set(options.sites or []) - {site.key for site in sites}:
+        parser.error(f"the site {key} needs --{key} PROGRAM")
+    if options.chart and len(sites) < 2:
         parser.error("--chart needs two sites")
+    if options.load_only and not options.state:
+        parser.error("--load-only needs --state")
 
     network.enter_namespace()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
@@ -163,7 +205,7 @@ def main():
             os.chmod(state, 0o755)
         options.state = pathlib.Path(state).resolve()
         options.state.mkdir(parents=True, exist_ok=True)
-        compare(options)
+        compare(sites, options)
 
 
 main()

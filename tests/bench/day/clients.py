@@ -9,7 +9,8 @@ import time
 
 from network import HOSTNAME, IMAP_PORT, MX_PORT, SINK_PORT, SUBMISSION_PORT
 
-PASSWORD = "secret"
+# Some servers refuse a short one.
+PASSWORD = "plum-kettle-orbit-47"
 
 
 def tls_context(side):

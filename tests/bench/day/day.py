@@ -30,8 +30,10 @@ async def for_each(items, action, at_once=4):
 
 
 async def load_old_mail(plan, corpus):
+    addresses = user_addresses(plan)
+
     async def load(account):
-        session = await Imap.log_in("127.0.0.1", account)
+        session = await Imap.log_in(addresses[account], account)
         letters = plan.old[account]
         for first in range(0, len(letters), 10):
             await session.append("INBOX", map(corpus.read, letters[first : first + 10]))

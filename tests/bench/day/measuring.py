@@ -28,9 +28,10 @@ def drop_page_cache(directory):
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def disk_usage(directories):
-    """In bytes of allocated blocks."""
-    lines = subprocess.run(["du", "-scB1", *directories], check=True, capture_output=True, text=True).stdout.splitlines()
+def disk_usage(directories, *excluded):
+    """In bytes of allocated blocks, without the files that match these patterns."""
+    command = ["du", "-scB1", *(f"--exclude={pattern}" for pattern in excluded), *directories]
+    lines = subprocess.run(command, check=True, capture_output=True, text=True).stdout.splitlines()
     return int(lines[-1].split()[0])
 
 

@@ -2,19 +2,13 @@
 
 import base64
 import ipaddress
-import multiprocessing
-import os
-import pathlib
 import socket
 import subprocess
-import sys
-import threading
 
+import isolation
 from cryptography.hazmat.primitives import serialization
 from mail import DOMAIN
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "interop"))
-from nameserver import MX, PTR, TXT, A, domain, serve_dns, strings  # noqa: E402
+from nameserver import MX, PTR, TXT, A, domain, strings
 
 HOSTNAME = f"mx.{DOMAIN}"
 MX_PORT, SUBMISSION_PORT, IMAP_PORT, SINK_PORT = 25, 465, 993, 2525
@@ -23,12 +17,7 @@ SENDERS, USERS = ipaddress.ip_network("198.18.0.0/16"), ipaddress.ip_network("19
 
 
 def enter_namespace():
-    """Starts this program again, with a network and mounts of its own. Returns only there."""
-    if os.environ.get("DAY_NAMESPACE") != str(os.getpid()):
-        os.environ["DAY_NAMESPACE"] = str(os.getpid())
-        os.execvp("unshare", ["unshare", "--net", "--mount", *sys.orig_argv])
-
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    isolation.enter_namespace()
     for network in SENDERS, USERS:
         subprocess.run(["ip", "route", "add", "local", str(network), "dev", "lo"], check=True)
 
@@ -53,17 +42,3 @@ def zone(plan, corpus):
         records[f"mail.{name}", A] = socket.inet_aton(address)
         records[ipaddress.ip_address(address).reverse_pointer, PTR] = domain(f"mail.{name}")
     return records
-
-
-def start_name_server(plan, corpus, directory):
-    """It has a process of its own, so that its answers do not wait for the clients."""
-    resolver = directory / "resolv.conf"
-    resolver.write_text("nameserver 127.0.0.1\n")
-    subprocess.run(["mount", "--bind", resolver, "/etc/resolv.conf"], check=True)
-    records = zone(plan, corpus)
-
-    def serve():
-        serve_dns(lambda *question: [records[question]] if question in records else [], ("127.0.0.1", 53))
-        threading.Event().wait()
-
-    multiprocessing.get_context("fork").Process(target=serve, daemon=True).start()

@@ -1,7 +1,6 @@
 """Postfix, Dovecot, rspamd and its Redis as one site, with the configuration in peers/day/. It touches nothing in /etc or /var."""
 
 import contextlib
-import hashlib
 import pathlib
 import re
 import shutil
@@ -9,11 +8,11 @@ import subprocess
 
 from clients import PASSWORD
 from corpus import new_rsa_key
-from sites import Site, run
+from sites import Site, fingerprint, run
 
 CONFIGURATION = pathlib.Path(__file__).resolve().parents[1] / "peers" / "day"
 # Of the password of the clients, with the cost that OWASP recommends and Angarium uses.
-PASSWORD_HASH = "{ARGON2ID}$argon2id$v=19$m=19456,t=2,p=1$YSBkYXkgb2YgbWFpbC4uLg$/HfIKxa4J2efuA14UFW/stqkT19pGws2+V+EBu9yApw"
+PASSWORD_HASH = "{ARGON2ID}$argon2id$v=19$m=19456,t=2,p=1$YSBkYXkgb2YgbWFpbC4uLg$t6W666ZvpgXq1k9aMiPczQ9HT0zNYC/qcbAyctog94s"
 INOTIFY_LIMIT = pathlib.Path("/proc/sys/fs/inotify/max_user_instances")
 REDIS_PORT, CONTROLLER_PORT = 6379, 11334
 # These modules of rspamd ask services on the Internet, or download lists.
@@ -22,15 +21,16 @@ REMOTE_MODULES = ["asn", "fuzzy_check", "mid", "multimap", "rbl", "rspamd_update
 REMOTE_LISTS = {"mime_types": "file = [];", "phishing": "exceptions {} phishtank_enabled = false;"}
 
 
-class Peer(Site):
+class Postfix(Site):
     name = "Postfix, Dovecot, rspamd"
-    key = "peer"
+    key = "postfix"
     STORE = ["mail", "spool", "redis"]
     VERDICT = rb"BAYES_(HAM|SPAM)"
     ERRORS = r"(Error|Fatal|Panic|Warning|fatal|warning):|status=(deferred|bounced)"
+    NOTES = ["Postfix and Dovecot sync mail before they accept it. Dovecot has its default mail_fsync=optimized, and does not sync flags."]
 
     def __init__(self):
-        self.stamp = hashlib.sha256((CONFIGURATION / "dovecot.conf").read_bytes()).hexdigest()
+        self.stamp = fingerprint(CONFIGURATION / "dovecot.conf")
 
     def create(self):
         for name in "mail", "sieve", "spool", "postfix", "postfix-data", "redis", "rspamd", "rspamd/local.d", "rspamd/override.d":

@@ -28,7 +28,7 @@ def describe_mail(title, letters, corpus):
     )
 
 
-def description(plan, corpus, options):
+def description(plan, corpus, sites, options):
     events = collections.Counter(event.action for event in plan.events)
     deliveries = sum(len(letter.recipients) for letter in plan.incoming)
     spam = sum(letter.kind == "spam" for letter in plan.incoming)
@@ -42,8 +42,12 @@ def description(plan, corpus, options):
         f"- Users open {events['open']:,} old messages, move {events['move']} and search {events['search']} times. Phones log in "
         f"{events['visit']} times. {len(plan.late)} clients connect during the day and cost a password hash; the others idle already."
     )
-    yield f"- Only the {len(plan.searching)} accounts that search have a full-text index, with their {indexed:,} old messages."
-    yield "- Both sites sync mail to disk before they accept it. Dovecot has its default mail_fsync=optimized, which does not sync flags."
+    yield (
+        f"- In Angarium and Dovecot, only the {len(plan.searching)} accounts that search have a full-text index, with their "
+        f"{indexed:,} old messages."
+    )
+    for note in dict.fromkeys(note for site in sites for note in site.NOTES):
+        yield f"- {note}"
     yield "- Memory is anonymous and shared memory, sampled 20 times a second: no page cache, no program code, nothing of the kernel."
     yield "- Written are the bytes of files that the processes have made dirty, logs included. Disk space is without logs."
 
@@ -52,17 +56,24 @@ def medians(rounds):
     return {name: statistics.median(figures[name] for figures in rounds if name in figures) for name in rounds[0]}
 
 
+def cell(rounds, name):
+    values = [figures[name] for figures in rounds if name in figures]
+    if len(values) > 1:
+        return f"{number(statistics.median(values))} ({number(min(values))}–{number(max(values))})"
+    return number(values[0]) if values else ""
+
+
 def table(results):
-    """`results` has the rounds of each site, ours first. A cell has the median, and the range if there were several rounds."""
-    columns = [medians(rounds) for rounds in results.values()]
-    titles = [*results, "ratio"] if len(results) == 2 else list(results)
+    """`results` has the rounds of each site. A cell has the median, and the range if there were several rounds."""
+    columns = {site: medians(rounds) for site, rounds in results.items()}
+    ours = columns.get("Angarium")
+    others = [site for site in results if site != "Angarium"] if ours else []
+    titles = [*results, *(f"ratio to {site}" for site in others)]
     yield f"| | {' | '.join(titles)} |\n|---|{'--:|' * len(titles)}"
 
-    for name in columns[0]:
-        cells = []
-        for column, rounds in zip(columns, results.values(), strict=True):
-            values = [figures[name] for figures in rounds]
-            cells.append(number(column[name]) + (f" ({number(min(values))}–{number(max(values))})" if len(values) > 1 else ""))
-        if len(columns) == 2:
-            cells.append(f"{columns[0][name] / columns[1][name]:.3f}" if columns[1][name] else "")
+    for name in dict.fromkeys(name for column in columns.values() for name in column):
+        cells = [cell(rounds, name) for rounds in results.values()]
+        for site in others:
+            theirs = columns[site].get(name)
+            cells.append(f"{ours[name] / theirs:.3f}" if theirs and name in ours else "")
         yield f"| {name} | {' | '.join(cells)} |"

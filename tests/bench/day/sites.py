@@ -11,7 +11,7 @@ import time
 
 from clients import PASSWORD, TLS
 from mail import DOMAIN
-from measuring import Group
+from measuring import Group, disk_usage
 from network import HOSTNAME, IMAP_PORT, MX_PORT, SINK_PORT, SUBMISSION_PORT
 
 CERTIFICATE = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -subj /CN={HOSTNAME}"
@@ -24,12 +24,16 @@ def run(*command, **options):
     return done.stdout
 
 
+def fingerprint(*files):
+    return hashlib.sha256(b"".join(pathlib.Path(file).read_bytes() for file in files)).hexdigest()
+
+
 class Site:
-    """Subclasses have `create`, `start`, `train` and `index`, and these attributes:
+    """Subclasses have `create`, `start` and `train`, and these attributes:
 
     `name`; `key`, which names its directory; `stamp`, which changes if a loaded store cannot be used again;
     `STORE`, the directories that count as its disk space; `VERDICT`, which matches a header that the learned filter has judged;
-    `ERRORS`, which matches the lines of its logs that tell of trouble.
+    `ERRORS`, which matches the lines of its logs that tell of trouble; `NOTES`, which say what it syncs and how it differs.
     """
 
     @contextlib.contextmanager
@@ -37,6 +41,7 @@ class Site:
         """An empty directory becomes a new site."""
         self.directory = directory
         self.plan = plan
+        self.memory = memory
         self.processes = []
         self.is_new = not any(directory.iterdir())
         if self.is_new:
@@ -62,6 +67,15 @@ class Site:
             process.terminate()
             process.wait()
 
+    def index(self, accounts):
+        """Builds the full-text index of these accounts, if the site has to be told."""
+
+    def finish_loading(self):
+        """Is called when the loaded site has stopped."""
+
+    def disk_usage(self):
+        return disk_usage(self.directory / name for name in self.STORE)
+
     def errors(self):
         lines = (line for log in self.directory.glob("*.log") for line in log.read_text(errors="replace").splitlines())
         return [line for line in lines if re.search(self.ERRORS, line)]
@@ -81,6 +95,7 @@ class Angarium(Site):
     STORE = ["data"]
     VERDICT = rb"X-Angarium-Filter:"
     ERRORS = r" (WARN|ERROR) "
+    NOTES = ["Angarium syncs each message and each change, flags included, before it answers."]
     SETTINGS = [
         "server.profile=production",
         f"server.hostname={HOSTNAME}",
@@ -107,7 +122,7 @@ class Angarium(Site):
         self.key = name.lower()
         self.program = program
         self.settings = settings
-        self.stamp = f"{hashlib.sha256(pathlib.Path(program).read_bytes()).hexdigest()} {settings}"
+        self.stamp = f"{fingerprint(program)} {settings}"
 
     def command(self, *words):
         return run(self.program, *words, "--data", self.directory / "data")
