@@ -8,6 +8,7 @@ import contextlib
 import imaplib
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -112,7 +113,9 @@ def a_node_starts_while_a_shard_is_down(postgres):
         assert_only_east_waits(node.start())
 
         until("the alert", lambda: b"shard east is unavailable" in alerts.received)
-        assert "shard east is unavailable" in str(node.shell("today")["problems"])
+        today = node.shell("today")
+        assert "shard east is unavailable" in str(today["problems"])
+        assert re.search("unknown for east: .*unavailable", str(today["checks"]))
         assert [(it["state"], it["tenants"]) for it in node.shell("shard", "list")["shards"]] == [("ready", 1), ("unavailable", 1)]
         assert tenants(node, "main") == ["default"]
         assert "not counted" in node.shell("space")["note"]

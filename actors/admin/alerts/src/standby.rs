@@ -12,49 +12,55 @@ use super::DailyReport;
 
 pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
     let shared = context.clone();
-    let answers = context.read(move |_| Ok::<_, Problem>(ask(&shared))).await?;
-    if answers.is_empty() {
+    let databases = context
+        .read(move |_| Ok::<_, Problem>(read_settings(&shared)))
+        .await?;
+    if databases.is_empty() {
         return Ok(());
     }
 
-    let mut without = Vec::new();
-    let mut unknown = Vec::new();
-    for (name, has_standby) in answers {
-        match has_standby {
-            Ok(true) => {}
-            Ok(false) => without.push(name),
-            Err(_) => unknown.push(name),
-        }
-    }
-
-    let mut findings = Vec::new();
-    if !without.is_empty() {
-        findings.push(format!(
-            "none for {}, so a failover can lose accepted mail",
-            without.join(", ")
-        ));
-    }
-    if !unknown.is_empty() {
-        findings.push(format!("unknown for {}", unknown.join(", ")));
-    }
-    if findings.is_empty() {
-        findings.push("required for each commit".to_owned());
-    }
-    report.check("Synchronous standby", findings.join("; "), Some(report.at.0), &[]);
+    report.check("Synchronous standby", describe(databases), Some(report.at.0), &[]);
     Ok(())
 }
 
-/// The name and the answer of each database. Blocks.
-fn ask(context: &AdminContext) -> Vec<(String, Result<bool, StoreError>)> {
-    let mut answers = Vec::new();
+/// The name of a database, and whether its commits are set to wait for a standby.
+type StandbySetting = (String, Result<bool, StoreError>);
+
+/// Blocks.
+fn read_settings(context: &AdminContext) -> Vec<StandbySetting> {
+    let mut databases = Vec::new();
     if let Some(engine) = context.store.remote_engine::<PostgresEngine>() {
-        answers.push(("the database".to_owned(), engine.has_standby()));
+        databases.push(("the database".to_owned(), engine.has_standby()));
     }
     if let Ok(node) = context.service::<SharedNode>() {
         let shards = node.shards();
         for shard in shards.indexes() {
-            answers.push((shards.name(shard).to_owned(), shards.has_standby(shard)));
+            databases.push((shards.name(shard).to_owned(), shards.has_standby(shard)));
         }
     }
-    answers
+    databases
+}
+
+fn describe(databases: Vec<StandbySetting>) -> String {
+    let mut without = Vec::new();
+    let mut findings = Vec::new();
+    for (name, has_standby) in databases {
+        match has_standby {
+            Ok(true) => {}
+            Ok(false) => without.push(name),
+            Err(error) => findings.push(format!("unknown for {name}: {error}")),
+        }
+    }
+
+    if !without.is_empty() {
+        let names = without.join(", ");
+        findings.insert(
+            0,
+            format!("none for {names}, so a failover can lose accepted mail"),
+        );
+    }
+    if findings.is_empty() {
+        return "required for each commit".to_owned();
+    }
+    findings.join("; ")
 }
