@@ -165,6 +165,12 @@ async fn complete(
     if let Err(why) = store.check_master_key() {
         answer.result += &format!("; its mail is encrypted, and {why}");
     }
+    let has_only_records = restored
+        .as_ref()
+        .is_some_and(|restored| restored.content == backup::BackupContent::RecordsOnly);
+    if has_only_records {
+        answer.result += "; it uses the objects of the original server, which must not run again";
+    }
     if store.sealer().is_err() {
         answer.result += "; without the key, the audit log does not record this";
         if restored.is_none() {
@@ -181,11 +187,8 @@ async fn complete(
     let context = AdminContext::stopped(store.clone(), config.into());
     if let Some(restored) = restored {
         object_storage::renew_claim(&context).await.map_err(failed)?;
-        if restored.content == backup::BackupContent::RecordsOnly {
-            answer.result += "; it uses the objects of the original server, which must not run again";
-            if let Err(problem) = object_storage::check_prefix(&context).await {
-                answer.result += &format!("; but its mail cannot be read now: {}", problem.message);
-            }
+        if has_only_records && let Err(problem) = object_storage::check_prefix(&context).await {
+            answer.result += &format!("; but its mail cannot be read now: {}", problem.message);
         }
         maintenance::restored::complete_backup(&context, restored.taken)
             .await
