@@ -120,7 +120,7 @@ def no_mail_is_readable_on_disk_and_in_backups(site):
     site.recovery = site.run("encryption", "enable")["recovery_key"]
     site.run("encryption", "enable", fails="on already")
     # Earlier versions refuse this format.
-    assert pathlib.Path(site.name, "data/format").read_text().split()[-1] == "1104"
+    assert pathlib.Path(site.name, "data/format").read_text().split()[-1] == "1105"
     site.send(SMALL)
     site.send(LARGE)
     site.expect(OLD, SMALL, LARGE)
@@ -182,7 +182,7 @@ def salvage_needs_no_key(site):
     os.rename("master", "away")
     assert site.run("salvage", "--to", os.path.abspath("salvaged/data"))["lost"] == []
     os.rename("away", "master")
-    assert pathlib.Path("salvaged/data/format").read_text().split()[-1] == "1104"
+    assert pathlib.Path("salvaged/data/format").read_text().split()[-1] == "1105"
     site.other("salvaged").restart().expect(OLD, SMALL, LARGE)
 
 

@@ -90,6 +90,16 @@ def a_database_of_the_first_schema_opens(postgres):
         node.send("new")
         node.inbox(3)
         assert node.shell("check", "store")["findings"] == []
+    assert postgres.sql("SELECT record_format FROM angarium.shard", "stored") == "5"
+
+
+def a_database_with_decoded_attachments_opens(postgres):
+    url = postgres.create("decoded")
+    postgres.sql(gzip.decompress((STORED / "postgres-format-5.sql.gz").read_bytes()).decode(), "decoded")
+    with Node(PROGRAM, url).start() as node:
+        _, [(_, message)] = node.inbox(1)
+        assert message.endswith(base64.encodebytes(bytes(range(256)) * 600).replace(b"\n", b"\r\n") + b"\r\n")
+        assert node.shell("check", "store")["findings"] == []
 
 
 def a_download_reads_many_messages_in_each_query(postgres):
@@ -235,6 +245,7 @@ CHECKS = [
     encrypted_mail_moves_in_and_out_with_its_uids,
     an_interrupted_restore_is_not_served_and_can_be_repeated,
     a_database_of_the_first_schema_opens,
+    a_database_with_decoded_attachments_opens,
     a_download_reads_many_messages_in_each_query,
     certificates_and_passwords_are_checked,
     an_unsafe_or_newer_database_is_named_at_the_start,

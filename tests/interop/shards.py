@@ -16,6 +16,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from database import Postgres
@@ -248,6 +249,29 @@ def stored_shards_open(postgres):
         assert is_sound(node)
 
 
+def base64_is_decoded_only_when_all_nodes_can_read_that(postgres):
+    with Site(postgres) as site:
+        def ask(statement):
+            return postgres.sql(statement, f"{site.name}_main")
+
+        def decoded_chunks():
+            node.send("attachment", LARGE[:7700])
+            return int(ask("SELECT count(*) FROM angarium.blob WHERE length(value) > 5000 AND get_byte(value, 1) = 2"))
+
+        site.node().shell("account", "add", ALICE)
+        ask("INSERT INTO angarium.node VALUES (999, '127.0.0.1:1', 1, now(), '{\"stage\": \"Running\"}')")
+        node = site.node().start()
+        for _ in range(4):
+            time.sleep(1)
+            assert decoded_chunks() == 0
+        assert ask("SELECT record_format FROM angarium.shard") == "4"
+
+        ask("DELETE FROM angarium.node WHERE number = 999")
+        until("base64 is decoded", decoded_chunks)
+        assert ask("SELECT record_format FROM angarium.shard") == "5"
+        assert is_sound(node)
+
+
 def wrong_databases_are_refused(postgres):
     with Site(postgres) as site, Site(postgres) as other:
         for each in site, other:
@@ -355,6 +379,7 @@ CHECKS = [
     encrypted_mail_moves_in_and_out_with_its_uids,
     a_database_of_one_node_is_shared_and_taken_back,
     stored_shards_open,
+    base64_is_decoded_only_when_all_nodes_can_read_that,
     wrong_databases_are_refused,
     a_shard_is_added_by_restarting_one_node_after_the_other,
     the_outage_of_a_shard_stops_only_its_tenants,

@@ -4,9 +4,11 @@
 //! part of the command that refers to the blob, and the sync of that command covers all chunks. Chunks that
 //! no command refers to are deleted.
 
+mod base64_runs;
 mod bucket;
 pub(crate) mod chunk;
 pub(crate) mod cipher;
+mod compression;
 mod direct;
 pub(crate) mod key_changes;
 pub(crate) mod keyring;

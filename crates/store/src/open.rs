@@ -2,6 +2,7 @@
 
 mod accepted_loss;
 mod claims;
+pub(crate) mod format;
 pub mod remote;
 
 use std::{
@@ -12,6 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use self::format::{ENCRYPTED_FORMAT, FORMAT, FORMAT_3, REMOTE_FORMAT, SEALED_FORMAT, newest_of};
 use crate::{
     blob::is_encrypted,
     disk::{self, Lock},
@@ -28,17 +30,6 @@ use crate::{
     space::SpaceGauge,
     upgrade,
 };
-
-/// The format of the store. Every change of a record raises it, and [`upgrade`] converts stores of the format
-/// before.
-pub(crate) const FORMAT: u32 = 4;
-pub(crate) const PREVIOUS_FORMAT: u32 = 3;
-/// The same as [`FORMAT`], for an encrypted store. Versions without encryption must refuse it: they would take its mail for damaged.
-pub(crate) const ENCRYPTED_FORMAT: u32 = 1004;
-/// The same for a store that also [seals](crate::sealing) its records.
-pub(crate) const SEALED_FORMAT: u32 = 1104;
-/// A data directory whose records are in a [remote] engine.
-const REMOTE_FORMAT: u32 = 3000;
 
 const FORMAT_TITLE: &str = "angarium store format ";
 
@@ -201,12 +192,11 @@ impl Layout {
         Ok(lock)
     }
 
-    /// The format of the store, which must be the current one or the one before; `None` if there is no store.
+    /// The format of the store, which this version must know; `None` if there is no store.
     pub(crate) fn read_format(&self) -> Result<Option<u32>, OpenError> {
         let path = self.format.clone();
         match disk::read_number(&path, FORMAT_TITLE) {
-            Ok(format @ (PREVIOUS_FORMAT | FORMAT)) => Ok(Some(format)),
-            Ok(ENCRYPTED_FORMAT | SEALED_FORMAT) => Ok(Some(FORMAT)),
+            Ok(format) if format == FORMAT_3 || newest_of(format).is_some() => Ok(Some(format)),
             Ok(REMOTE_FORMAT) => Err(remote::refusal(
                 &self.dir,
                 "its mail is in PostgreSQL, but store.postgres is not set",
@@ -228,8 +218,8 @@ impl Layout {
 
     pub(crate) fn may_be_sealed(&self) -> bool {
         matches!(
-            disk::read_number(&self.format, FORMAT_TITLE),
-            Ok(SEALED_FORMAT) | Err(_)
+            disk::read_number(&self.format, FORMAT_TITLE).map(newest_of),
+            Ok(Some(SEALED_FORMAT)) | Err(_)
         )
     }
 
@@ -238,7 +228,7 @@ impl Layout {
         disk::write_file(&self.format, 0o644, line.as_bytes()).map_err(OpenError::io(&self.format))
     }
 
-    /// Converts a store of the format before, or continues to. From the beginning on, the version that wrote the
+    /// Converts a store of format 3, or continues to. From the beginning on, the version that wrote the
     /// store refuses it.
     fn upgrade(&self, engine: &FjallEngine, gauge: &SpaceGauge) -> Result<(), OpenError> {
         // A conversion that has begun must be able to end: no other version reads the store any more.
@@ -272,7 +262,8 @@ impl Layout {
 /// # Errors
 /// When this version cannot open a store of that format, or the format cannot be read.
 pub fn needs_conversion(dir: &Path) -> Result<Option<bool>, OpenError> {
-    Ok(Layout::of(dir).read_format()?.map(|format| format != FORMAT))
+    let format = Layout::of(dir).read_format()?;
+    Ok(format.map(|format| newest_of(format) != Some(format)))
 }
 
 /// Makes versions without encryption refuse a data directory, which the caller has opened.
@@ -329,8 +320,12 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
         refuse(&loss, &layout, options)?;
     }
     journal::remove_copy(&layout.store).map_err(OpenError::io(&layout.store))?;
-    if format == Some(PREVIOUS_FORMAT) || layout.upgrade.exists() {
+    if format == Some(FORMAT_3) || layout.upgrade.exists() {
         layout.upgrade(&engine, &gauge)?;
+    } else if let Some(newest) = format.and_then(newest_of)
+        && format != Some(newest)
+    {
+        layout.write_format(newest)?;
     }
     if loss.is_some() || options.backup_age.is_some() {
         advance_counters(&engine, options.backup_age.unwrap_or_default()).map_err(unreadable)?;

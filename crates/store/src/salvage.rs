@@ -15,7 +15,7 @@ use crate::{
         fjall::{files, journal::Journals},
     },
     key::{Key, Keyspace, blob::BLOBS, encryption::sealed_mark},
-    open::{FORMAT, Layout, OpenError},
+    open::{Layout, OpenError, format::FORMAT},
     rebuild::hold_all_tenants,
     sealing::is_sealed_record,
     sequence::{self, Mark},

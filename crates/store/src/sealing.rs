@@ -33,7 +33,7 @@ use crate::{
         spool::DUE,
         threads::{KNOWN_THREADS, THREAD_MERGES},
     },
-    open::{Layout, OpenError, SEALED_FORMAT},
+    open::{Layout, OpenError, format::SEALED_FORMAT},
     record,
     shared::Core,
     space::Space,

@@ -38,6 +38,8 @@ pub(crate) struct Core {
     pub(crate) gauge: Option<Arc<SpaceGauge>>,
     /// Absent for a store in memory.
     pub(crate) mark: Option<Mutex<Mark>>,
+    /// Whether all who read the store know its newest format, so that chunks may be written in it.
+    pub(crate) has_newest_format: AtomicBool,
     /// Whether there has been a webhook since the start.
     pub(crate) has_webhooks: AtomicBool,
     /// Each further reference is a subscriber of events.

@@ -188,6 +188,7 @@ impl Store {
             keyring,
             gauge,
             mark,
+            has_newest_format: AtomicBool::new(!is_replica),
             has_webhooks: AtomicBool::new(!owners.is_ok_and(|owners| owners.is_empty())),
             event_subscribers: Arc::default(),
             has_remote_subscribers: AtomicBool::new(false),
@@ -285,6 +286,11 @@ impl Store {
     #[must_use]
     pub fn is_replica(&self) -> bool {
         self.inner.is_replica
+    }
+
+    /// Tells a replica whether all other nodes read the newest format. It writes mail in the format before until they do.
+    pub fn allow_newest_format(&self, is_allowed: bool) {
+        self.inner.core.has_newest_format.store(is_allowed, SeqCst);
     }
 
     /// Whether its records are in a database on another server.

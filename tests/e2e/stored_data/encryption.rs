@@ -152,7 +152,7 @@ async fn a_stolen_disk_or_backup_has_no_planted_word_and_no_key() -> Result<()> 
     for directory in ["data", "encrypted"] {
         has(
             fs::read_to_string(home.path().join(directory).join("format"))?,
-            &["format 1104"],
+            &["format 1105"],
         );
     }
     Ok(())

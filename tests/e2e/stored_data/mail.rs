@@ -73,6 +73,42 @@ async fn the_store_of_a_killed_server_is_recovered() -> Result<()> {
 }
 
 #[tokio::test]
+async fn attachments_that_are_stored_decoded_come_back_as_they_were_sent() -> Result<()> {
+    for (format, name) in [(5, "attachments"), (1105, "sealed_attachments")] {
+        for source in SOURCES {
+            let unpacked = Unpacked::new(format, name)?;
+            if let Some(key) = unpacked.facts["master_key"].as_str() {
+                unpacked.program.home.set_master_key(key)?;
+            }
+            let stored = unpacked.start(source).await?;
+            stored.is_whole().await?;
+            stored.stop().await?;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_store_of_format_4_gets_a_number_that_its_version_refuses() -> Result<()> {
+    for (format, name, raised) in [(4, "plain", 5), (4, "encrypted", 1005), (1104, "sealed", 1105)] {
+        let unpacked = Unpacked::new(format, name)?;
+        let data = unpacked.path("data");
+        assert_eq!(store::open::needs_conversion(&data)?, Some(true));
+
+        drop(store::store::Store::open(
+            &data,
+            store::options::Options::default(),
+        )?);
+        assert_eq!(
+            fs::read_to_string(data.join("format"))?,
+            format!("angarium store format {raised}\n")
+        );
+        assert_eq!(store::open::needs_conversion(&data)?, Some(false));
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn queued_mail_leaves() -> Result<()> {
     for source in SOURCES {
         let mut stored = Stored::plain(4, source).await?;

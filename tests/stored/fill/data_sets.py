@@ -1,7 +1,9 @@
 """The data sets of a format, each a story of one server."""
 
+import base64
 import json
 import pathlib
+import random
 import secrets
 import shutil
 import signal
@@ -45,7 +47,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
         has_features = writer.format() > 3
 
     with_features = [adopted, cluster, conversations, encrypted, enforced, interrupted, passkeys, people, plain, preferences, sealed]
-    with_features += [restored, self_service]
+    with_features += [restored, self_service, attachments, sealed_attachments]
     write(program, target, with_features if has_features else [plain])
 
 
@@ -217,6 +219,33 @@ def sealed(writer: Writer) -> None:
     writer.note_inboxes(ALICE, BOB)
     writer.back_up()
     writer.stop(signal.SIGKILL)
+
+
+def attachments(writer: Writer) -> None:
+    """Alice has base64 that compresses and base64 that does not, in two widths and over two chunks."""
+    basics.accounts(writer)
+    writer.start(*NETWORK, "store.chunk_size=64KiB")
+    if "master_key" in writer.facts:
+        writer.run("encryption enable")
+        writer.wait_for("encryption status", '"old_data": "encrypted"')
+
+    table = base64.encodebytes(b"a row; of a table\n" * 3000).decode()
+    picture = base64.b64encode(random.Random(1).randbytes(9000)).decode()
+    picture = "".join(picture[start : start + 64] + "\n" for start in range(0, len(picture), 64))
+    parts = "".join(f"--part\nContent-Transfer-Encoding: base64\n\n{content}" for content in (table, picture))
+    writer.deliver(ALICE, f"Subject: Attached\nContent-Type: multipart/mixed; boundary=part\n\n{parts}--part--\n")
+    writer.wait_for_mail(ALICE, 1)
+
+    writer.note_inboxes(ALICE)
+    writer.back_up()
+    writer.stop()
+
+
+def sealed_attachments(writer: Writer) -> None:
+    master_key = writer.facts["master_key"] = secrets.token_hex(32)
+    pathlib.Path("master-key").write_text(master_key)
+    writer.settings.append(f"encryption.master_key=file:{pathlib.Path('master-key').resolve()}")
+    attachments(writer)
 
 
 def people(writer: Writer) -> None:

@@ -69,6 +69,9 @@ impl Actor for Keeper {
             cluster.stop.make(StopReason::failed(why));
             return Ok(());
         }
+        let are_all_upgraded = cluster.roster().format_level >= roster::STORE_FORMAT_LEVEL;
+        cluster.node.store.allow_newest_format(are_all_upgraded);
+
         if state.failure.as_ref().is_none_or(|(at, _)| at.elapsed() >= RETRY) {
             state.failure = None;
             for (what, result) in [

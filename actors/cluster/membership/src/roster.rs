@@ -19,7 +19,10 @@ use store::{
 
 /// The newest format of records, forwarded commands and log entries that this build supports. A build that adds one raises
 /// this, and uses the new format only when [`Roster::format_level`] has followed.
-pub(crate) const FORMAT_LEVEL: u32 = 8;
+pub(crate) const FORMAT_LEVEL: u32 = 9;
+
+/// The level from which mail is written in the newest format of the store.
+pub(crate) const STORE_FORMAT_LEVEL: u32 = 9;
 
 /// The name of the record.
 const RECORD: &str = "roster";

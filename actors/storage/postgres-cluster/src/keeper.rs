@@ -1,5 +1,5 @@
-//! Cleans up. On every node it renews the certificate, and ends what its earlier process has left in the audit log. On the leader it
-//! ends interrupted transactions and moves, and discards abandoned uploads.
+//! Cleans up. On every node it renews the certificate, raises the store's format, and ends what its earlier process has left in the
+//! audit log. On the leader it ends interrupted transactions and moves, and discards abandoned uploads.
 //!
 //! Supervised by `/cluster` (permanent). Nothing is lost when it dies: each step follows from the current state.
 
@@ -12,7 +12,7 @@ use shards::{MAIN, Recovery};
 use supervision::{Actor, ActorError, Context, Timer};
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::{LOG, authority, node::SharedNode};
+use crate::{LOG, authority, format, node::SharedNode};
 
 const INTERVAL: Duration = Duration::from_millis(400);
 
@@ -74,20 +74,24 @@ impl Actor for Keeper {
 }
 
 async fn do_chores(node: SharedNode) {
+    tokio::join!(format::raise_when_all_are_upgraded(&node), clean_up(&node));
+}
+
+async fn clean_up(node: &SharedNode) {
     let mut pause = FIRST_CHORE;
     loop {
         sleep(pause).await;
         pause = CHORE_INTERVAL;
 
         for (what, result) in [
-            ("renew the certificate", renew_certificate(&node).await),
+            ("renew the certificate", renew_certificate(node).await),
             (
                 "complete the audit log",
                 runtime::unfinished::end(&node.node())
                     .await
                     .map_err(Problem::from),
             ),
-            ("discard abandoned uploads", discard_uploads(&node).await),
+            ("discard abandoned uploads", discard_uploads(node).await),
         ] {
             if let Err(why) = result {
                 tracing::warn!(target: LOG, %why, "cannot {what}");

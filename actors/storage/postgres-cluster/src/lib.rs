@@ -16,6 +16,7 @@ pub mod operations;
 mod authority;
 mod balance;
 mod concerns;
+mod format;
 mod keeper;
 mod monitor;
 mod node;

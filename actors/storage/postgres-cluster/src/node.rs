@@ -26,7 +26,7 @@ use runtime::{
     share::WorkShare,
 };
 use shards::{GRACE, MAIN, OtherNodes, ShardedEngine, Shards};
-use store::{options::Options, store::Store};
+use store::{engine::remote::RECORD_FORMAT, options::Options, store::Store};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -193,6 +193,7 @@ impl SharedNode {
         let report = Report {
             hostname: self.hostname.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            store_format: RECORD_FORMAT,
             stage,
             first_id: Some(self.first_id),
             settings: Some(self.settings.digest()),

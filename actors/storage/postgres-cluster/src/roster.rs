@@ -15,6 +15,8 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(4);
 pub(crate) struct Report {
     pub(crate) hostname: String,
     pub(crate) version: String,
+    /// The newest that it reads. Versions before format 5 leave it out.
+    pub(crate) store_format: u32,
     pub(crate) stage: NodeStage,
     /// Older ids with the number of this node were made by earlier processes.
     pub(crate) first_id: Option<Id>,

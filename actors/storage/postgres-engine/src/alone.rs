@@ -64,6 +64,7 @@ impl SoleOwner {
             lock(connection).await?;
             schema::migrate(connection).await?;
             identity::require_whole_store(connection).await?;
+            schema::raise_format(connection).await?;
             let sql = "UPDATE shard SET epoch = epoch + 1, owner = $1 RETURNING epoch, commits";
             Ok(connection.query(sql, &[&process]).await?.pop())
         })?;

@@ -1,6 +1,6 @@
 //! Checks a database, and creates or migrates the schema `angarium` in it.
 
-use store::engine::remote::RECORD_FORMAT;
+use store::engine::remote::{OLDEST_RECORD_FORMAT, RECORD_FORMAT};
 
 use crate::{DatabaseError, connection::Connection};
 
@@ -68,7 +68,7 @@ pub(crate) async fn version(connection: &Connection) -> Result<usize, DatabaseEr
         .await?;
     let version = shard.try_get::<_, i32>(0)? as usize;
     let format = shard.try_get::<_, i32>(1)?.cast_unsigned();
-    if version > MIGRATIONS.len() || format != RECORD_FORMAT {
+    if version > MIGRATIONS.len() || !(OLDEST_RECORD_FORMAT..=RECORD_FORMAT).contains(&format) {
         return Err(DatabaseError::Unusable(format!(
             "it has schema {version} and store format {format}: run the version that wrote it"
         )));
@@ -89,6 +89,13 @@ pub(crate) async fn require_right_to_create(connection: &Connection) -> Result<(
             "the role may not create tables: make it the owner of the database, or of a schema angarium",
         ));
     }
+    Ok(())
+}
+
+/// Makes versions that cannot read the newest format of the store refuse the database.
+pub(crate) async fn raise_format(connection: &Connection) -> Result<(), DatabaseError> {
+    let sql = "UPDATE shard SET record_format = $1 WHERE record_format < $1";
+    connection.query(sql, &[&RECORD_FORMAT.cast_signed()]).await?;
     Ok(())
 }
 

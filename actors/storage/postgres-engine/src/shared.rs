@@ -147,6 +147,16 @@ impl SharedDatabase {
         self.on_follower(async |it| it.execute("UPDATE shard SET loss = NULL").await)
     }
 
+    /// Makes versions that cannot read the newest format of the store refuse to start. Blocks.
+    ///
+    /// # Errors
+    /// If the database does not answer, or takes no changes.
+    pub fn raise_format(&self) -> Result<(), DatabaseError> {
+        // On a connection of its own, because it may wait for the committer and for the standby.
+        self.connector
+            .wait(async { schema::raise_format(&self.connector.connect().await?).await })
+    }
+
     fn on_follower<T>(
         &self,
         query: impl AsyncFnOnce(&Connection) -> Result<T, DatabaseError>,

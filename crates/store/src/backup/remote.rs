@@ -12,7 +12,7 @@ use super::{
 use crate::{
     apply::octets_of,
     engine::{Group, Write, remote::RemoteEngine},
-    open::{ENCRYPTED_FORMAT, FORMAT, SEALED_FORMAT, remote::restoring_key},
+    open::{format::newest_of, remote::restoring_key},
     rebuild::advance_counters,
     sequence,
 };
@@ -40,7 +40,7 @@ pub fn restore_remote(
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open(dir)?;
     let manifest = find(dir, name)?;
-    if ![FORMAT, ENCRYPTED_FORMAT, SEALED_FORMAT].contains(&manifest.format) {
+    if newest_of(manifest.format).is_none() {
         return Err(BackupError::unusable(dir, CONVERT_FIRST));
     }
     if engine.get(&sequence::key())?.is_some() {

@@ -21,7 +21,10 @@ use crate::{
         Key,
         encryption::{mark, sealed_mark},
     },
-    open::{ENCRYPTED_FORMAT, FORMAT, Layout, OpenError, PREVIOUS_FORMAT, SEALED_FORMAT},
+    open::{
+        Layout, OpenError,
+        format::{ENCRYPTED_FORMAT, FORMAT, FORMAT_3, SEALED_FORMAT, newest_of},
+    },
     options::Options,
     sequence::{self, Mark},
     store::Store,
@@ -105,7 +108,7 @@ fn restore_keys(
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open(dir)?;
     let manifest = find(dir, name)?;
-    if ![PREVIOUS_FORMAT, FORMAT, ENCRYPTED_FORMAT, SEALED_FORMAT].contains(&manifest.format) {
+    if manifest.format != FORMAT_3 && newest_of(manifest.format).is_none() {
         return Err(BackupError::Open(OpenError::Format {
             path: dir.to_owned(),
             found: manifest.format,
@@ -169,7 +172,7 @@ pub(super) fn read_records(
         );
         return Err(BackupError::unusable(dir, why));
     }
-    if matches!(manifest.format, ENCRYPTED_FORMAT | SEALED_FORMAT) {
+    if matches!(newest_of(manifest.format), Some(ENCRYPTED_FORMAT | SEALED_FORMAT)) {
         for (key, value) in keys::restore(dir, manifest, found_mark.as_ref())? {
             write((key, Some(value)))?;
         }

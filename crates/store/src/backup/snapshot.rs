@@ -30,7 +30,10 @@ use crate::{
         blob::{CHUNKS, UPLOADS},
         successor,
     },
-    open::{FORMAT, Layout, OpenError},
+    open::{
+        Layout, OpenError,
+        format::{FORMAT, FORMAT_4},
+    },
     record, sequence,
     view::View,
 };
@@ -53,7 +56,8 @@ impl SnapshotHeader {
     pub fn new(view: &View, meta: Vec<Write>) -> Result<Self, StoreError> {
         let sequence = sequence::decode(view.get(&sequence::key())?)?;
         Ok(Self {
-            format: FORMAT,
+            // Members that are not upgraded yet must accept it. The format level keeps newer chunks from them.
+            format: FORMAT_4,
             sequence,
             meta,
         })
@@ -188,11 +192,11 @@ impl StoreReplacement {
     /// Begins the new store.
     pub fn begin(&self, header: SnapshotHeader) -> Result<SnapshotBuilder, BackupError> {
         let layout = self.layout.clone();
-        if header.format != FORMAT {
+        if header.format != FORMAT_4 {
             return Err(OpenError::Format {
                 path: layout.snapshot,
                 found: header.format,
-                known: FORMAT,
+                known: FORMAT_4,
             }
             .into());
         }

@@ -29,7 +29,7 @@ use crate::{
         tenant::ONLY,
         tenant_of,
     },
-    open::{ENCRYPTED_FORMAT, FORMAT, SEALED_FORMAT},
+    open::format::{ENCRYPTED_FORMAT, FORMAT, SEALED_FORMAT},
     record::{self, blob::BlobRow},
     sequence,
     store::Store,

@@ -2,14 +2,13 @@
 //!
 //! version (1) · method (1) · length before compression (4, big-endian) · CRC-32 of all other octets (4, big-endian)
 
-use std::cell::RefCell;
-
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
 
 use super::{
-    BlobError,
+    BlobError, base64_runs,
     cipher::{ADDED_OCTETS, AesKey, EncryptionError, random},
+    compression::{compress, decompress},
     keyring::{KeyRecords, Keyring},
 };
 use crate::options::{Compression, MAX_CHUNK_OCTETS};
@@ -17,20 +16,12 @@ use crate::options::{Compression, MAX_CHUNK_OCTETS};
 const VERSION: u8 = 1;
 const METHOD_STORED: u8 = 0;
 const METHOD_ZSTD: u8 = 1;
+/// See [`base64_runs`]. Versions before store format 5 take it for damage.
+const METHOD_BASE64: u8 = 2;
 /// Added to the method.
 const ENCRYPTED: u8 = 0x80;
 const HEAD_OCTETS: usize = 10;
 const CHECKSUM_OFFSET: usize = 6;
-/// Below this a compressed chunk saves less than its handling costs.
-const MIN_COMPRESSED_OCTETS: usize = 512;
-/// Compression must save at least this part, or reading pays for nothing.
-const MIN_SAVING_PART: usize = 16;
-
-thread_local! {
-    // A compression context is half a megabyte to set up: each thread that writes mail keeps its own.
-    static COMPRESSOR: RefCell<Option<(i32, zstd::bulk::Compressor<'static>)>> = const { RefCell::new(None) };
-    static DECOMPRESSOR: RefCell<Option<zstd::bulk::Decompressor<'static>>> = const { RefCell::new(None) };
-}
 
 /// Tenant, blob and number of a chunk.
 pub(crate) type ChunkAddress = (TenantId, BlobId, u32);
@@ -43,21 +34,39 @@ pub(crate) struct BlobCipher {
     pub(super) nonce: [u8; 12],
 }
 
+/// How the content of a chunk is made smaller.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Packing {
+    None,
+    /// With this level.
+    Zstd(i32),
+    /// Base64 is decoded first.
+    Base64AndZstd(i32),
+}
+
+impl Packing {
+    pub(crate) const fn new(compression: Compression, may_decode_base64: bool) -> Self {
+        match compression {
+            Compression::None => Self::None,
+            Compression::Zstd(level) if may_decode_base64 => Self::Base64AndZstd(level),
+            Compression::Zstd(level) => Self::Zstd(level),
+        }
+    }
+}
+
 /// The stored form of a chunk.
-pub(crate) fn encode(
-    raw: &[u8],
-    compression: Compression,
-    cipher: Option<(&BlobCipher, ChunkAddress)>,
-) -> Bytes {
-    let packed = match compression {
-        Compression::Zstd(level) if raw.len() >= MIN_COMPRESSED_OCTETS => compress(raw, level),
-        Compression::Zstd(_) | Compression::None => None,
-    };
-    let (method, body) = match &packed {
-        Some(packed) => (METHOD_ZSTD, &packed[..]),
-        None => (METHOD_STORED, raw),
-    };
-    assemble(method, raw.len(), body, cipher)
+pub(crate) fn encode(raw: &[u8], packing: Packing, cipher: Option<(&BlobCipher, ChunkAddress)>) -> Bytes {
+    if let Packing::Base64AndZstd(level) = packing
+        && let Some(packed) = base64_runs::pack(raw, level)
+    {
+        return assemble(METHOD_BASE64, raw.len(), &packed, cipher);
+    }
+    if let Packing::Zstd(level) | Packing::Base64AndZstd(level) = packing
+        && let Some(packed) = compress(raw, level)
+    {
+        return assemble(METHOD_ZSTD, raw.len(), &packed, cipher);
+    }
+    assemble(METHOD_STORED, raw.len(), raw, cipher)
 }
 
 /// Whether a stored chunk is intact, has content, and is not encrypted.
@@ -161,10 +170,12 @@ impl Keyring {
             body = plain.ok_or(EncryptionError::NoTenantKey(tenant))?.into();
         }
         let raw = match method & !ENCRYPTED {
-            METHOD_STORED => body,
-            METHOD_ZSTD => decompress(&body, length).ok_or_else(|| damaged("cannot be decompressed"))?,
+            METHOD_STORED => Some(body),
+            METHOD_ZSTD => decompress(&body, length).map(Bytes::from),
+            METHOD_BASE64 => base64_runs::unpack(&body, length).map(Bytes::from),
             _ => return Err(damaged("the method is unknown")),
         };
+        let raw = raw.ok_or_else(|| damaged("cannot be decompressed"))?;
         (raw.len() == length)
             .then_some(raw)
             .ok_or_else(|| damaged("the length differs"))
@@ -175,32 +186,6 @@ impl Keyring {
 #[must_use]
 pub fn has_checksum(stored: &[u8]) -> bool {
     stored.get(CHECKSUM_OFFSET..HEAD_OCTETS) == Some(&checksum(stored).to_be_bytes())
-}
-
-/// Compressed octets, if that saves enough.
-fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
-    COMPRESSOR.with_borrow_mut(|kept| {
-        if kept.as_ref().is_none_or(|(kept_level, _)| *kept_level != level) {
-            *kept = zstd::bulk::Compressor::new(level)
-                .ok()
-                .map(|compressor| (level, compressor));
-        }
-        let (_, compressor) = kept.as_mut()?;
-        let mut packed = vec![0; raw.len() - raw.len() / MIN_SAVING_PART];
-        // What does not fit did not save enough.
-        let octets = compressor.compress_to_buffer(raw, &mut packed).ok()?;
-        packed.truncate(octets);
-        Some(packed)
-    })
-}
-
-fn decompress(packed: &[u8], length: usize) -> Option<Bytes> {
-    DECOMPRESSOR.with_borrow_mut(|kept| {
-        if kept.is_none() {
-            *kept = zstd::bulk::Decompressor::new().ok();
-        }
-        kept.as_mut()?.decompress(packed, length).ok().map(Bytes::from)
-    })
 }
 
 fn checksum(stored: &[u8]) -> u32 {
@@ -214,7 +199,7 @@ fn checksum(stored: &[u8]) -> u32 {
 mod tests {
     use proptest::prelude::*;
 
-    use super::*;
+    use super::{super::compression::MIN_COMPRESSED_BYTES, *};
 
     fn decode(stored: &Bytes) -> Result<Bytes, BlobError> {
         let address = (TenantId::new(1), BlobId::from_bytes([0; 16]), 0);
@@ -223,7 +208,7 @@ mod tests {
 
     #[test]
     fn a_compressed_chunk_takes_no_more_memory_than_its_length() {
-        let stored = Vec::from(encode(&[b'a'; 1 << 16], Compression::Zstd(1), None));
+        let stored = Vec::from(encode(&[b'a'; 1 << 16], Packing::Zstd(1), None));
         assert!(stored.capacity() < 100, "{}", stored.capacity());
     }
 
@@ -244,25 +229,30 @@ mod tests {
         let noise: Vec<u8> = (0..5000_u32)
             .flat_map(|n| *blake3::hash(&n.to_be_bytes()).as_bytes())
             .collect();
-        check(b"", Compression::Zstd(1), METHOD_STORED, 10);
-        check(&text[..511], Compression::Zstd(1), METHOD_STORED, 521);
-        check(&text[..512], Compression::Zstd(1), METHOD_ZSTD, 200);
-        check(&text, Compression::Zstd(1), METHOD_ZSTD, 200);
-        check(&text, Compression::Zstd(3), METHOD_ZSTD, 200);
-        check(&text, Compression::None, METHOD_STORED, text.len() + 10);
+        check(b"", Packing::Zstd(1), METHOD_STORED, 10);
+        check(&text[..511], Packing::Zstd(1), METHOD_STORED, 521);
+        check(&text[..512], Packing::Zstd(1), METHOD_ZSTD, 200);
+        check(&text, Packing::Zstd(1), METHOD_ZSTD, 200);
+        check(&text, Packing::Zstd(3), METHOD_ZSTD, 200);
+        check(&text, Packing::None, METHOD_STORED, text.len() + 10);
         check(
-            &noise[..MIN_COMPRESSED_OCTETS * 4],
-            Compression::Zstd(1),
+            &noise[..MIN_COMPRESSED_BYTES * 4],
+            Packing::Zstd(1),
             METHOD_STORED,
             2058,
         );
-        check(&noise, Compression::Zstd(1), METHOD_STORED, noise.len() + 10);
+        check(&noise, Packing::Zstd(1), METHOD_STORED, noise.len() + 10);
+
+        let attachment = [&[b'Q'; 76][..], b"\r\n"].concat().repeat(100);
+        check(&attachment, Packing::Base64AndZstd(1), METHOD_BASE64, 100);
+        check(&attachment, Packing::Zstd(1), METHOD_ZSTD, 100);
+        check(&text, Packing::Base64AndZstd(1), METHOD_ZSTD, 200);
     }
 
     #[test]
     fn every_flipped_bit_is_noticed() {
         let text = b"a line of a message\r\n".repeat(40);
-        for compression in [Compression::None, Compression::Zstd(1)] {
+        for compression in [Packing::None, Packing::Zstd(1)] {
             let stored = encode(&text, compression, None);
             for at in 0..stored.len() * 8 {
                 let mut bent = stored.to_vec();
@@ -275,7 +265,7 @@ mod tests {
     proptest! {
         #[test]
         fn decoding_gives_back_what_was_encoded(raw in prop::collection::vec(any::<u8>(), 0..5000)) {
-            prop_assert_eq!(decode(&encode(&raw, Compression::Zstd(1), None)).unwrap(), raw);
+            prop_assert_eq!(decode(&encode(&raw, Packing::Zstd(1), None)).unwrap(), raw);
         }
 
         #[test]

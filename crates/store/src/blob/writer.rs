@@ -1,13 +1,13 @@
 //! Writing blobs.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::SeqCst};
 
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
 
 use super::{
     BlobError, BlobRef, SealedBlob,
-    chunk::{self, BlobCipher},
+    chunk::{self, BlobCipher, Packing},
     cipher::{EncryptionError, random},
     key_changes::new_tenant_key,
     keyring::is_encrypted,
@@ -16,7 +16,7 @@ use super::{
 use crate::{
     engine::StoreError,
     key::{Key, blob},
-    options::{Compression, MAX_CHUNK_OCTETS, MIN_CHUNK_OCTETS, Options},
+    options::{MAX_CHUNK_OCTETS, MIN_CHUNK_OCTETS, Options},
     propose::ProposeError,
     queue::Task,
     record::trail::Headline,
@@ -31,7 +31,7 @@ pub struct BlobWriter {
     tenant: TenantId,
     id: BlobId,
     chunk_octets: usize,
-    compression: Compression,
+    packing: Packing,
     /// Set with the first octets.
     cipher: Option<BlobCipher>,
     filling: Vec<u8>,
@@ -48,11 +48,11 @@ impl BlobWriter {
     pub(crate) fn new(core: Arc<Core>, options: &Options, tenant: TenantId, id: BlobId) -> Self {
         Self {
             space: Reservation::new(core.gauge.clone()),
+            packing: Packing::new(options.compression, core.has_newest_format.load(SeqCst)),
             core,
             tenant,
             id,
             chunk_octets: options.chunk_octets.clamp(MIN_CHUNK_OCTETS, MAX_CHUNK_OCTETS),
-            compression: options.compression,
             cipher: None,
             filling: Vec::new(),
             hasher: blake3::Hasher::new(),
@@ -151,7 +151,7 @@ impl BlobWriter {
             .cipher
             .as_ref()
             .map(|cipher| (cipher, (self.tenant, self.id, self.chunks)));
-        chunk::encode(&self.filling, self.compression, cipher)
+        chunk::encode(&self.filling, self.packing, cipher)
     }
 
     async fn write_chunk(&mut self) -> Result<(), BlobError> {

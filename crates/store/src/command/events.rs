@@ -23,7 +23,6 @@ use crate::{
         spool::{DueKey, message as message_key, recipient as recipient_key},
         webhook::webhooks as webhooks_key,
     },
-    options::Compression,
     record::{
         collection::{AccessLevel, CollectionRow, CollectionState},
         event::{Event, EventData, EventType, MailboxFacts, MessageFacts, derived_id},
@@ -402,7 +401,7 @@ fn spool(
                 checksum: *blake3::hash(&[]).as_bytes(),
                 chunks: 1,
             };
-            add_blob(tenant, &blob, chunk::encode(&[], Compression::None, None), tx)?;
+            add_blob(tenant, &blob, chunk::encode(&[], chunk::Packing::None, None), tx)?;
         }
     }
     let mut message = SpoolMessage {

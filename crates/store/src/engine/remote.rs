@@ -8,12 +8,21 @@ use tokio::sync::{broadcast, watch};
 
 use super::{Engine, StoreError};
 use crate::{
-    blob::BlobError, feed::Committed, key::Key, open::FORMAT, propose::ProposeError, queue::Queue,
-    read::ReadError, shared::Core,
+    blob::BlobError,
+    feed::Committed,
+    key::Key,
+    open::format::{FORMAT, FORMAT_4},
+    propose::ProposeError,
+    queue::Queue,
+    read::ReadError,
+    shared::Core,
 };
 
 /// The format of the records. The engine stores this number, and refuses another one.
 pub const RECORD_FORMAT: u32 = FORMAT;
+
+/// The oldest format that is read without a conversion.
+pub const OLDEST_RECORD_FORMAT: u32 = FORMAT_4;
 
 /// Commands with longer keys are rejected. An index of PostgreSQL takes about 2,700 bytes.
 pub const MAX_KEY_BYTES: usize = 2600;

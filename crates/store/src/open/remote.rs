@@ -4,7 +4,8 @@
 use std::{fs, io, path::Path, time::Instant};
 
 use super::{
-    FORMAT_TITLE, Layout, OpenError, OpenReport, Opened, REMOTE_FORMAT, accepted_loss::AcceptedLoss, lost,
+    FORMAT_TITLE, Layout, OpenError, OpenReport, Opened, accepted_loss::AcceptedLoss, format::REMOTE_FORMAT,
+    lost,
 };
 use crate::{
     disk,

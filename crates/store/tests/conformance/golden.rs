@@ -131,7 +131,7 @@ fn the_store_of_the_previous_version_is_converted() {
     assert_eq!(subscribed.unwrap().len(), 6);
     drop(store);
     let format = fs::read_to_string(dir.path().join("format")).unwrap();
-    assert_eq!(format, "angarium store format 4\n");
+    assert_eq!(format, "angarium store format 5\n");
     assert!(!dir.path().join("upgrade").exists());
     let (store, _) = Store::open(dir.path(), options()).unwrap();
     assert_eq!(dump(&store), rows);

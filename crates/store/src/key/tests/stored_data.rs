@@ -16,7 +16,7 @@ use crate::{
         Key, KeyPart, KeyRange, Keyspace, Table, TableId, access, all_tables, blob, collection, directory,
         filter, once, outbound, outbox, spool, tenant, trail, webhook,
     },
-    open::FORMAT,
+    open::format::{FORMAT, FORMAT_4},
     options::Options,
     record::{Record, trail::TrailEvent},
     store::Store,
@@ -29,16 +29,22 @@ struct StoredData {
 }
 
 static STORED: LazyLock<StoredData> = LazyLock::new(|| {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/stored/format-{FORMAT}"));
     let mut stored = StoredData {
         rows: Vec::new(),
         swept_uploads: 0,
     };
 
-    for entry in fs::read_dir(directory).expect("the current format has no stored data") {
-        let path = entry.unwrap().path();
-        if path.extension().is_some_and(|extension| extension == "gz") {
-            stored.add(&path);
+    // These have the same records.
+    for format in FORMAT_4..=FORMAT {
+        let directory = format!(
+            "{}/../../tests/stored/format-{format}",
+            env!("CARGO_MANIFEST_DIR")
+        );
+        for entry in fs::read_dir(directory).expect("a format has no stored data") {
+            let path = entry.unwrap().path();
+            if path.extension().is_some_and(|extension| extension == "gz") {
+                stored.add(&path);
+            }
         }
     }
     stored

@@ -1,0 +1,253 @@
+//! Stores the base64 in a chunk decoded. zstd shrinks base64 nearly as much, but takes several times as long.
+//!
+//! A *run* is a series of whole lines of base64 that have no padding and the same width, a multiple of four. Such lines and their
+//! decoded bytes map one to one, so a chunk comes back exactly, and nothing here has to know MIME. All else is *text*.
+//!
+//! [`Layout`] in postcard encoding · the text · the decoded bytes of all runs
+//!
+//! The text and the decoded bytes are each compressed if, and only if, they are shorter than the runs say.
+
+use std::{borrow::Cow, sync::LazyLock};
+
+use base64::Engine as _;
+use memchr::memchr;
+use serde::{Deserialize, Serialize};
+
+use super::compression::{compress, decompress};
+
+/// A shorter run is not worth its entry, and stays text.
+const MIN_RUN_BYTES: usize = 1024;
+
+/// Mail programs write 60 to 76 characters, and SMTP allows 998.
+const WIDTHS: std::ops::RangeInclusive<usize> = 32..=996;
+
+/// Lines are converted in blocks of about this size, which stay in the processor's first cache.
+const BLOCK_BYTES: usize = 4096;
+
+/// Most attachments are compressed already. A sample of this size tells.
+const SAMPLE_BYTES: usize = 4096;
+
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+static BASE64: LazyLock<base64::engine::Simd> =
+    LazyLock::new(|| base64::engine::Simd::standard(base64::engine::general_purpose::NO_PAD));
+
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+static BASE64: LazyLock<base64::engine::GeneralPurpose> =
+    LazyLock::new(|| base64::engine::general_purpose::STANDARD_NO_PAD);
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Layout {
+    runs: Vec<Run>,
+    stored_text_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Run {
+    /// Bytes of text since the end of the previous run.
+    text_before: usize,
+    /// Without the line end.
+    width: usize,
+    lines: usize,
+    line_end: LineEnd,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum LineEnd {
+    CrLf,
+    Lf,
+}
+
+impl LineEnd {
+    const fn bytes(self) -> &'static [u8] {
+        match self {
+            Self::CrLf => b"\r\n",
+            Self::Lf => b"\n",
+        }
+    }
+}
+
+impl Run {
+    const fn line_bytes(&self) -> usize {
+        self.width + self.line_end.bytes().len()
+    }
+
+    const fn decoded_line_bytes(&self) -> usize {
+        self.width / 4 * 3
+    }
+
+    const fn lines_in_block(&self) -> usize {
+        BLOCK_BYTES / self.width
+    }
+}
+
+/// The stored form of a chunk's content; `None` if it has no run.
+pub(super) fn pack(raw: &[u8], level: i32) -> Option<Vec<u8>> {
+    let mut runs = Vec::new();
+    let mut text = Vec::new();
+    let mut decoded = Vec::new();
+    let mut after_last_run = raw;
+    let mut rest = raw;
+
+    while let Some(line_feed) = memchr(b'\n', rest) {
+        let (line, after_line) = rest.split_at(line_feed + 1);
+        let Some(mut run) = run_beginning_with(line) else {
+            rest = after_line;
+            continue;
+        };
+
+        let decoded_before = decoded.len();
+        let examined = decode_lines(rest, &mut run, &mut decoded);
+        let run_bytes = run.lines * run.line_bytes();
+        if run_bytes < MIN_RUN_BYTES {
+            // No line is examined twice, whatever a sender makes up.
+            decoded.truncate(decoded_before);
+            rest = rest.get(examined..)?;
+            continue;
+        }
+
+        run.text_before = after_last_run.len() - rest.len();
+        text.extend_from_slice(after_last_run.get(..run.text_before)?);
+        runs.push(run);
+        rest = rest.get(run_bytes..)?;
+        after_last_run = rest;
+    }
+    if runs.is_empty() {
+        return None;
+    }
+    text.extend_from_slice(after_last_run);
+
+    let text = compress(&text, level).unwrap_or(text);
+    let decoded = compress_if_promising(&decoded, level).unwrap_or(decoded);
+    let layout = Layout {
+        runs,
+        stored_text_bytes: text.len(),
+    };
+    Some([postcard::to_allocvec(&layout).ok()?, text, decoded].concat())
+}
+
+/// An empty run for lines like this one, if it is base64.
+fn run_beginning_with(line: &[u8]) -> Option<Run> {
+    let line_end = if line.ends_with(b"\r\n") {
+        LineEnd::CrLf
+    } else {
+        LineEnd::Lf
+    };
+    let content = line.strip_suffix(line_end.bytes())?;
+    let width = content.len();
+
+    let run = Run {
+        text_before: 0,
+        width,
+        lines: 0,
+        line_end,
+    };
+    (WIDTHS.contains(&width) && width.is_multiple_of(4) && is_base64(content)).then_some(run)
+}
+
+fn is_base64(text: &[u8]) -> bool {
+    text.iter()
+        .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'))
+}
+
+/// Adds the lines at the beginning of `raw` to a run, as far as they fit it. Returns how many bytes were examined.
+fn decode_lines(raw: &[u8], run: &mut Run, decoded: &mut Vec<u8>) -> usize {
+    let mut block = Vec::with_capacity(BLOCK_BYTES);
+    let mut examined = 0;
+    decoded.reserve(raw.len() / 4 * 3);
+
+    for lines in raw.chunks(run.lines_in_block() * run.line_bytes()) {
+        block.clear();
+        for line in lines.chunks_exact(run.line_bytes()) {
+            let Some(content) = line.strip_suffix(run.line_end.bytes()) else {
+                break;
+            };
+            block.extend_from_slice(content);
+            examined += line.len();
+        }
+
+        let valid_lines = decode_block(&block, run.width, decoded);
+        run.lines += valid_lines;
+        if valid_lines < run.lines_in_block() {
+            break;
+        }
+    }
+    examined
+}
+
+/// Decodes lines without line ends, up to the first that is not base64. Returns their number.
+fn decode_block(block: &[u8], width: usize, decoded: &mut Vec<u8>) -> usize {
+    let before = decoded.len();
+    if BASE64.decode_vec(block, decoded).is_ok() {
+        return block.len() / width;
+    }
+    decoded.truncate(before);
+
+    let valid_lines = block.chunks(width).take_while(|line| is_base64(line)).count();
+    let (valid, _) = block.split_at(valid_lines * width);
+    if BASE64.decode_vec(valid, decoded).is_err() {
+        decoded.truncate(before);
+        return 0;
+    }
+    valid_lines
+}
+
+/// The sample is from the middle, because the head of a compressed file often is not compressed.
+fn compress_if_promising(decoded: &[u8], level: i32) -> Option<Vec<u8>> {
+    let middle = decoded.len() / 2;
+    if let Some(sample) = decoded.get(middle..middle + SAMPLE_BYTES) {
+        compress(sample, level)?;
+    }
+    compress(decoded, level)
+}
+
+/// The content of a chunk of `length` bytes; `None` if the parts do not add up to that.
+pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
+    let (layout, parts) = postcard::take_from_bytes::<Layout>(packed).ok()?;
+    let (text, decoded) = parts.split_at_checked(layout.stored_text_bytes)?;
+
+    let mut text_bytes = length;
+    let mut decoded_bytes = 0;
+    for run in &layout.runs {
+        if !WIDTHS.contains(&run.width) || !run.width.is_multiple_of(4) {
+            return None;
+        }
+        text_bytes = text_bytes.checked_sub(run.lines.checked_mul(run.line_bytes())?)?;
+        decoded_bytes += run.lines * run.decoded_line_bytes();
+    }
+    let text = expand(text, text_bytes)?;
+    let decoded = expand(decoded, decoded_bytes)?;
+
+    let mut raw = Vec::with_capacity(length);
+    let mut text = &*text;
+    let mut decoded = &*decoded;
+    for run in &layout.runs {
+        raw.extend_from_slice(text.split_off(..run.text_before)?);
+        let of_run = decoded.split_off(..run.lines * run.decoded_line_bytes())?;
+        encode_lines(of_run, run, &mut raw)?;
+    }
+    raw.extend_from_slice(text);
+    Some(raw)
+}
+
+fn expand(stored: &[u8], length: usize) -> Option<Cow<'_, [u8]>> {
+    if stored.len() == length {
+        return Some(Cow::Borrowed(stored));
+    }
+    let raw = decompress(stored, length)?;
+    (raw.len() == length).then_some(Cow::Owned(raw))
+}
+
+fn encode_lines(decoded: &[u8], run: &Run, raw: &mut Vec<u8>) -> Option<()> {
+    let mut block = [0; BLOCK_BYTES];
+    for lines in decoded.chunks(run.lines_in_block() * run.decoded_line_bytes()) {
+        let encoded_bytes = BASE64.encode_slice(lines, &mut block).ok()?;
+        for line in block.get(..encoded_bytes)?.chunks(run.width) {
+            raw.extend_from_slice(line);
+            raw.extend_from_slice(run.line_end.bytes());
+        }
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests;
