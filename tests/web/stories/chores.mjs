@@ -14,8 +14,9 @@ const WITHOUT_FORM = {
   'is about the program, or needs a stopped server': ['adopt', 'check config', 'check upgrade', 'cluster try', 'cluster recover', 'completion', 'man', 'restore', 'salvage', 'sendmail', 'serve', 'setup', 'shell', 'web'],
   'takes files of the machine': ['account export', 'archive export', 'backup verify', 'collection export', 'collection import file', 'filter learn', 'filter score', 'import', 'mailbox export', 'mailbox import imap', 'mailbox import maildir', 'mailbox import mbox'],
   'would give a web session the keys to all mail': ['cluster init', 'cluster join', 'cluster remove', 'cluster token', 'encryption enable', 'encryption extend', 'encryption recover', 'encryption recovery-key', 'encryption rotate'],
-  'only diagnoses': ['filter explain', 'filter signals', 'mailbox list', 'trace', 'trace smtp', 'whatif'],
-  'is a form of the app': ['account openpgp publish', 'collection refresh', 'event add', 'event change'],
+  'may delete the mail of another server, and has no route': ['bucket clean'],
+  'only diagnoses': ['filter explain', 'filter signals', 'mailbox list', 'top', 'trace', 'trace smtp', 'whatif'],
+  'is a form of the app': ['account openpgp publish', 'account openpgp remove', 'collection refresh', 'event add', 'event change'],
 };
 
 /** Uses the forms of the console, and notes which commands they have run and what they have said. */
@@ -352,7 +353,9 @@ story('every chore of the manual has a form, which answers with a sentence', asy
   const manual = commandsOfManual(routes);
   const reads = routes.filter(({ method }) => method === 'GET').map(({ command }) => command);
   const left = manual.filter((command) => !admin.commands.has(command) && !reads.includes(command));
-  assert.deepEqual(left, Object.values(WITHOUT_FORM).flat().sort());
+  const excused = Object.values(WITHOUT_FORM).flat();
+  assert.deepEqual(left.filter((command) => !excused.includes(command)), [], 'these have no form');
+  assert.deepEqual(excused.filter((command) => !left.includes(command)), [], 'these need no excuse');
 
   const commands = manual.filter((command) => command.includes(' ')).join('|');
   const ofTheShell = new RegExp(`^Done|--\\w|\`|iB\\b|\\dZ\\b|\\b\\d+[dh]\\b|\\w{26}|[^.]$|\\b(${commands})\\b`);
