@@ -12,7 +12,9 @@ import threading
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 from nameserver import A, serve_dns  # noqa: E402
 
-# Some servers take only a name for their smart host.
+# Stalwart sends no mail to a loopback address, so the next server also has this one. RFC 5737 reserves it.
+SINK_ADDRESS = "192.0.2.25"
+# mox takes only a name for its smart host.
 SINK_RECORDS = {("sink.test", A): socket.inet_aton("127.0.0.1")}
 
 
@@ -23,6 +25,7 @@ def enter_namespace():
         os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.orig_argv[1:]])
 
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    subprocess.run(["ip", "address", "add", SINK_ADDRESS, "dev", "lo"], check=True)
 
 
 def start_name_server(records):

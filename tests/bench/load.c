@@ -8,6 +8,7 @@
  *   -A USER:PASSWORD    -f SENDER    -r RECIPIENT    -u USERS: %d in -A and -r stands for a number below this
  *   -k MESSAGES of a connection    -P uses PIPELINING    -S uses STARTTLS
  *   -m connects from many networks within 127.0.0.0/8, for a server that limits each
+ *   -a ADDRESS of this machine on which the sink listens instead
  *
  * It prints "ok=OPERATIONS rate=PER_SECOND p99_ms=LATENCY". Any refusal or lost connection ends it with the exit code 1. */
 
@@ -35,6 +36,7 @@ static long total;
 static double seconds;
 static bool pipelining, has_many_sources;
 static const char *recipient = "u%d@bench.test", *sender = "sender@peer.test", *credentials, *operation = "";
+static const char *sink_address = "127.0.0.1";
 static SSL_CTX *tls;
 
 static void require(bool condition, const char *what) {
@@ -328,6 +330,7 @@ static void run_sink(void) {
     struct epoll_event events[256];
     set_option(listener, SOL_SOCKET, SO_REUSEADDR);
     set_option(listener, IPPROTO_TCP, TCP_NODELAY);
+    address.sin_addr.s_addr = inet_addr(sink_address);
     require(!bind(listener, (void *)&address, sizeof address) && !listen(listener, 4096), "cannot listen");
     watch(listener, EPOLLIN, NULL);
     for (; !is_over(); begun = finished) {
@@ -449,7 +452,7 @@ static void run_threads(void *(*run)(void *)) {
 }
 
 int main(int count, char **arguments) {
-    for (int option; (option = getopt(count, arguments, "s:n:D:l:A:f:r:u:k:o:PSm")) != -1;) {
+    for (int option; (option = getopt(count, arguments, "s:n:D:l:A:f:r:u:k:o:a:PSm")) != -1;) {
         switch (option) {
         case 's': sessions = atoi(optarg); break;
         case 'n': total = atol(optarg); break;
@@ -461,6 +464,7 @@ int main(int count, char **arguments) {
         case 'u': users = atoi(optarg); break;
         case 'k': per_connection = atoi(optarg); break;
         case 'o': operation = optarg; break;
+        case 'a': sink_address = optarg; break;
         case 'm': has_many_sources = true; break;
         case 'P': pipelining = true; break;
         case 'S':

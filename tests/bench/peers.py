@@ -3,6 +3,8 @@
 Postfix and Dovecot are as Debian installs them. Stalwart and mox ask the DNS and listen on the standard ports, so they need `isolate`.
 """
 
+import base64
+import hashlib
 import imaplib
 import os
 import pwd
@@ -13,8 +15,9 @@ import subprocess
 
 import isolation
 import mox
+import stalwart
 from nameserver import MX, A, domain
-from servers import HERE, PEER_PORT, SINK_PORT, USERS, MeasuredServer, wait_for_port
+from servers import HERE, PEER_PORT, SINK_PORT, USERS, MeasuredServer, until, wait_for_port
 
 OWNER = pwd.getpwnam("nobody")
 CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mx.bench.test -keyout key.pem -out certificate.pem"
@@ -84,7 +87,7 @@ class Dovecot(Peer):
 
 
 class GivenProgram(MeasuredServer):
-    """A server whose program is named on the command line. Subclasses have `command`, and a `start` that calls `serve`."""
+    """A server whose program is named on the command line. Subclasses have `create`, `command` and `add_accounts`."""
 
     # They refuse a short one.
     password = "plum-kettle-orbit-47"
@@ -92,6 +95,17 @@ class GivenProgram(MeasuredServer):
     def __init__(self, variant=None):
         self.variant = variant
         self.program = None
+
+    def start(self):
+        subprocess.run(CERTIFICATE.split(), cwd=self.directory, check=True, capture_output=True)
+        self.watchers = []
+        self.create()
+        self.serve()
+        try:
+            self.add_accounts()
+        except BaseException:
+            self.stop()
+            raise
 
     def serve(self):
         with (self.directory / "log").open("a") as log:
@@ -111,6 +125,15 @@ class GivenProgram(MeasuredServer):
     def memory_mib(self, kind="Pss"):
         summaries = [(process / "smaps_rollup").read_text() for process, _ in self.processes()]
         return sum(int(re.search(rf"{kind}: +(\d+)", summary)[1]) for summary in summaries) / 1024
+
+    def delivered(self):
+        """The sessions stay open, as those of users do. Without one, mox would open an account's database for each message."""
+        if not self.watchers:
+            self.watchers = [imaplib.IMAP4("127.0.0.1", self.ports["imap"]) for _ in USERS]
+            for session, user in zip(self.watchers, USERS):
+                session.login(user, self.password)
+        replies = [session.status("INBOX", "(MESSAGES)")[1][0] for session in self.watchers]
+        return sum(int(re.search(rb"MESSAGES (\d+)", reply)[1]) for reply in replies)
 
 
 class Mox(GivenProgram):
@@ -134,21 +157,59 @@ class Mox(GivenProgram):
     def command(self):
         return [*self.installation.command, "serve"]
 
-    def start(self):
-        subprocess.run(CERTIFICATE.split(), cwd=self.directory, check=True, capture_output=True)
+    def create(self):
         self.installation = mox.Installation(self.program, self.directory)
         self.installation.create()
         signatures = ["rsa"] if self.variant == "signing" else []
         self.installation.configure(USERS, signatures=signatures, has_filter=False, sink_port=SINK_PORT, sink_has_tls=False, log_level="error")
-        self.serve()
+
+    def add_accounts(self):
         self.installation.set_passwords(USERS, self.password)
-        self.watchers = []
+
+
+class Stalwart(GivenProgram):
+    name, ports = "Stalwart", {"mx": 25, "submission": 587, "imap": 143, "pop3": 110, "web": stalwart.WEB_PORT}
+    sink_address = isolation.SINK_ADDRESS
+    SYNCS = stalwart.SYNCS
+    QUEUE = "Stalwart sends each message on a new connection, 50 at once."
+    INDEX = "Stalwart indexes all mail in the background as it arrives, which counts in its CPU time but not in its rate."
+    SEARCH = "Stalwart has built its index before the first search. Angarium builds it after the first search."
+    NOTES = {
+        "intake": ["Stalwart queues each message, and a Sieve script of the account discards it."],
+        "delivery": [INDEX],
+        "relay": [QUEUE],
+        "signing": [QUEUE],
+        "commands": ["Stalwart verifies the password at each login, so it has a fast hash here. With its default, each costs an Argon2id hash."],
+        "listing": [SEARCH],
+        "jmap": [SEARCH],
+        "small": ["Stalwart has the default sizes of its caches, and no spam filter, web interface or tables of networks."],
+    }
+
+    def command(self):
+        return self.installation.command()
+
+    def create(self):
+        # Mail for a domain of its own is not relayed.
+        domain = "other.test" if self.variant == "relay" else "bench.test"
+        signatures = ["rsa"] if self.variant == "signing" else []
+        self.installation = stalwart.Installation(self.program, self.directory)
+        self.installation.create(["first.conf", "unchecked.conf"], domain=domain, signatures=signatures, sink_port=SINK_PORT, log_level="warn")
+
+    def add_accounts(self):
+        fast_hash = "{SHA256}" + base64.b64encode(hashlib.sha256(self.password.encode()).digest()).decode()
+        stalwart.add_accounts(USERS, self.password if self.variant == "argon2id" else fast_hash)
+        if self.variant == "discard":
+            for user in USERS:
+                stalwart.activate_script(f"{user}:{self.password}", b"discard;\r\n")
+
+    def settle(self, seconds=0.25):
+        """Its queue and its indexer can pause with work left."""
+        super().settle(seconds)
+        until("an empty queue", lambda: not stalwart.has_queued_mail(), 600)
+        stalwart.wait_for_tasks("IndexDocument")
+        return super().settle()
 
     def delivered(self):
-        """The sessions stay open, as those of users do. Without one, mox would open an account's database for each message."""
-        if not self.watchers:
-            self.watchers = [imaplib.IMAP4("127.0.0.1", self.ports["imap"]) for _ in USERS]
-            for session, user in zip(self.watchers, USERS):
-                session.login(user, self.password)
-        replies = [session.status("INBOX", "(MESSAGES)")[1][0] for session in self.watchers]
-        return sum(int(re.search(rb"MESSAGES (\d+)", reply)[1]) for reply in replies)
+        """Asking for the mailboxes while they fill would slow it down."""
+        until("an empty queue", lambda: not stalwart.has_queued_mail(), 600)
+        return super().delivered()

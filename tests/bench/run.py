@@ -36,19 +36,19 @@ import push
 import smtp
 import syncs
 import web
-from peers import Dovecot, GivenProgram, Mox, Postfix, isolate
+from peers import Dovecot, GivenProgram, Mox, Postfix, Stalwart, isolate
 from servers import HERE, Angarium
 
 # Columns: the function, the settings of Angarium, and the servers that it is compared with.
 BENCHMARKS = [
-    (smtp.intake, smtp.DISCARD, [Postfix("discard")]),
-    (smtp.delivery, [], [Postfix("maildir"), Mox()]),
-    (smtp.relay, smtp.RELAY, [Postfix("relay"), Mox()]),
-    (smtp.signing, smtp.SMART_HOST, [Mox("signing")]),
+    (smtp.intake, smtp.DISCARD, [Postfix("discard"), Stalwart("discard")]),
+    (smtp.delivery, [], [Postfix("maildir"), Stalwart(), Mox()]),
+    (smtp.relay, smtp.RELAY, [Postfix("relay"), Stalwart("relay"), Mox()]),
+    (smtp.signing, smtp.SMART_HOST, [Stalwart("signing"), Mox("signing")]),
     (smtp.busy, smtp.DISCARD, []),
-    (imap.commands, [], [Dovecot("sdbox"), Dovecot("maildir"), Mox()]),
-    (imap.listing, [], [Dovecot("sdbox"), Mox()]),
-    (jmap.jmap, [], []),
+    (imap.commands, [], [Dovecot("sdbox"), Dovecot("maildir"), Stalwart(), Mox()]),
+    (imap.listing, [], [Dovecot("sdbox"), Stalwart(), Mox()]),
+    (jmap.jmap, [], [Stalwart()]),
     (logins.logins, [], []),
     (logins.hashing, ["auth.remember=0s"], []),
     (inbound.checks, inbound.SETTINGS, [inbound.Rspamd()]),
@@ -57,8 +57,8 @@ BENCHMARKS = [
 ]
 # These run one round only: they vary little, or take minutes.
 SINGLE = [
-    (syncs.syncs, [], [Postfix("maildir"), Dovecot("sdbox"), Mox()]),
-    (memory.small, [], [Mox()]),
+    (syncs.syncs, [], [Postfix("maildir"), Dovecot("sdbox"), Stalwart(), Mox()]),
+    (memory.small, [], [Stalwart("argon2id"), Mox()]),
     (memory.idle, [], []),
     (memory.memory, web.SETTINGS, []),
     (memory_limit.limited, memory_limit.SETTINGS, []),
@@ -155,7 +155,9 @@ def run_benchmark(row, options):
 
 def day_options(options):
     """The loaded sites are kept beside the tables."""
-    values = {"--stalwart": options.stalwart, "--mox": options.mox, "--state": options.state and options.state.resolve() / "day"}
+    values = {"--stalwart": options.stalwart, "--stalwart-rules": options.stalwart_rules, "--mox": options.mox}
+    if options.state:
+        values["--state"] = options.state.resolve() / "day"
     return "".join(f" {name} {shlex.quote(str(value))}" for name, value in values.items() if value)
 
 
@@ -175,6 +177,7 @@ def main():
     parser.add_argument("--skip", nargs="+", choices=rows, default=[], metavar="NAME", help="leave these out")
     parser.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="compare with this build instead of other servers")
     parser.add_argument("--stalwart", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of Stalwart")
+    parser.add_argument("--stalwart-rules", type=os.path.abspath, metavar="FILE", help="its spam-filter-rules.json.gz, for the day")
     parser.add_argument("--mox", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of mox")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--state", type=pathlib.Path, metavar="DIRECTORY", help="keep temporary files and tables there, and continue an earlier run")

@@ -86,10 +86,10 @@ def percentile(values, percent):
     return values[len(values) * percent // 100]
 
 
-def wait_for_port(port):
+def wait_for_port(port, address="127.0.0.1"):
     for _ in range(6000):
         with contextlib.suppress(ConnectionRefusedError):
-            return socket.create_connection(("127.0.0.1", port)).close()
+            return socket.create_connection((address, port)).close()
         time.sleep(0.01)
     raise TimeoutError(f"nothing listens on port {port}")
 
@@ -100,6 +100,7 @@ class MeasuredServer:
     password = PASSWORD
     # Options that the load generator always needs for this server.
     load_options = ""
+    sink_address = "127.0.0.1"
     # What the server syncs, and by the name of a benchmark what else a reader of its table has to know.
     SYNCS = None
     NOTES = {}

@@ -59,8 +59,8 @@ def delivery(server, seconds=2 * SECONDS):
 
 
 def pass_on(server, listener, count, options=""):
-    sink = Load("sink", SINK_PORT, f"-n {count} -D 600")
-    wait_for_port(SINK_PORT)
+    sink = Load("sink", SINK_PORT, f"-n {count} -D 600 -a {server.sink_address}")
+    wait_for_port(SINK_PORT, server.sink_address)
     before, started = server.settle(), time.monotonic()
     server.load("smtp", listener, f"-s 50 -n {count} {options}").result()
     assert sink.result()["ok"] == count

@@ -39,6 +39,7 @@ from mox_site import Mox
 from peer import Postfix
 from plan import Plan
 from sites import Angarium, run
+from stalwart_site import Stalwart
 
 HERE = pathlib.Path(__file__).resolve().parent
 SITES = ["angarium", "before", "postfix", "stalwart", "mox"]
@@ -126,6 +127,8 @@ def chosen_sites(options):
     if options.before:
         sites.append(Angarium("before", options.before, options.setting))
     sites.append(Postfix())
+    if options.stalwart:
+        sites.append(Stalwart(options.stalwart, options.stalwart_rules))
     if options.mox:
         sites.append(Mox(options.mox))
 
@@ -164,7 +167,8 @@ def compare(sites, options):
     if failed := [site.name for site in sites if site.name not in results]:
         sys.exit(f"failed: {'; '.join(failed)}")
     if options.chart:
-        options.chart.write_text("\n".join(chart({name: report.medians(rounds) for name, rounds in results.items()})))
+        medians = {name: report.medians(rounds) for name, rounds in results.items()}
+        options.chart.write_text("\n".join(chart(medians, [site.UNSYNCED for site in sites if site.UNSYNCED])))
 
 
 def main():
@@ -174,6 +178,7 @@ def main():
     other.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="compare with this build instead of the other servers")
     other.add_argument("--alone", action="store_true", help="measure only Angarium")
     parser.add_argument("--stalwart", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of Stalwart")
+    parser.add_argument("--stalwart-rules", type=os.path.abspath, metavar="FILE", help="its spam-filter-rules.json.gz")
     parser.add_argument("--mox", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of mox")
     parser.add_argument("--sites", nargs="+", choices=SITES, metavar="NAME", help=f"only these: {' '.join(SITES)}")
     parser.add_argument("--load-only", action="store_true", help="load the sites into --state, and measure nothing")
@@ -188,6 +193,8 @@ def main():
     parser.add_argument("--chart", type=pathlib.Path, metavar="FILE.svg", help="draw the figures of all sites")
     parser.add_argument("--state", metavar="DIRECTORY", help="keep the mail and the loaded sites there; other users must be able to enter")
     options = parser.parse_args()
+    if options.stalwart and not options.stalwart_rules:
+        parser.error("--stalwart needs --stalwart-rules: without them its spam filter gives no score")
     sites = chosen_sites(options)
     for key in set(options.sites or []) - {site.key for site in sites}:
         parser.error(f"the site {key} needs --{key} PROGRAM")

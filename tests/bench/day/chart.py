@@ -27,7 +27,7 @@ SUBTITLE = "Shorter is better. Times in ms are the 99th percentile."
 TEXT, OURS, THEIRS = "#737b86", "#2f81f7", "#8b949e"
 COLUMNS = 3
 # In pixels: the room for the names of the sites, a panel, its longest bar, the room for the titles, and a row.
-LEFT, PANEL, LONGEST_BAR, TOP, ROW = 180, 200, 135, 56, 17
+LEFT, PANEL, LONGEST_BAR, TOP, ROW = 180, 200, 135, 72, 17
 
 
 def text(x, y, content, attributes=""):
@@ -52,8 +52,8 @@ def panel(x, y, title, values):
         yield text(x + length + 5, top + 11, number(value), style(site))
 
 
-def chart(figures):
-    """`figures` has the medians of each site."""
+def chart(figures, remarks):
+    """`figures` has the medians of each site. The remarks go below the title."""
     panel_height = ROW * (len(figures) + 2)
     width = LEFT + PANEL * COLUMNS
     height = TOP + panel_height * len(PANELS) // COLUMNS
@@ -63,6 +63,7 @@ def chart(figures):
     yield f"<title>{TITLE}</title>"
     yield text(4, 18, TITLE, 'font-size="16" font-weight="600"')
     yield text(4, 38, SUBTITLE)
+    yield text(4, 55, " ".join(remarks))
 
     for place, (name, title) in enumerate(PANELS.items()):
         line, column = divmod(place, COLUMNS)

@@ -7,10 +7,13 @@ import re
 import ssl
 import time
 
+from isolation import SINK_ADDRESS
 from network import HOSTNAME, IMAP_PORT, MX_PORT, SINK_PORT, SUBMISSION_PORT
 
 # Some servers refuse a short one.
 PASSWORD = "plum-kettle-orbit-47"
+# With the cost that OWASP recommends, and that Angarium and Stalwart use.
+PASSWORD_HASH = "$argon2id$v=19$m=19456,t=2,p=1$YSBkYXkgb2YgbWFpbC4uLg$t6W666ZvpgXq1k9aMiPczQ9HT0zNYC/qcbAyctog94s"
 
 
 def tls_context(side):
@@ -161,7 +164,7 @@ class Sink:
         self.tls.num_tickets = 0
 
     def listen(self):
-        return asyncio.start_server(self.serve, "127.0.0.1", SINK_PORT, limit=1 << 26)
+        return asyncio.start_server(self.serve, ["127.0.0.1", SINK_ADDRESS], SINK_PORT, limit=1 << 26)
 
     async def serve(self, reader, writer):
         # A site may keep its connection until after the day.

@@ -6,13 +6,11 @@ import re
 import shutil
 import subprocess
 
-from clients import PASSWORD
+from clients import PASSWORD, PASSWORD_HASH
 from corpus import new_rsa_key
 from sites import Site, fingerprint, run
 
 CONFIGURATION = pathlib.Path(__file__).resolve().parents[1] / "peers" / "day"
-# Of the password of the clients, with the cost that OWASP recommends and Angarium uses.
-PASSWORD_HASH = "{ARGON2ID}$argon2id$v=19$m=19456,t=2,p=1$YSBkYXkgb2YgbWFpbC4uLg$t6W666ZvpgXq1k9aMiPczQ9HT0zNYC/qcbAyctog94s"
 INOTIFY_LIMIT = pathlib.Path("/proc/sys/fs/inotify/max_user_instances")
 REDIS_PORT, CONTROLLER_PORT = 6379, 11334
 # These modules of rspamd ask services on the Internet, or download lists.
@@ -28,6 +26,7 @@ class Postfix(Site):
     VERDICT = rb"BAYES_(HAM|SPAM)"
     ERRORS = r"(Error|Fatal|Panic|Warning|fatal|warning):|status=(deferred|bounced)"
     NOTES = ["Postfix and Dovecot sync mail before they accept it. Dovecot has its default mail_fsync=optimized, and does not sync flags."]
+    UNSYNCED = "Dovecot does not sync flags."
 
     def __init__(self):
         self.stamp = fingerprint(CONFIGURATION / "dovecot.conf")
@@ -48,7 +47,7 @@ class Postfix(Site):
 
     def template(self, name):
         # Loading is not measured, and is faster without hashes.
-        password = f"{{PLAIN}}{PASSWORD}" if self.is_new else PASSWORD_HASH
+        password = f"{{PLAIN}}{PASSWORD}" if self.is_new else f"{{ARGON2ID}}{PASSWORD_HASH}"
         return (CONFIGURATION / name).read_text().replace("@directory@", str(self.directory)).replace("@hash@", password)
 
     @contextlib.contextmanager

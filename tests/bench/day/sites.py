@@ -36,6 +36,9 @@ class Site:
     `ERRORS`, which matches the lines of its logs that tell of trouble; `NOTES`, which say what it syncs and how it differs.
     """
 
+    # What the chart has to say, if the site answers before something is on the disk.
+    UNSYNCED = ""
+
     @contextlib.contextmanager
     def running(self, directory, plan, memory=None):
         """An empty directory becomes a new site."""

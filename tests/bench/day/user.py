@@ -9,7 +9,7 @@ import time
 from clients import Imap
 
 LIST_FIELDS = "From To Cc Subject Date Message-ID References In-Reply-To Content-Type"
-CHECK_FIELDS = "Authentication-Results X-Angarium-Filter X-Spamd-Result X-Mox-Reason"
+CHECK_FIELDS = "Authentication-Results X-Angarium-Filter X-Spamd-Result X-Mox-Reason X-Spam-Result"
 
 
 def literal_of(response):
