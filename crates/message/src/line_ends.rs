@@ -20,6 +20,34 @@ pub fn normalize(text: &[u8]) -> Cow<'_, [u8]> {
     repaired
 }
 
+/// The length of a beginning of `text` that has only CRLF as line ends, and no dot after one. It ends inside a line, and may be
+/// shorter than it could be. Finding it takes a fraction of the time that it takes to visit each line.
+pub fn regular_beginning(text: &[u8]) -> usize {
+    const BLOCK: usize = 128;
+
+    // A caller that visits many empty lines would otherwise have all of them scanned for each.
+    if matches!(text.first(), Some(b'\r' | b'\n')) {
+        return 0;
+    }
+
+    let mut length = 0;
+    while let Some(block) = text.get(length..).and_then(<[u8]>::first_chunk::<{ BLOCK + 1 }>) {
+        // Without a branch, so that the compiler uses vector instructions.
+        let mut is_irregular = false;
+        for (byte, next) in block.iter().zip(&block[1..]) {
+            is_irregular |= ((*byte == b'\r') != (*next == b'\n')) | ((*byte == b'\n') & (*next == b'.'));
+        }
+        if is_irregular {
+            break;
+        }
+        length += BLOCK;
+    }
+
+    let (regular, _) = text.split_at(length);
+    let last_in_line = regular.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n'));
+    last_in_line.map_or(0, |position| position + 1)
+}
+
 /// Repairs a message that is fed to it in chunks of any size.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LineEnds {
@@ -102,6 +130,15 @@ impl LineEnds {
     fn pass_regular_lines(&mut self, chunk: &[u8]) -> usize {
         let mut rest = chunk;
         while self.returns == 0 {
+            // In the header each line is visited, to find the empty one.
+            if self.is_in_body && self.position != Position::AfterBareLineFeed {
+                let (regular, after) = rest.split_at(regular_beginning(rest));
+                if !regular.is_empty() {
+                    self.position = Position::InLine;
+                }
+                rest = after;
+            }
+
             let (text, end) = rest.split_at(memchr2(b'\r', b'\n', rest).unwrap_or(rest.len()));
             if !text.is_empty() {
                 self.position = Position::InLine;
@@ -158,6 +195,35 @@ mod tests {
             }
             line_ends.finish(&mut repaired);
             assert_eq!(String::from_utf8_lossy(&repaired), expected, "{text:?} by {size}");
+        }
+    }
+
+    #[test]
+    fn a_regular_beginning_ends_before_each_irregularity() {
+        let line = "a line of text\r\n";
+        let text = line.repeat(40);
+        assert_eq!(regular_beginning(text.as_bytes()), 510);
+
+        for position in 0..text.len() {
+            for irregular in ["x\n", "\rx", "\r\n."] {
+                let changed = [&text[..position], irregular, &text[position..]].concat();
+                assert!(
+                    regular_beginning(changed.as_bytes()) <= position + 1,
+                    "{changed:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn line_ends_are_repaired_anywhere_in_a_long_body() {
+        for position in 0..300 {
+            let (before, after) = ("x".repeat(position), "a line\r\n".repeat(40));
+            for end in ["\n", "\r", "\r\r\n", "\n\r"] {
+                let text = format!("A: b\r\n\r\n{before}{end}{after}");
+                let expected = format!("A: b\r\n\r\n{before}\r\n{after}");
+                assert_eq!(String::from_utf8_lossy(&normalize(text.as_bytes())), expected);
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use memchr::memchr2;
+use message::line_ends::regular_beginning;
 
 /// Where in a line the next octet of a message is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -43,6 +44,7 @@ impl LinePosition {
         let (mut at, mut has_bare_line_end, mut has_ended) = (0, false, false);
         while !has_ended {
             if *self == Self::Middle {
+                at += regular_beginning(input.get(at..).unwrap_or_default());
                 let rest = input.get(at..).unwrap_or_default();
                 at += memchr2(b'\r', b'\n', rest).unwrap_or(rest.len());
             }
@@ -104,6 +106,52 @@ impl LinePosition {
             consumed: at,
             has_bare_line_end,
             has_ended,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The text, the bytes that were consumed, and whether there was a bare line end.
+    fn read_in_pieces(input: &[u8], size: usize) -> (Vec<u8>, usize, bool) {
+        let mut position = LinePosition::default();
+        let mut whole = (Vec::new(), 0, false);
+        for piece in input.chunks(size) {
+            let text = position.read(&Bytes::copy_from_slice(piece), true);
+            whole.0.extend_from_slice(&text.octets);
+            whole.1 += text.consumed;
+            whole.2 |= text.has_bare_line_end;
+            if text.has_ended {
+                break;
+            }
+        }
+        whole
+    }
+
+    #[test]
+    fn a_long_text_is_read_as_it_is_byte_by_byte() {
+        let lines = "a line\r\n".repeat(20);
+        for length in 0..270 {
+            for middle in [
+                "\r\n.\r\n",
+                "\r\n..",
+                "\n.\n",
+                "\n.\r\n",
+                "\r\n.\n",
+                "\r.\r",
+                "\n..",
+                "\r\r\n",
+            ] {
+                let input = format!("{}{middle}{lines}.\r\nQUIT{lines}", "x".repeat(length));
+                let input = input.as_bytes();
+                assert_eq!(
+                    read_in_pieces(input, input.len()),
+                    read_in_pieces(input, 1),
+                    "{length} {middle:?}"
+                );
+            }
         }
     }
 }
