@@ -44,7 +44,8 @@ fn is_enabled(view: &View, model: ModelKey) -> Result<bool, Problem> {
 
 /// The first octets of a message. Blocks.
 fn beginning(store: &Store, tenant: TenantId, blob: &BlobRef, limit: usize) -> Result<Vec<u8>, Problem> {
-    let (reader, mut octets) = (store.blob_reader(tenant, blob), Vec::new());
+    let reader = store.blob_reader(tenant, blob);
+    let mut octets = Vec::with_capacity(blob.octets.min(limit as u64) as usize);
     for number in 0..blob.chunks {
         if octets.len() >= limit {
             break;

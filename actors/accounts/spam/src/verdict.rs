@@ -103,6 +103,7 @@ impl SpamFilter {
             .map_err(|_| Problem::failed("the classifier panicked"))
         } else {
             let (filter, blob, budget) = (self.clone(), blob.clone(), config.queue.filter_cache);
+            let known = text.map(|text| text.get(..MAX_MESSAGE_OCTETS).unwrap_or(text).to_vec());
             let judge = move |store: &Store| -> Result<_, Problem> {
                 let classifier = filter.classifier(store, model, budget)?;
                 if classifier.account.is_none() && classifier.server.is_none() {
@@ -112,7 +113,10 @@ impl SpamFilter {
                     return Ok(Verdict::of(&classifier, sample));
                 }
 
-                let message = beginning(store, model.tenant, &blob, MAX_MESSAGE_OCTETS)?;
+                let message = match known {
+                    Some(message) => message,
+                    None => beginning(store, model.tenant, &blob, MAX_MESSAGE_OCTETS)?,
+                };
                 let sample = sample.get_or_init(|| Sample::of(&message, is_author_proven));
                 Ok(Verdict::of(&classifier, sample))
             };
