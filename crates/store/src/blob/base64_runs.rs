@@ -80,8 +80,8 @@ impl Run {
     }
 }
 
-/// The stored form of a chunk's content; `None` if it has no run.
-pub(super) fn pack(raw: &[u8], level: i32) -> Option<Vec<u8>> {
+/// The three parts of the stored form of a chunk's content; `None` if it has no run.
+pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
     let mut runs = Vec::new();
     let mut text = Vec::new();
     let mut decoded = Vec::new();
@@ -122,7 +122,7 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<Vec<u8>> {
         runs,
         stored_text_bytes: text.len(),
     };
-    Some([postcard::to_allocvec(&layout).ok()?, text, decoded].concat())
+    Some([postcard::to_allocvec(&layout).ok()?, text, decoded])
 }
 
 /// An empty run for lines like this one, if it is base64.

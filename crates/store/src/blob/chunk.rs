@@ -57,16 +57,16 @@ impl Packing {
 /// The stored form of a chunk.
 pub(crate) fn encode(raw: &[u8], packing: Packing, cipher: Option<(&BlobCipher, ChunkAddress)>) -> Bytes {
     if let Packing::Base64AndZstd(level) = packing
-        && let Some(packed) = base64_runs::pack(raw, level)
+        && let Some([layout, text, decoded]) = base64_runs::pack(raw, level)
     {
-        return assemble(METHOD_BASE64, raw.len(), &packed, cipher);
+        return assemble(METHOD_BASE64, raw.len(), &[&layout, &text, &decoded], cipher);
     }
     if let Packing::Zstd(level) | Packing::Base64AndZstd(level) = packing
         && let Some(packed) = compress(raw, level)
     {
-        return assemble(METHOD_ZSTD, raw.len(), &packed, cipher);
+        return assemble(METHOD_ZSTD, raw.len(), &[&packed], cipher);
     }
-    assemble(METHOD_STORED, raw.len(), raw, cipher)
+    assemble(METHOD_STORED, raw.len(), &[raw], cipher)
 }
 
 /// Whether a stored chunk is intact, has content, and is not encrypted.
@@ -90,15 +90,16 @@ pub(crate) fn encrypt(
     Ok(assemble(
         method,
         length,
-        &stored.slice(HEAD_OCTETS..),
+        &[&stored.slice(HEAD_OCTETS..)],
         Some((&cipher, address)),
     ))
 }
 
-fn assemble(method: u8, length: usize, body: &[u8], cipher: Option<(&BlobCipher, ChunkAddress)>) -> Bytes {
+fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCipher, ChunkAddress)>) -> Bytes {
     let (flag, added) = cipher.map_or((0, 0), |_| (ENCRYPTED, ADDED_OCTETS));
+    let body_bytes: usize = body.iter().map(|part| part.len()).sum();
     // No spare capacity: the memtable keeps this allocation, and counts only its length.
-    let mut stored = Vec::with_capacity(HEAD_OCTETS + body.len() + added);
+    let mut stored = Vec::with_capacity(HEAD_OCTETS + body_bytes + added);
     stored.extend_from_slice(&[VERSION, method | flag]);
     // A chunk has at most 256 KiB.
     stored.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
@@ -109,11 +110,17 @@ fn assemble(method: u8, length: usize, body: &[u8], cipher: Option<(&BlobCipher,
             for (octet, other) in nonce.iter_mut().zip(number.to_be_bytes()) {
                 *octet ^= other;
             }
-            cipher
-                .key
-                .encrypt(nonce, &context(&stored, address), body, &mut stored);
+            let context = context(&stored, address);
+            match body {
+                [whole] => cipher.key.encrypt(nonce, &context, whole, &mut stored),
+                parts => cipher.key.encrypt(nonce, &context, &parts.concat(), &mut stored),
+            }
         }
-        None => stored.extend_from_slice(body),
+        None => {
+            for part in body {
+                stored.extend_from_slice(part);
+            }
+        }
     }
     let checksum = checksum(&stored).to_be_bytes();
     if let Some(place) = stored.get_mut(CHECKSUM_OFFSET..HEAD_OCTETS) {

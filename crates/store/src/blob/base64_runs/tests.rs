@@ -3,6 +3,10 @@ use proptest::prelude::*;
 
 use super::*;
 
+fn pack(raw: &[u8], level: i32) -> Option<Vec<u8>> {
+    super::pack(raw, level).map(|parts| parts.concat())
+}
+
 fn noise(length: usize) -> Vec<u8> {
     let mut bytes = vec![0; length];
     blake3::Hasher::new().finalize_xof().fill(&mut bytes);
