@@ -7,6 +7,7 @@
  *   -s SESSIONS    -n OPERATIONS in total    -D SECONDS    -l OCTETS of a message
  *   -A USER:PASSWORD    -f SENDER    -r RECIPIENT    -u USERS: %d in -A and -r stands for a number below this
  *   -k MESSAGES of a connection    -P uses PIPELINING    -S uses STARTTLS
+ *   -b sends random base64, as of a compressed file, instead of words
  *   -m connects from many networks within 127.0.0.0/8, for a server that limits each
  *   -a ADDRESS of this machine on which the sink listens instead
  *
@@ -34,7 +35,7 @@ static struct sockaddr_in address = {.sin_family = AF_INET};
 static int sessions = 1, users = 1, size = 4096, per_connection;
 static long total;
 static double seconds;
-static bool pipelining, has_many_sources;
+static bool pipelining, is_attachment, has_many_sources;
 static const char *recipient = "u%d@bench.test", *sender = "sender@peer.test", *credentials, *operation = "";
 static const char *sink_address = "127.0.0.1";
 static SSL_CTX *tls;
@@ -106,12 +107,21 @@ static void report(void) {
     printf("ok=%ld rate=%.1f p99_ms=%.3f\n", finished, finished / (last_finished - started), latencies[samples * 99 / 100] * 1e3);
 }
 
-/* Messages: each has its own header, and all have the same body of random words. */
+/* Messages: each has its own header, and all have the same random body. */
 
 static struct iovec body;
 
-static void make_body(const char *end) {
-    char *text = malloc(size + 256);
+static int write_base64(char *text) {
+    const char *alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    int length = 0;
+    while (length < size - 400) {
+        for (int column = 0; column < 76; column++) text[length++] = alphabet[random() % 64];
+        length += sprintf(text + length, "\r\n");
+    }
+    return length;
+}
+
+static int write_words(char *text) {
     int length = 0, line = 0;
     for (uint32_t random = 12345; length < size - 400;) {
         random = random * 1664525 + 1013904223;
@@ -123,15 +133,22 @@ static void make_body(const char *end) {
         length += sprintf(text + length, is_full ? "\r\n" : " ");
         if (is_full) line = length;
     }
+    return length;
+}
+
+static void make_body(const char *end) {
+    char *text = malloc(size + 256);
+    int length = is_attachment ? write_base64(text) : write_words(text);
     body = (struct iovec){text, length + sprintf(text + length, "\r\n%s", end)};
 }
 
 static int make_header(char *header, long number, const char *to) {
+    const char *type = is_attachment ? "application/zip\r\nContent-Transfer-Encoding: base64" : "text/plain; charset=utf-8";
     return sprintf(header,
                    "Message-ID: <%lx.%lx@peer.test>\r\nDate: Mon, 24 Nov 2025 10:11:12 +0000\r\nFrom: Bench Sender <%s>\r\n"
                    "To: Bench User <%s>\r\nSubject: load test message number %ld\r\nMIME-Version: 1.0\r\n"
-                   "Content-Type: text/plain; charset=utf-8\r\nX-Pad: %080d\r\n\r\n",
-                   (long)(started * 1e6), number, sender, to, number, 0);
+                   "Content-Type: %s\r\nX-Pad: %080d\r\n\r\n",
+                   (long)(started * 1e6), number, sender, to, number, type, 0);
 }
 
 /* Writes the name of a user, and returns the password, which follows it after a NUL. */
@@ -452,7 +469,7 @@ static void run_threads(void *(*run)(void *)) {
 }
 
 int main(int count, char **arguments) {
-    for (int option; (option = getopt(count, arguments, "s:n:D:l:A:f:r:u:k:o:a:PSm")) != -1;) {
+    for (int option; (option = getopt(count, arguments, "s:n:D:l:A:f:r:u:k:o:a:PSbm")) != -1;) {
         switch (option) {
         case 's': sessions = atoi(optarg); break;
         case 'n': total = atol(optarg); break;
@@ -465,6 +482,7 @@ int main(int count, char **arguments) {
         case 'k': per_connection = atoi(optarg); break;
         case 'o': operation = optarg; break;
         case 'a': sink_address = optarg; break;
+        case 'b': is_attachment = true; break;
         case 'm': has_many_sources = true; break;
         case 'P': pipelining = true; break;
         case 'S':

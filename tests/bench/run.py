@@ -43,6 +43,7 @@ from servers import HERE, Angarium
 BENCHMARKS = [
     (smtp.intake, smtp.DISCARD, [Postfix("discard"), Stalwart("discard")]),
     (smtp.delivery, [], [Postfix("maildir"), Stalwart(), Mox()]),
+    (smtp.attachments, [], [Postfix("maildir"), Stalwart(), Mox()]),
     (smtp.relay, smtp.RELAY, [Postfix("relay"), Stalwart("relay"), Mox()]),
     (smtp.signing, smtp.SMART_HOST, [Stalwart("signing"), Mox("signing")]),
     (smtp.busy, smtp.DISCARD, []),

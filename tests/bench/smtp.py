@@ -47,15 +47,20 @@ def intake(server):
         yield f"sessions: 50, {name}, messages/s", server.send(f"-s 50 -D {SECONDS} {options}")["rate"]
 
 
-def delivery(server, seconds=2 * SECONDS):
+def delivery(server, seconds=2 * SECONDS, options="-s 50"):
     stored = server.delivered()
     before, started = server.settle(), time.monotonic()
-    count = server.load("smtp", "mx", f"-s 50 -D {seconds}").result()["ok"]
+    count = server.load("smtp", "mx", f"{options} -D {seconds}").result()["ok"]
     while server.delivered() < stored + count:
         assert time.monotonic() < started + seconds + 120, "mail was not delivered"
         time.sleep(0.05)
     yield "accepted and in the mailbox, messages/s", count / (time.monotonic() - started)
     yield "CPU time of a message, ms", (server.settle() - before) / count
+
+
+def attachments(server):
+    """Messages of 1 MB, each a compressed file in base64."""
+    return delivery(server, options="-s 8 -l 1000000 -b")
 
 
 def pass_on(server, listener, count, options=""):
