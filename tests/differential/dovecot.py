@@ -73,8 +73,11 @@ class Dovecot:
     def listens(self) -> bool:
         if self.process.poll() is not None:
             raise SystemExit("Dovecot did not start")
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", self.ports["pop3"])) == 0
+        for port in self.ports.values():
+            with socket.socket() as probe:
+                if probe.connect_ex(("127.0.0.1", port)) != 0:
+                    return False
+        return True
 
     def end(self) -> None:
         self.process.terminate()

@@ -75,6 +75,11 @@ def make_certificate(directory: pathlib.Path) -> None:
         subprocess.run(f"{request} {options}".split(), cwd=directory, check=True, capture_output=True)
 
 
+def is_open(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
 class Provider:
     """A running Dovecot. `settings` let Angarium reach and trust it. `directory` is created, and its parent is opened to all."""
 
@@ -96,14 +101,15 @@ class Provider:
 
     def listens(self) -> bool:
         assert self.process.poll() is None, "Dovecot did not start"
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", self.ports["pop3"])) == 0
+        return all(is_open(port) for port in self.ports.values())
 
     def end(self) -> None:
         """Kills all of its processes, which also ends their connections."""
         if self.process.poll() is None:
             os.killpg(self.process.pid, 9)
             self.process.wait()
+        # Its children hold the listening sockets too, and may die later. A restart would take their ports for its own.
+        until("the ports of Dovecot are closed", lambda: not any(is_open(port) for port in self.ports.values()))
 
     def host(self, listener: str = "imaps") -> str:
         """The argument of `fetch add`."""
