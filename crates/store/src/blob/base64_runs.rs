@@ -10,7 +10,7 @@
 use std::{borrow::Cow, sync::LazyLock};
 
 use base64::Engine as _;
-use memchr::memchr;
+use memchr::{memchr, memmem};
 use serde::{Deserialize, Serialize};
 
 use super::compression::{compress, decompress};
@@ -26,6 +26,9 @@ const BLOCK_BYTES: usize = 4096;
 
 /// Most attachments are compressed already. A sample of this size tells.
 const SAMPLE_BYTES: usize = 4096;
+
+/// So many bytes of a compressed file occur twice only if the file does.
+const PROBE_BYTES: usize = 32;
 
 #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 static BASE64: LazyLock<base64::engine::Simd> =
@@ -134,14 +137,16 @@ fn run_beginning_with(line: &[u8]) -> Option<Run> {
     };
     let content = line.strip_suffix(line_end.bytes())?;
     let width = content.len();
+    if !WIDTHS.contains(&width) || !width.is_multiple_of(4) || !is_base64(content) {
+        return None;
+    }
 
-    let run = Run {
+    Some(Run {
         text_before: 0,
         width,
         lines: 0,
         line_end,
-    };
-    (WIDTHS.contains(&width) && width.is_multiple_of(4) && is_base64(content)).then_some(run)
+    })
 }
 
 fn is_base64(text: &[u8]) -> bool {
@@ -194,10 +199,20 @@ fn decode_block(block: &[u8], width: usize, decoded: &mut Vec<u8>) -> usize {
 /// The sample is from the middle, because the head of a compressed file often is not compressed.
 fn compress_if_promising(decoded: &[u8], level: i32) -> Option<Vec<u8>> {
     let middle = decoded.len() / 2;
-    if let Some(sample) = decoded.get(middle..middle + SAMPLE_BYTES) {
-        compress(sample, level)?;
+    if let Some(sample) = decoded.get(middle..middle + SAMPLE_BYTES)
+        && compress(sample, level).is_none()
+        && !is_repeated(sample, decoded)
+    {
+        return None;
     }
     compress(decoded, level)
+}
+
+/// A long conversation has the same logo many times, and one sample is too short to show that.
+fn is_repeated(sample: &[u8], decoded: &[u8]) -> bool {
+    sample
+        .first_chunk::<PROBE_BYTES>()
+        .is_some_and(|probe| memmem::find_iter(decoded, probe).nth(1).is_some())
 }
 
 /// The content of a chunk of `length` bytes; `None` if the parts do not add up to that.

@@ -27,7 +27,7 @@ pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
         }
         let (_, compressor) = kept.as_mut()?;
 
-        // What does not fit did not save enough.
+        // zstd fails when the buffer is full, and then the result would not have been short enough.
         let limit = raw.len() - raw.len() / MIN_SAVING_PART;
         let mut packed = Vec::with_capacity(limit);
         compressor.compress_to_buffer(raw, &mut packed).ok()?;

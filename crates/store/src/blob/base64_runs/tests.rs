@@ -50,6 +50,16 @@ fn the_lines_of_mail_programs_are_runs() {
 }
 
 #[test]
+fn a_compressed_file_that_is_attached_many_times_is_stored_once() {
+    for file_bytes in [5_000, 20_000, 45_000] {
+        let raw = with_attachment(&lines(&noise(file_bytes), 76, "\r\n")).repeat(4);
+        let packed = pack(&raw, 1).unwrap();
+        assert!(packed.len() < file_bytes + 1000, "{file_bytes}: {}", packed.len());
+        assert!(unpack(&packed, raw.len()).unwrap() == raw);
+    }
+}
+
+#[test]
 fn other_lines_stay_text() {
     let content = noise(30_000);
     for width in [28, 75, 1000] {
