@@ -84,6 +84,9 @@ def an_interrupted_restore_is_not_served_and_can_be_repeated(postgres):
 def a_database_of_the_first_schema_opens(postgres):
     url = postgres.create("stored")
     postgres.sql(gzip.decompress((STORED / "postgres-1.sql.gz").read_bytes()).decode(), "stored")
+    check_upgrade = Node(PROGRAM, url).command("check", "upgrade")
+    assert "make a backup first" in subprocess.check_output(check_upgrade, text=True)
+
     with Node(PROGRAM, url).start() as node:
         _, [(_, small), (_, large)] = node.inbox(2)
         assert small.endswith(b"Subject: small\r\n\r\ntext\r\n") and large.count(b"a line\r\n") == 50_000
@@ -91,6 +94,7 @@ def a_database_of_the_first_schema_opens(postgres):
         node.inbox(3)
         assert node.shell("check", "store")["findings"] == []
     assert postgres.sql("SELECT record_format FROM angarium.shard", "stored") == "5"
+    assert "backup" not in subprocess.check_output(check_upgrade, text=True)
 
 
 def a_database_with_decoded_attachments_opens(postgres):

@@ -271,6 +271,11 @@ def base64_is_decoded_only_when_all_nodes_can_read_that(postgres):
         assert ask("SELECT record_format FROM angarium.shard") == "5"
         assert is_sound(node)
 
+        # The earlier version returns after a long silence.
+        ask("INSERT INTO angarium.node VALUES (999, '127.0.0.1:1', 1, now() + '1 minute', '{\"stage\": \"Running\"}')")
+        until("the warning", lambda: "runs an earlier version" in str(node.shell("shard", "list")["problems"]))
+        until("base64 stays as it is", lambda: decoded_chunks() == decoded_chunks())
+
 
 def wrong_databases_are_refused(postgres):
     with Site(postgres) as site, Site(postgres) as other:

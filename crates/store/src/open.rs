@@ -326,6 +326,7 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
         && format != Some(newest)
     {
         layout.write_format(newest)?;
+        tracing::info!(target: "angarium::store", format = newest, "converted the store; earlier versions no longer open it");
     }
     if loss.is_some() || options.backup_age.is_some() {
         advance_counters(&engine, options.backup_age.unwrap_or_default()).map_err(unreadable)?;

@@ -1,10 +1,11 @@
 //! What needs attention, for `shard list`, `today` and the alerts.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::atomic::Ordering::SeqCst};
 
 use membership::operations::ClusterConcern;
 use runtime::cluster::Cluster as _;
 use shards::{GRACE, MAIN, OtherNodes as _};
+use store::engine::remote::RECORD_FORMAT;
 
 use crate::{
     node::SharedNode,
@@ -154,6 +155,10 @@ fn of_member(node: &SharedNode, member: &Member) -> Option<ClusterConcern> {
         NodeStage::Running if !member.is_alive() => (
             "has ended without notice, or cannot reach the database".to_owned(),
             "Its shards have other owners. It is forgotten after an hour.",
+        ),
+        NodeStage::Running if report.store_format < RECORD_FORMAT && node.is_format_raised.load(SeqCst) => (
+            "runs an earlier version".to_owned(),
+            "Upgrade it. It cannot read mail that the others have stored while it was away.",
         ),
         NodeStage::Running if !node.others.is_reachable(member.number) => (
             format!("does not answer at {address}"),

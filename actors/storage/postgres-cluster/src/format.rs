@@ -1,6 +1,6 @@
 //! Begins to write the newest format of the store when all nodes can read it.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::SeqCst, time::Duration};
 
 use operation_schema::Problem;
 use store::engine::remote::RECORD_FORMAT;
@@ -17,17 +17,17 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// A node that has been silent for so long is not waited for.
 const GONE_AFTER: Duration = Duration::from_hours(1);
 
-pub(crate) async fn raise_when_all_are_upgraded(node: &SharedNode) {
-    let mut is_raised = false;
+/// Runs for ever. The raised format only keeps an older version from starting: one that was frozen or cut off can still return.
+pub(crate) async fn write_what_all_can_read(node: &SharedNode) {
     loop {
-        // They are asked once more afterwards: an older version may have started just before the database began to refuse it.
-        if are_all_upgraded(node) {
-            if is_raised {
-                node.node.store.allow_newest_format(true);
-                return;
-            }
+        let is_raised = node.is_format_raised.load(SeqCst);
+        // They are asked again after the raise: an older version may have started just before the database began to refuse it.
+        let are_upgraded = are_all_upgraded(node);
+        node.node.store.allow_newest_format(is_raised && are_upgraded);
+
+        if are_upgraded && !is_raised {
             match raise(node).await {
-                Ok(()) => is_raised = true,
+                Ok(()) => node.is_format_raised.store(true, SeqCst),
                 // The follower of the main shard reports an outage.
                 Err(error) => tracing::debug!(target: LOG, %error, "cannot raise the format of the database"),
             }

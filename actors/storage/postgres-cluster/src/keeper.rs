@@ -74,7 +74,7 @@ impl Actor for Keeper {
 }
 
 async fn do_chores(node: SharedNode) {
-    tokio::join!(format::raise_when_all_are_upgraded(&node), clean_up(&node));
+    tokio::join!(format::write_what_all_can_read(&node), clean_up(&node));
 }
 
 async fn clean_up(node: &SharedNode) {

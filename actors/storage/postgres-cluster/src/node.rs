@@ -71,6 +71,8 @@ pub struct NodeParts {
     pub(crate) stage: Mutex<NodeStage>,
     /// Set while the leader ends its work, before it releases the main shard.
     pub(crate) is_handing_over: AtomicBool,
+    /// Whether this node knows that the database refuses the start of versions with an earlier store format.
+    pub(crate) is_format_raised: AtomicBool,
     /// When this node last was the leader, or could reach it.
     pub(crate) led_at: Mutex<Instant>,
     pub(crate) state: watch::Sender<NodeState>,

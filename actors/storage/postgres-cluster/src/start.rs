@@ -65,6 +65,7 @@ pub async fn start(mut node: Node, config: &Config) -> Result<SharedNode, Proble
         hostname: config.server.hostname.to_string(),
         stage: Mutex::new(NodeStage::Running),
         is_handing_over: AtomicBool::new(false),
+        is_format_raised: AtomicBool::new(false),
         led_at: Mutex::new(Instant::now()),
         state: watch::Sender::default(),
         share: watch::Sender::new(WorkShare::new(number, false, Vec::new())),

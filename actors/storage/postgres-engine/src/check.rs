@@ -45,6 +45,10 @@ impl StoreCheck {
         })
     }
 
+    fn is_main(&self, shard: &str) -> bool {
+        self.shards.first().is_some_and(|main| main == shard)
+    }
+
     async fn inspect(&mut self, shard: &str, connection: &Connection) -> Result<Vec<String>, DatabaseError> {
         let mut warnings = Vec::new();
         for risk in schema::check_durability(connection).await? {
@@ -52,6 +56,10 @@ impl StoreCheck {
         }
         if let Err(error) = require_writable(connection).await {
             warnings.push(format!("the database takes no mail: {error}"));
+        }
+        if self.is_main(shard) && schema::needs_conversion(connection).await? {
+            let warning = "this version will convert the store, which cannot be undone: make a backup first";
+            warnings.push(warning.to_owned());
         }
 
         let is_known = self.known_shards.iter().any(|known| known == shard);
@@ -76,7 +84,7 @@ impl StoreCheck {
         let sql = "SELECT cluster, name, commits, other_shards FROM shard";
         let row = connection.client.query_one(sql, &[]).await?;
         let cluster: String = row.try_get("cluster")?;
-        let is_main = self.shards.first().is_some_and(|main| main == shard);
+        let is_main = self.is_main(shard);
 
         // A store of one node, and a new shard, get their names at the start.
         let is_new = !is_known && row.try_get::<_, i64>("commits")? == 0;

@@ -94,9 +94,25 @@ pub(crate) async fn require_right_to_create(connection: &Connection) -> Result<(
 
 /// Makes versions that cannot read the newest format of the store refuse the database.
 pub(crate) async fn raise_format(connection: &Connection) -> Result<(), DatabaseError> {
-    let sql = "UPDATE shard SET record_format = $1 WHERE record_format < $1";
-    connection.query(sql, &[&RECORD_FORMAT.cast_signed()]).await?;
+    let sql = "UPDATE shard SET record_format = $1 WHERE record_format < $1 RETURNING record_format";
+    let raised = connection.query(sql, &[&RECORD_FORMAT.cast_signed()]).await?;
+    if !raised.is_empty() {
+        tracing::info!(target: "angarium::store", format = RECORD_FORMAT, "converted the store; earlier versions no longer open it");
+    }
     Ok(())
+}
+
+/// Whether the database has records, and this version would make earlier ones refuse it.
+pub(crate) async fn needs_conversion(connection: &Connection) -> Result<bool, DatabaseError> {
+    match version(connection).await? {
+        0 => Ok(false),
+        version if version < MIGRATIONS.len() => Ok(true),
+        _ => {
+            let sql = "SELECT FROM shard WHERE record_format < $1";
+            let older = connection.query(sql, &[&RECORD_FORMAT.cast_signed()]).await?;
+            Ok(!older.is_empty())
+        }
+    }
 }
 
 /// Each migration is one transaction. The caller has the lock.

@@ -7,7 +7,7 @@ pub(crate) const ENCRYPTED_FORMAT: u32 = 1005;
 /// The same for a store that also [seals](crate::sealing) its records.
 pub(crate) const SEALED_FORMAT: u32 = 1105;
 
-/// Lacks only chunks with decoded base64, so nothing but its number is converted.
+/// The same as today's, but without decoded base64 in chunks. Its conversion only writes the new number.
 pub(crate) const FORMAT_4: u32 = 4;
 const ENCRYPTED_FORMAT_4: u32 = 1004;
 const SEALED_FORMAT_4: u32 = 1104;
