@@ -353,15 +353,20 @@ impl<'r> StoredBlock<'r> {
     fn find(&self, column: usize, key: &TextKey, pattern: &str, found: &mut SlotSet) -> Option<()> {
         let finder = memmem::Finder::new(pattern);
         let all_words = key.searched(str::from_utf8(self.section(1 + 2 * column)?).ok()?);
+
         // The rest of the words, from the space before one, and where the list of that word begins.
-        let (mut words, mut list) = (all_words.as_bytes(), 0);
+        let mut words = all_words.as_bytes();
+        let mut list = 0;
         while let Some(at) = finder.find(words) {
             let (before, rest) = words.split_at_checked(at + 1)?;
-            let lists = self.section(2 + 2 * column)?.get(list..)?;
-            let mut starts = [0].into_iter().chain(memchr_iter(0, lists).map(|end| end + 1));
-            let start = starts.nth(memchr_iter(b' ', before).count().checked_sub(1)?)?;
-            found.insert_written(lists.get(start..)?);
-            (words, list) = (rest.get(memchr::memchr(b' ', rest)?..)?, list + starts.next()?);
+            let skipped_words = memchr_iter(b' ', before).count().checked_sub(1)?;
+            let lists = self.section(2 + 2 * column)?;
+
+            list += length_of_lists(lists.get(list..)?, skipped_words)?;
+            found.insert_written(lists.get(list..)?);
+
+            list += length_of_lists(lists.get(list..)?, 1)?;
+            words = rest.get(memchr::memchr(b' ', rest)?..)?;
         }
         Some(())
     }
@@ -374,6 +379,24 @@ impl<'r> StoredBlock<'r> {
         });
         section.as_deref()
     }
+}
+
+/// The bytes of the first `count` lists, each of which ends with 0. Most are so short that counting their ends is faster than visiting them.
+fn length_of_lists(lists: &[u8], mut count: usize) -> Option<usize> {
+    if count == 0 {
+        return Some(0);
+    }
+
+    let mut length = 0;
+    for block in lists.chunks(256) {
+        let ends = memchr_iter(0, block).count();
+        if ends >= count {
+            return Some(length + memchr_iter(0, block).nth(count - 1)? + 1);
+        }
+        count -= ends;
+        length += block.len();
+    }
+    None
 }
 
 /// What a block knows about some keys. By default nothing, like a block that is missing.

@@ -214,6 +214,28 @@ fn key() -> impl Strategy<Value = TextKey> {
     (select(scopes), "[abseé日 .:]{0,4}").prop_map(|(scope, key)| TextKey::new(scope, &key))
 }
 
+#[test]
+fn each_of_many_words_is_found_in_its_messages() {
+    let document = |number| Document::new(number, [0; 3], 0);
+    let mut block = Block::default();
+    for number in 0..512 {
+        let text = Text::of(format!("\r\nall own{number}x pair{}x", number / 2).as_bytes());
+        block.add(document(number), Some(&text));
+    }
+    let encoded = block.encode();
+    let stored = StoredBlock::open(|range| encoded.get(range).map(<[u8]>::to_vec)).unwrap();
+
+    let found = |word: &str| {
+        let matches = stored.search(&[TextKey::new(Scope::Body, word)]).unwrap();
+        Vec::from_iter((0..512).filter(|number| matches.get(document(*number), 0).unwrap()))
+    };
+    for number in 0..256 {
+        assert_eq!(found(&format!("own{number}x")), [number]);
+        assert_eq!(found(&format!("pair{number}x")), [2 * number, 2 * number + 1]);
+    }
+    assert_eq!(found("own").len(), 512);
+}
+
 proptest! {
     /// Some messages are removed from a block, and others added, with the same ids or not. Then it is damaged.
     #[test]
@@ -247,6 +269,16 @@ proptest! {
                 }
             }
         }
+    }
+
+    #[test]
+    fn ascii_is_folded_like_other_text(text in "[aZ. \t\r\n\u{7f}\u{a0}ü]{0,20}([a-c \n]{0,300}ü?){0,3}") {
+        let words = Vec::from_iter(text.split(text::is_space).map(|word| word.to_uppercase().replace('Ü', "U\u{308}")));
+        let mut expected = words.join(" ");
+        while expected.contains("  ") {
+            expected = expected.replace("  ", " ");
+        }
+        prop_assert_eq!(fold(&text), expected);
     }
 
     #[test]

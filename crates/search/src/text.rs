@@ -1,6 +1,6 @@
 //! The text of a message as a reader sees it: header fields, text parts and attached documents, decoded.
 
-use std::{borrow::Cow, convert::Infallible, ops::Range};
+use std::{borrow::Cow, convert::Infallible, ops::Range, sync::LazyLock};
 
 use icu_normalizer::DecomposingNormalizerBorrowed;
 use memchr::memmem;
@@ -315,14 +315,8 @@ pub fn fold(text: &str) -> String {
 fn add_folded(mut text: &str, out: &mut String) {
     out.reserve(text.len());
     while !text.is_empty() {
-        let (ascii, rest) = text.split_at(text.bytes().take_while(u8::is_ascii).count());
-        for byte in ascii.bytes() {
-            if byte.is_ascii_graphic() {
-                out.push(char::from(byte.to_ascii_uppercase()));
-            } else {
-                add_space(out);
-            }
-        }
+        let (ascii, rest) = text.split_at(ascii_length(text.as_bytes()));
+        add_folded_ascii(ascii, out);
 
         let (other, rest) = rest.split_at(rest.bytes().take_while(|byte| !byte.is_ascii()).count());
         for character in DecomposingNormalizerBorrowed::new_nfkd().normalize_iter(other.chars()) {
@@ -338,6 +332,39 @@ fn add_folded(mut text: &str, out: &mut String) {
             }
         }
         text = rest;
+    }
+}
+
+/// The length of the beginning that is ASCII.
+fn ascii_length(text: &[u8]) -> usize {
+    let (blocks, _) = text.as_chunks::<16>();
+    let in_blocks = 16 * blocks.iter().take_while(|block| block.is_ascii()).count();
+    let (_, rest) = text.split_at(in_blocks);
+    in_blocks + rest.iter().take_while(|byte| byte.is_ascii()).count()
+}
+
+/// Works in two passes that use vector instructions. A branch at the end of each word would take most of the time of a search.
+fn add_folded_ascii(ascii: &str, out: &mut String) {
+    static TWO_SPACES: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new("  "));
+
+    let folded = Vec::from_iter(ascii.bytes().map(fold_ascii));
+    let mut rest = str::from_utf8(&folded).unwrap_or_default();
+    while !rest.is_empty() {
+        if out.ends_with(' ') {
+            rest = rest.trim_start_matches(' ');
+        }
+        let length = TWO_SPACES.find(rest.as_bytes()).map_or(rest.len(), |at| at + 1);
+        let (words, after) = rest.split_at(length);
+        out.push_str(words);
+        rest = after;
+    }
+}
+
+const fn fold_ascii(byte: u8) -> u8 {
+    if byte.is_ascii_graphic() {
+        byte.to_ascii_uppercase()
+    } else {
+        b' '
     }
 }
 

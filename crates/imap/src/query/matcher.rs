@@ -91,15 +91,30 @@ impl Matcher {
 
     /// One for the messages that contain one text of each of these lists.
     pub fn of_alternatives(mailbox: MailboxRef, lists: Vec<Vec<TextKey>>) -> Self {
-        let (mut terms, mut texts) = (vec![Term::Flags(SystemFlags::NONE)], Vec::new());
-        for list in lists {
-            terms.extend([Term::Flags(SystemFlags::NONE), Term::Not]);
-            for text in list {
-                terms.extend([Term::Text(texts.len()), Term::Or]);
-                texts.push(text);
+        const ALWAYS: Term = Term::Flags(SystemFlags::NONE);
+
+        // Each term is tested for each message, so one text is one term.
+        let mut terms = Vec::new();
+        let mut texts = Vec::new();
+        for (position, list) in lists.into_iter().enumerate() {
+            if list.is_empty() {
+                terms.extend([ALWAYS, Term::Not]);
             }
-            terms.push(Term::And);
+            for (alternative, text) in list.into_iter().enumerate() {
+                terms.push(Term::Text(texts.len()));
+                texts.push(text);
+                if alternative > 0 {
+                    terms.push(Term::Or);
+                }
+            }
+            if position > 0 {
+                terms.push(Term::And);
+            }
         }
+        if terms.is_empty() {
+            terms.push(ALWAYS);
+        }
+
         Self::new(
             mailbox,
             Criteria {
