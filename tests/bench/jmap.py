@@ -115,6 +115,10 @@ def jmap(server):
         client.connect(server)
         cold.append(milliseconds(client.first_list))
     yield "the first list after a start, ms", statistics.median(cold)
+
+    # Angarium now builds its search index.
+    server.settle(2)
+    client.connect(server)
     yield "the first list again, ms", median(client.first_list)
 
     total = client.ids(calculateTotal=True)["total"]
@@ -151,6 +155,10 @@ def measure(server):
         cold.append(milliseconds(client.first_list))
     yield "the first list after a start, ms", statistics.median(cold)
     yield "memory that it takes (PSS), MiB", server.memory_mib() - before
+
+    # The first list has made the server build its search index. Meanwhile it closes the idle connection.
+    server.settle(3)
+    client = Client(server)
     yield "the first list again, ms", median(client.first_list)
     total = client.ids(calculateTotal=True)["total"]
     yield "50 ids at any position, ms", median(lambda: client.ids(position=random.randrange(total), calculateTotal=True))
@@ -177,12 +185,6 @@ def measure(server):
         return listed, milliseconds(client.request, ("Email/get", {"ids": ids[:1], "fetchAllBodyValues": True}))
 
     yield from zip(["Email/get of 50 for a list, ms", "Email/get of one with its text, ms"], map(statistics.median, zip(*(get() for _ in range(ROUNDS)))))
-    # The first search makes the server build its search index.
-    client.ids({"text": "e"})
-    time.sleep(2)
-    server.settle(3)
-    # The server has closed the idle connection meanwhile.
-    client = Client(server)
     words = [word for word in imap.WORDS if len(word) > 6]
     yield "search for three letters, ms", median(lambda: client.ids({"text": random.choice(words)[:3]}))
     yield "search for a word, ms", median(lambda: client.ids({"text": random.choice(words)}))

@@ -173,15 +173,14 @@ class Stalwart(GivenProgram):
     SYNCS = stalwart.SYNCS
     QUEUE = "Stalwart sends each message on a new connection, 50 at once."
     INDEX = "Stalwart indexes all mail in the background as it arrives, which counts in its CPU time but not in its rate."
-    SEARCH = "Stalwart has built its index before the first search. Angarium builds it after the first search."
     NOTES = {
         "intake": ["Stalwart queues each message, and a Sieve script of the account discards it."],
         "delivery": [INDEX],
         "relay": [QUEUE],
         "signing": [QUEUE],
         "commands": ["Stalwart verifies the password at each login, so it has a fast hash here. With its default, each costs an Argon2id hash."],
-        "listing": [SEARCH],
-        "jmap": [SEARCH],
+        "listing": ["Stalwart has built its index before the first search. Angarium builds it after the first search."],
+        "jmap": ["Both have built their index before the first search: Stalwart as the mail arrived, and Angarium after the first list."],
         "small": ["Stalwart has the default sizes of its caches, and no spam filter, web interface or tables of networks."],
     }
 

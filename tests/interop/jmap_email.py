@@ -4,13 +4,14 @@
 import email.message
 import email.policy
 import imaplib
+import pathlib
 import random
 import sys
 import tempfile
 import threading
 
 from jmap import Jmap
-from server import PASSWORD, Server, run_checks
+from server import PASSWORD, Server, run_checks, until
 
 SETTINGS = ["auth.argon2_memory=1MiB", "auth.scram_iterations=4096", "imap.max_message_size=2MiB", "smtp.max_message_size=2MiB"]
 # Larger than a chunk of the store.
@@ -102,9 +103,22 @@ def a_kill_loses_no_message(site):
     assert len(emails) == 400 and all(any(shown | move == shown for move in moves) for shown in emails)
 
 
+def a_large_mailbox_is_indexed_before_its_first_search(site):
+    user = site.user()
+    for _ in range(4):
+        user.add(b"Subject: many\r\n\r\nunsearched\r\n", 250)
+    site.server.end()
+    site.server = Server(site.program, site.directory, [], *SETTINGS)
+
+    User(site.server, user.address).call("Email/query", limit=1)
+    index = pathlib.Path(site.server.data, "search")
+    until("the index", lambda: any(b"UNSEARCHED" in block.read_bytes() for block in index.glob("*/0")))
+
+
 CHECKS = [
     a_draft_is_a_message_for_imap,
     a_kill_loses_no_message,
+    a_large_mailbox_is_indexed_before_its_first_search,
 ]
 
 with tempfile.TemporaryDirectory() as directory:

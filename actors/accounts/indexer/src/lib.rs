@@ -1,4 +1,4 @@
-//! The indexer: keeps the search index of the accounts that have searched up to date.
+//! The indexer: keeps the search index of the accounts that have searched, or use a webmail, up to date.
 //!
 //! Supervised by `/store` (permanent). Its death loses nothing: searches open the messages that are not in the index, and ask
 //! for an update again. It has no part in deliveries, and uses half of one thread at most.
@@ -105,9 +105,14 @@ impl SearchIndex {
 
     /// Asks for the messages of the mailbox's owner to be indexed.
     pub fn request_update(&self, mailbox: MailboxKey) {
-        let owner = (mailbox.tenant, mailbox.account);
+        self.request_update_of(mailbox.tenant, mailbox.account);
+    }
+
+    /// Asks for the messages of an account to be indexed.
+    pub fn request_update_of(&self, tenant: TenantId, account: AccountId) {
+        let owner = (tenant, account);
         if let Some(nodes) = &self.nodes
-            && let Some(holder) = nodes.other_holder(mailbox.account)
+            && let Some(holder) = nodes.other_holder(account)
         {
             return nodes.request_update(holder, owner);
         }
@@ -116,7 +121,7 @@ impl SearchIndex {
 }
 
 enum Msg {
-    /// A search has met messages that are not in the index.
+    /// A search has met messages that are not in the index, or one is expected.
     Update(Owner),
     /// Write the file that the function encodes.
     SaveEmails(Owner, Box<dyn FnOnce() -> io::Result<Vec<u8>> + Send>),

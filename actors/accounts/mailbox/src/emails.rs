@@ -34,6 +34,9 @@ use crate::views::ViewCache;
 const MIN_SAVED_ROWS: usize = 20_000;
 const MAX_UNSAVED_ROWS: usize = 5_000;
 
+/// Who lists so many messages gets a search index before the first search: a webmail has no copy of its own to search.
+const MIN_ROWS_FOR_SEARCH_INDEX: usize = 1_000;
+
 /// Locked during an update, so that many requests cause only one.
 #[derive(Default)]
 struct CachedIndex(Mutex<Option<Arc<EmailIndex>>>);
@@ -80,12 +83,19 @@ impl Emails {
 
         let snapshot = store.snapshot();
         let mailboxes = UserMailboxes::read(&snapshot, tenant, owner, user)?;
+        let is_first_list = cached.is_none();
         // Taken out, so that an error or a panic leaves nothing half changed.
         let old = cached
             .take()
             .or_else(|| EmailIndex::from_file(&files?.saved_emails(tenant, owner)?, &snapshot, &mailboxes));
         let mut index = EmailIndex::current(old, &snapshot, &mailboxes)?;
 
+        if let Some(files) = files
+            && is_first_list
+            && index.rows.len() >= MIN_ROWS_FOR_SEARCH_INDEX
+        {
+            files.request_update_of(tenant, owner);
+        }
         if let Some(files) = files
             && index.rows.len() >= MIN_SAVED_ROWS
             && index.unsaved >= MAX_UNSAVED_ROWS
