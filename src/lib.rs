@@ -4,6 +4,7 @@
 //! [`sources`] and [`certificate`] read the configuration and its files. [`log`], [`limits`], [`privileges`] and [`systemd`] set up
 //! the process, and [`handover`] connects it with the next one. [`mod@bench`] is the load generator, which shares [`client`] with the tests.
 
+mod allocator;
 pub mod bench;
 pub mod boot;
 pub mod certificate;

@@ -22,6 +22,7 @@ use tokio::{
 
 use super::{check, locked};
 use crate::{
+    allocator,
     boot::{Clock, Reloads, Server, Setup, add_account, open_store, options},
     handover::Inherited,
     limits, log, privileges,
@@ -78,6 +79,7 @@ impl Serve {
             clock: Clock::system(),
             inherited,
         };
+        runtime.spawn(allocator::release_free_memory());
         let served = runtime.block_on(serve(setup));
         // Do not wait for blocking reads whose results are not needed any more.
         runtime.shutdown_background();

@@ -1,0 +1,26 @@
+//! Gives free memory back to the system.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// Runs for ever. mimalloc itself releases memory only when more is freed later, so a quiet server would keep that of its last
+/// password hashes: 19 MiB for each.
+pub(crate) async fn release_free_memory() {
+    loop {
+        sleep(INTERVAL).await;
+        mimalloc::collect(true);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    /// With them, each thread has pages of 4 MiB for each size from 84 to 512 KiB. Chunks of messages come in all these sizes, and
+    /// leave most of such pages unused: a busy server takes half as much memory again.
+    #[test]
+    fn mimalloc_has_no_large_pages() {
+        assert_eq!(mimalloc::good_size(300 << 10), 300 << 10);
+    }
+}
