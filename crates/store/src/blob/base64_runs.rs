@@ -10,7 +10,7 @@
 use std::{borrow::Cow, sync::LazyLock};
 
 use base64::Engine as _;
-use memchr::{memchr, memmem};
+use memchr::memchr;
 use serde::{Deserialize, Serialize};
 
 use super::compression::{compress, decompress};
@@ -26,9 +26,6 @@ const BLOCK_BYTES: usize = 4096;
 
 /// Most attachments are compressed already. A sample of this size tells.
 const SAMPLE_BYTES: usize = 4096;
-
-/// So many bytes of a compressed file occur twice only if the file does.
-const PROBE_BYTES: usize = 32;
 
 #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 static BASE64: LazyLock<base64::engine::Simd> =
@@ -120,7 +117,11 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
     text.extend_from_slice(after_last_run);
 
     let text = compress(&text, level).unwrap_or(text);
-    let decoded = compress_if_promising(&decoded, level).unwrap_or(decoded);
+    // A sample speaks for one file only. Several may be of different kinds, or copies: a long conversation repeats its logos.
+    if runs.len() > 1 || !seems_compressed(&decoded, level) {
+        decoded = compress(&decoded, level).unwrap_or(decoded);
+    }
+
     let layout = Layout {
         runs,
         stored_text_bytes: text.len(),
@@ -197,22 +198,10 @@ fn decode_block(block: &[u8], width: usize, decoded: &mut Vec<u8>) -> usize {
 }
 
 /// The sample is from the middle, because the head of a compressed file often is not compressed.
-fn compress_if_promising(decoded: &[u8], level: i32) -> Option<Vec<u8>> {
-    let middle = decoded.len() / 2;
-    if let Some(sample) = decoded.get(middle..middle + SAMPLE_BYTES)
-        && compress(sample, level).is_none()
-        && !is_repeated(sample, decoded)
-    {
-        return None;
-    }
-    compress(decoded, level)
-}
-
-/// A long conversation has the same logo many times, and one sample is too short to show that.
-fn is_repeated(sample: &[u8], decoded: &[u8]) -> bool {
-    sample
-        .first_chunk::<PROBE_BYTES>()
-        .is_some_and(|probe| memmem::find_iter(decoded, probe).nth(1).is_some())
+fn seems_compressed(file: &[u8], level: i32) -> bool {
+    let middle = file.len() / 2;
+    file.get(middle..middle + SAMPLE_BYTES)
+        .is_some_and(|sample| compress(sample, level).is_none())
 }
 
 /// The content of a chunk of `length` bytes; `None` if the parts do not add up to that.

@@ -60,6 +60,26 @@ fn a_compressed_file_that_is_attached_many_times_is_stored_once() {
 }
 
 #[test]
+fn copies_are_found_between_other_files_and_at_the_end_of_a_chunk() {
+    let bytes = noise(80_000);
+    let (logo, others) = bytes.split_at(30_000);
+    let attached = |file: &[u8]| with_attachment(&lines(file, 76, "\r\n"));
+
+    for other_bytes in [2_000, 7_000, 50_000] {
+        let whole = [attached(logo), attached(&others[..other_bytes]), attached(logo)].concat();
+        for raw in [&whole[..], &whole[..whole.len() - 20_000], &whole[20_000..]] {
+            let packed = pack(raw, 1).unwrap();
+            assert!(
+                packed.len() < logo.len() + other_bytes + 1000,
+                "{other_bytes}: {}",
+                packed.len()
+            );
+            assert!(unpack(&packed, raw.len()).unwrap() == raw);
+        }
+    }
+}
+
+#[test]
 fn other_lines_stay_text() {
     let content = noise(30_000);
     for width in [28, 75, 1000] {
