@@ -107,10 +107,8 @@ def a_large_mailbox_is_indexed_before_its_first_search(site):
     user = site.user()
     for _ in range(4):
         user.add(b"Subject: many\r\n\r\nunsearched\r\n", 250)
-    site.server.end()
-    site.server = Server(site.program, site.directory, [], *SETTINGS)
+        user.call("Email/query", limit=1)
 
-    User(site.server, user.address).call("Email/query", limit=1)
     index = pathlib.Path(site.server.data, "search")
     until("the index", lambda: any(b"UNSEARCHED" in block.read_bytes() for block in index.glob("*/0")))
 

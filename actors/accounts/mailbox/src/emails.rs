@@ -83,7 +83,7 @@ impl Emails {
 
         let snapshot = store.snapshot();
         let mailboxes = UserMailboxes::read(&snapshot, tenant, owner, user)?;
-        let is_first_list = cached.is_none();
+        let rows_before = cached.as_ref().map_or(0, |index| index.rows.len());
         // Taken out, so that an error or a panic leaves nothing half changed.
         let old = cached
             .take()
@@ -91,7 +91,7 @@ impl Emails {
         let mut index = EmailIndex::current(old, &snapshot, &mailboxes)?;
 
         if let Some(files) = files
-            && is_first_list
+            && rows_before < MIN_ROWS_FOR_SEARCH_INDEX
             && index.rows.len() >= MIN_ROWS_FOR_SEARCH_INDEX
         {
             files.request_update_of(tenant, owner);
