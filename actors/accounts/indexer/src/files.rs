@@ -8,7 +8,10 @@ use std::{
     ops::Range,
     os::unix::fs::{DirBuilderExt, FileExt},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use message::TenantId;
@@ -32,6 +35,7 @@ pub(crate) struct IndexFiles {
     /// Has the key, if blocks are sealed.
     store: Store,
     pub(crate) opened: Arc<OpenedParts>,
+    has_reported: Arc<AtomicBool>,
 }
 
 impl IndexFiles {
@@ -40,7 +44,22 @@ impl IndexFiles {
             root: data.join("search").into(),
             store: store.clone(),
             opened: Arc::default(),
+            has_reported: Arc::default(),
         }
+    }
+
+    /// Logs a failure, but only the first since [`Self::report_again`]: each search tries again, and would fill the log.
+    pub(crate) fn report(&self, result: io::Result<()>) {
+        if let Err(why) = result
+            && !self.has_reported.swap(true, Ordering::Relaxed)
+        {
+            let directory = self.root.display();
+            tracing::warn!(target: "angarium::store", %why, %directory, "cannot update the search index");
+        }
+    }
+
+    pub(crate) fn report_again(&self) {
+        self.has_reported.store(false, Ordering::Relaxed);
     }
 
     /// The accounts that have an index.
@@ -103,7 +122,7 @@ impl IndexFiles {
         };
         if result.is_none() {
             tracing::info!(target: "angarium::store", file = %path.display(), "deleting a damaged or outdated block of the search index");
-            crate::report(self.remove(owner, block));
+            self.report(self.remove(owner, block));
         }
         result
     }

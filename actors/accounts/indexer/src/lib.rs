@@ -182,11 +182,10 @@ impl Actor for Indexer {
         match msg {
             Msg::Update(owner) => state.work.request(owner),
             Msg::SaveEmails(owner, encode) => {
-                report(
-                    state
-                        .run(move |_, _, files| files.write_emails(owner, &encode()?))
-                        .await?,
-                );
+                let written = state
+                    .run(move |_, _, files| files.write_emails(owner, &encode()?))
+                    .await?;
+                state.files.report(written);
             }
             Msg::Rebuild(owner, reply) => {
                 state.work.current.take_if(|update| update.owner == owner);
@@ -199,11 +198,14 @@ impl Actor for Indexer {
             }
             Msg::Round => {
                 state.round = ctx.after(INTERVAL, Msg::Round);
-                report(state.run(|work, _, files| work.begin_round(files)).await?);
+                state.files.report_again();
+                let begun = state.run(|work, _, files| work.begin_round(files)).await?;
+                state.files.report(begun);
             }
             Msg::Step => {
                 state.step = None;
-                report(state.run(Work::step).await?);
+                let stepped = state.run(Work::step).await?;
+                state.files.report(stepped);
             }
         }
         if state.step.is_none() && !state.work.is_done() {
@@ -229,13 +231,6 @@ impl State {
             .run(move || (task(&mut work, &store, &files), work))
             .await?;
         Ok(result)
-    }
-}
-
-/// The next round or search tries again.
-fn report(result: io::Result<()>) {
-    if let Err(why) = result {
-        tracing::warn!(target: "angarium::store", %why, "cannot update the search index");
     }
 }
 
