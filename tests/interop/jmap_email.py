@@ -11,7 +11,7 @@ import tempfile
 import threading
 
 from jmap import Jmap
-from server import PASSWORD, Server, run_checks, until
+from server import PASSWORD, Server, free_port, run_checks, until
 
 SETTINGS = ["auth.argon2_memory=1MiB", "auth.scram_iterations=4096", "imap.max_message_size=2MiB", "smtp.max_message_size=2MiB"]
 # Larger than a chunk of the store.
@@ -19,9 +19,9 @@ FILE = random.Random(1).randbytes(400_000)
 
 
 class Site:
-    def __init__(self, program, directory):
+    def __init__(self, program, directory, *settings):
         self.program, self.directory, self.users = program, directory, 0
-        self.server = Server(program, directory, ["postmaster@example.org"], *SETTINGS)
+        self.server = Server(program, directory, ["postmaster@example.org"], *SETTINGS, *settings)
 
     def user(self):
         self.users += 1
@@ -113,10 +113,33 @@ def a_large_mailbox_is_indexed_before_its_first_search(site):
     until("the index", lambda: any(b"UNSEARCHED" in block.read_bytes() for block in index.glob("*/0")))
 
 
+def with_a_bucket_only_a_search_starts_the_index(site):
+    directory = pathlib.Path(site.directory, "bucket")
+    directory.mkdir()
+    (directory / "secret").write_text("secret")
+    bucket = [f"bucket.url=http://127.0.0.1:{free_port()}/mail", "bucket.access_key=mail", f"bucket.secret_key=file:{directory}/secret"]
+    site = Site(site.program, directory, *bucket)
+    try:
+        lister, searcher = site.user(), site.user()
+        for _ in range(4):
+            lister.add(b"Subject: many\r\n\r\nlisted\r\n", 250)
+        lister.call("Email/query", limit=1)
+        searcher.add(b"Subject: few\r\n\r\nsearched\r\n", 20)
+        searcher.call("Email/query", filter={"text": "absent"})
+
+        # The indexer takes the accounts in the order of their requests.
+        index = pathlib.Path(site.server.data, "search")
+        until("the index", lambda: any(b"SEARCHED" in block.read_bytes() for block in index.glob("*/0")))
+        assert len(list(index.iterdir())) == 1
+    finally:
+        site.server.end()
+
+
 CHECKS = [
     a_draft_is_a_message_for_imap,
     a_kill_loses_no_message,
     a_large_mailbox_is_indexed_before_its_first_search,
+    with_a_bucket_only_a_search_starts_the_index,
 ]
 
 with tempfile.TemporaryDirectory() as directory:

@@ -51,6 +51,13 @@ pub struct Emails {
     pub snapshot: View,
 }
 
+/// Not if that would download all mail from a bucket, or write in clear the words of mail of which only the bodies are encrypted.
+fn may_index_unasked(store: &Store, view: &View) -> bool {
+    let would_reveal_nothing =
+        matches!(view.is_encrypted(), Ok(false)) || matches!(view.is_sealed(), Ok(true));
+    would_reveal_nothing && store.bucket().is_none()
+}
+
 impl Emails {
     /// The current emails of `owner` that `user` may read. Blocks.
     pub fn current(
@@ -93,6 +100,7 @@ impl Emails {
         if let Some(files) = files
             && rows_before < MIN_ROWS_FOR_SEARCH_INDEX
             && index.rows.len() >= MIN_ROWS_FOR_SEARCH_INDEX
+            && may_index_unasked(store, &snapshot)
         {
             files.request_update_of(tenant, owner);
         }
