@@ -69,6 +69,7 @@ def load(site, plan, corpus, state):
             for kind, letters in plan.lessons.items():
                 site.train(kind, [corpus.path(letter) for letter in letters])
             site.index(plan.searching)
+            site.finish_starting()
             site.group.settle()
     site.finish_loading()
 
@@ -110,6 +111,8 @@ def measure(site, plan, corpus, options):
 
     figures = {}
     with site.running(directory, plan, options.memory * MIB):
+        site.finish_starting()
+        figures["CPU time of the start, s"] = site.group.cpu_seconds()
         day = Day(plan, corpus, site)
         asyncio.run(play(day, options, figures))
     figures["on disk, MiB"] = site.disk_usage() / MIB

@@ -73,6 +73,9 @@ class Site:
     def index(self, accounts):
         """Builds the full-text index of these accounts, if the site has to be told."""
 
+    def finish_starting(self):
+        """Has the site do now what it does once after a start: in a sample of minutes, that would count like the work of many days."""
+
     def finish_loading(self):
         """Is called when the loaded site has stopped."""
 
@@ -98,7 +101,10 @@ class Angarium(Site):
     STORE = ["data"]
     VERDICT = rb"X-Angarium-Filter:"
     ERRORS = r" (WARN|ERROR) "
-    NOTES = ["Angarium syncs each message and each change, flags included, before it answers."]
+    NOTES = [
+        "Angarium syncs each message and each change, flags included, before it answers.",
+        "After a start, Angarium tests each password once for placeholders. That is done before the day, and has a row of its own.",
+    ]
     SETTINGS = [
         "server.profile=production",
         f"server.hostname={HOSTNAME}",
@@ -150,6 +156,9 @@ class Angarium(Site):
             self.wait_for_port(IMAP_PORT)
             with imaplib.IMAP4_SSL("127.0.0.1", IMAP_PORT, ssl_context=TLS) as session:
                 assert "AUTH=SCRAM-SHA-256" in session.capabilities, "some passwords are still plain"
+
+    def finish_starting(self):
+        assert "Placeholders" not in self.command("check", "routine")
 
     def train(self, kind, paths):
         self.command("filter", "learn", kind, *paths, "--server")
