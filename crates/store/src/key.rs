@@ -16,6 +16,7 @@ pub mod cluster;
 pub mod collection;
 pub mod directory;
 pub mod dmarc;
+pub mod edge;
 pub mod encryption;
 pub mod expunged;
 pub mod fetching;
@@ -80,6 +81,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         directory::TABLES,
         dmarc::TABLES,
         zone::TABLES,
+        edge::TABLES,
         encryption::TABLES,
         expunged::TABLES,
         fetching::TABLES,

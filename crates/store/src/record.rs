@@ -15,6 +15,7 @@ pub mod cluster;
 pub mod collection;
 pub mod directory;
 pub mod dmarc;
+pub mod edge;
 pub mod encryption;
 pub mod event;
 pub mod expunged;
@@ -114,6 +115,7 @@ records! {
     outbound::SourceAddress: "source address",
     dmarc::DmarcCounts: "DMARC counts",
     dmarc::DmarcDay: "DMARC reports",
+    edge::Edge: "edge",
     zone::Enforcement: "enforcement",
     zone::Publication: "publication",
     zone::TlsDay: "TLS reports",
