@@ -40,6 +40,11 @@ const UNACKNOWLEDGED_LIMIT: Duration = Duration::from_secs(240);
 /// When the options of the socket cannot be set.
 pub fn keep_alive(socket: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(socket);
+    // Its other end is on this machine, as with the clients of an edge and of sendmail.
+    if socket.local_addr()?.is_unix() {
+        return Ok(());
+    }
+
     #[cfg(target_os = "linux")]
     socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_LIMIT))?;
     socket.set_tcp_keepalive(&KEEPALIVE)

@@ -3,19 +3,20 @@
 //! Supervised by `/listeners/<name>`. It has a task for each address; the listening sockets belong to the process. If it dies,
 //! open connections continue, and new ones wait in the kernel's backlog until it has restarted.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{io, net::SocketAddr, os::fd::OwnedFd, sync::Arc};
 
 use limits::{AddressPermit, ListenerLimits};
 use supervision::{Actor, ActorError, Address, Context, Drained, Inspection, Settings, boxed};
 use telemetry::SECURITY_PROXIES_CLOSED;
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpStream, UnixStream},
     sync::watch,
     task::JoinSet,
     time::Instant,
 };
 
 use super::{
+    connection_limit::{ConnectionLimit, ConnectionPermit},
     proxy::{self, Proxies},
     refusal::{RefusalLog, RefusalReason, RefusalReplies},
     socket::{ListeningSocket, accept_backlog, join_addresses},
@@ -47,6 +48,47 @@ pub struct AcceptorConfig {
 /// Makes the configuration of the acceptor from the current settings; `None` if they do not contain the listener any
 /// more.
 pub type MakeConfig = Arc<dyn Fn(&Settings) -> Option<AcceptorConfig> + Send + Sync>;
+
+/// Lets in the clients of a listener that another machine has accepted, under the same limits and bans.
+pub struct Entrance {
+    config: AcceptorConfig,
+    limit: ConnectionLimit,
+    refusals: RefusalLog,
+}
+
+impl Entrance {
+    /// The sockets and the proxies of the configuration are not used.
+    #[must_use]
+    pub fn new(config: AcceptorConfig, limit: ConnectionLimit) -> Self {
+        Self {
+            config,
+            limit,
+            refusals: RefusalLog::new(),
+        }
+    }
+
+    /// Starts the session of a client, or writes its refusal. Returns the client's end of the connection. That counts as a
+    /// connection of its own, because the limit keeps file descriptors free for the store.
+    ///
+    /// # Errors
+    /// At the connection limit, or when the system has no file descriptors left.
+    pub fn admit(&self, peer: SocketAddr) -> io::Result<(UnixStream, ConnectionPermit)> {
+        let Some(permit) = self.limit.acquire() else {
+            self.refusals.add(peer.ip(), RefusalReason::ConnectionLimit);
+            return Err(io::Error::other(RefusalReason::ConnectionLimit));
+        };
+
+        let (client, session) = std::os::unix::net::UnixStream::pair()?;
+        client.set_nonblocking(true)?;
+        session.set_nonblocking(true)?;
+
+        // Both are streams to the system; only the options of TCP differ.
+        let session = TcpStream::from_std(OwnedFd::from(session).into())?;
+        let client = UnixStream::from_std(client)?;
+        connect(session, peer, &self.config, &self.refusals);
+        Ok((client, permit))
+    }
+}
 
 /// The actor.
 pub struct Acceptor;
