@@ -9,6 +9,7 @@ mod cluster;
 mod commands;
 mod completion;
 mod domain_check;
+mod edge;
 mod filter;
 mod help;
 mod import;
@@ -64,6 +65,9 @@ enum Command {
     /// Run several nodes as one server that survives a failure
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Keep the mail at home, and use the public address of a rented server
+    #[command(subcommand)]
+    Edge(edge::EdgeCommand),
     /// Run commands interactively, with history and completion
     Shell(shell::Shell),
     /// Measure how many messages a mail server can handle
@@ -203,6 +207,10 @@ impl Arguments {
                 eprintln!("angarium: cluster try does not take --config, --data or --set");
                 return Ok(ExitCode::from(operation_schema::Exit::USAGE.0));
             }
+            Command::Edge(_) if *leading != Overrides::default() => {
+                eprintln!("angarium: edge join, serve and leave do not take --config, --data or --set");
+                return Ok(ExitCode::from(operation_schema::Exit::USAGE.0));
+            }
             _ => {}
         }
 
@@ -212,6 +220,7 @@ impl Arguments {
             Command::Serve(serve) => return serve.run(),
             Command::Check(check) => return check.run(),
             Command::Cluster(cluster::ClusterCommand::Try(trial)) => return trial.run(),
+            Command::Edge(edge) => return edge.run(),
             Command::Shell(shell) => return shell.run(),
             Command::Bench(bench) => return bench.run(),
             Command::Sendmail(sendmail) => return Ok(sendmail.run()),

@@ -188,3 +188,9 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "DNS records cannot be changed at their provider", evidence: "angarium today"}
+      - alert: AngariumEdge
+        expr: angarium_alerts_level{rule="edge"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "An edge is not connected, or works only in part", evidence: "angarium edge list"}

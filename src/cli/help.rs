@@ -26,7 +26,7 @@ pub(super) const FIRST_STEPS: [(&str, &str); 7] = [
 const TASKS: [(&str, &str); 11] = [
     (
         "Run a server",
-        "setup adopt serve status today check reload setting web proxy certificate",
+        "setup adopt serve status today check reload setting web proxy certificate edge",
     ),
     (
         "Accounts and addresses",
@@ -146,6 +146,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "certificate" => "List and renew TLS certificates",
         "check" => "Check the configuration, the store, or DNS and the queue",
         "cluster" => "Run several nodes as one server that survives a failure",
+        "edge" => "Keep the mail at home, and use the public address of a rented server",
         "collection" => "Manage calendars, task lists and address books, and who may use them",
         "collection import" => "Copy events and contacts from a file or another server",
         "contact" => "Manage the contacts of an account",

@@ -2,6 +2,7 @@
 //! can be repeated after a failure.
 
 mod dns_lists;
+mod edge;
 mod encryption;
 mod proxy;
 mod publishing;
@@ -174,7 +175,7 @@ impl FirstSetup {
         } else {
             // Incoming mail can work without it, so the records are printed in any case.
             let exit = show(&target, &["domain", "dns", domain])?;
-            print(&next_steps(&config, domain))?;
+            print(&next_steps(&config, domain, edge::has_any(&target)?))?;
             sending?;
             exit
         };
@@ -199,7 +200,7 @@ impl FirstSetup {
                 settings.push((key, serde_json::to_value(path::absolute(path)?)?));
             }
         }
-        if !self.no_start {
+        if !self.no_start && has_systemd() {
             // The unit creates this directory.
             settings.push(("sendmail", "/run/angarium/sendmail.sock".into()));
         }
@@ -233,10 +234,11 @@ fn show(target: &Installation, words: &[&str]) -> anyhow::Result<Exit> {
     perform(target, &operation(words)?)
 }
 
-fn next_steps(config: &Config, domain: &str) -> String {
+fn next_steps(config: &Config, domain: &str, has_edge: bool) -> String {
     let hostname = config.server.hostname.as_str();
+    let machine = if has_edge { "the edge" } else { "this machine" };
     let mut text = format!(
-        "\nPublish those of these records that are missing or different. {hostname} also needs A and AAAA records with the public addresses of this machine,\n\
+        "\nPublish those of these records that are missing or different. {hostname} also needs A and AAAA records with the public addresses of {machine},\n\
          and each address a PTR record with that name. Then:\n\n"
     );
     if Client::connect(&config.server.data).is_err() {
@@ -366,10 +368,14 @@ fn create_parent(file: &Path) -> io::Result<()> {
     Ok(())
 }
 
+pub(super) fn has_systemd() -> bool {
+    Path::new("/run/systemd/system").exists()
+}
+
 /// Enables the service and waits until it is ready.
 pub(super) fn start_service() -> anyhow::Result<()> {
     ensure!(
-        Path::new("/run/systemd/system").exists(),
+        has_systemd(),
         "systemd is not running: add --no-start, and start the server yourself"
     );
     let systemctl = |words: &[&str], errors: Stdio| {

@@ -34,6 +34,9 @@
 //! ├── http                              one for one
 //! │   ├── readiness                     tests whether the store commits
 //! │   └── acceptor                      health and metrics
+//! ├── edges                             rest for one; not in a cluster
+//! │   ├── peers/<address>               keeps the link to one edge
+//! │   └── keeper                        starts an actor for each edge
 //! ├── connections                       closes idle connections to other servers
 //! ├── tls_reports                       reports to other domains how connections to them were secured
 //! ├── dmarc_reports                     reports to other domains about the mail that came in their name
@@ -95,6 +98,7 @@ use directory::{
     authenticator::{self, Authenticator},
     history::LoginRecorder,
 };
+use edge::Edges;
 use feed::ChangeFeed;
 use groupware::{
     subscription::RefreshFeeds,
@@ -256,6 +260,7 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
             tenants.find_mailbox(),
         )),
         scanners: Scanners::default(),
+        edges: pool.edges().clone(),
         watchers,
     };
     let (web, event_streams) = rest::events::EventStreams::new(&parts.node);
@@ -279,6 +284,7 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         .with(directory.progress_service())
         .with(directory.clone())
         .with(pool.clone())
+        .with(shared.edges.clone())
         .with(index)
         .with(tenants.spam_filter.clone())
         .with(listeners::listener_parts(parts, &shared))
@@ -340,7 +346,12 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         ))
         .child(telemetry(parts))
         .child(reloader)
-        .child(health::branch(&parts.admin, &parts.http))
+        .child(health::branch(&parts.admin, &parts.http));
+    let root = match parts.node.cluster {
+        Some(_) => root,
+        None => root.child(edge::branch(&admin, &shared.edges)),
+    };
+    let root = root
         .child(
             parts
                 .node
@@ -454,6 +465,7 @@ struct SessionServices {
     refusals: Refusals,
     views: Arc<ViewCache>,
     scanners: Scanners,
+    edges: Edges,
     watchers: Watchers,
 }
 

@@ -6,7 +6,7 @@ use config::{Config, Listener, Protocol};
 use connection::{
     ConnectionStarter, Security, Session, SessionActor,
     listener::{
-        acceptor::{Acceptor, AcceptorConfig, Connect, MakeConfig},
+        acceptor::{Acceptor, AcceptorConfig, Connect, Entrance, MakeConfig},
         connection_limit::ConnectionLimit,
         proxy::Proxies,
         refusal::RefusalReplies,
@@ -18,6 +18,7 @@ use imap_server::ImapSession;
 use managesieve_server::session::ManageSieveSession;
 use message::address::Domain;
 use pages::AcmeChallenges;
+use parking_lot::Mutex;
 use pop3_server::Pop3Session;
 use runtime::node::{MailScan, MailScanner};
 use smtp_server::{SmtpSession, direct::ListenerParts};
@@ -290,68 +291,95 @@ impl ListenerBranch {
         make_parts: fn(&ListenerFactory, &Config, &Listener, &Security) -> S::Parts,
     ) -> Supervisor {
         let connections = connections();
-        let sessions = connections.clone();
-        let connect: MakeConnect = Box::new(move |factory, config, listener, security| {
-            let parts = make_parts(factory, config, listener, security);
-            let (node, connect) = (
-                factory.parts.node.clone(),
-                factory.connect::<S>(parts, &sessions, security),
-            );
-            Arc::new(move |stream, peer, permit| {
-                if node.unready().is_none() {
-                    return connect(stream, peer, permit);
-                }
-                S::PROTOCOL.refusals.refuse_unready(stream);
-                Ok(())
+        let make_connect = || -> MakeConnect {
+            let sessions = connections.clone();
+            Box::new(move |factory, config, listener, security| {
+                let parts = make_parts(factory, config, listener, security);
+                let node = factory.parts.node.clone();
+                let connect = factory.connect::<S>(parts, &sessions, security);
+                Arc::new(move |stream, peer, permit| {
+                    if node.unready().is_none() {
+                        return connect(stream, peer, permit);
+                    }
+                    S::PROTOCOL.refusals.refuse_unready(stream);
+                    Ok(())
+                })
             })
-        });
-        self.with_acceptor(connections, S::PROTOCOL.refusals, connect)
+        };
+        self.with_acceptor(&connections, S::PROTOCOL.refusals, make_connect)
     }
 
     fn http(self, router: Router) -> Supervisor {
-        let (parts, connections) = (&self.factory.parts, connections());
-        let listener = Arc::new(WebListener {
-            site: self.factory.site(&parts.config).into(),
-            router,
-            connections: connections.clone(),
-            limit: self.factory.limit.clone(),
-        });
-        let connect: MakeConnect = Box::new(move |factory, config, _, security| {
-            listener.site.store(factory.site(config));
-            Arc::clone(&listener).connect(security.clone())
-        });
-        self.with_acceptor(connections, http_listener::listener::REFUSALS, connect)
+        let connections = connections();
+        let factory = self.factory.clone();
+        let make_connect = || -> MakeConnect {
+            let listener = Arc::new(WebListener {
+                site: factory.site(&factory.parts.config).into(),
+                router: router.clone(),
+                connections: connections.clone(),
+                limit: factory.limit.clone(),
+            });
+            Box::new(move |factory, config, _, security| {
+                listener.site.store(factory.site(config));
+                Arc::clone(&listener).connect(security.clone())
+            })
+        };
+        self.with_acceptor(&connections, http_listener::listener::REFUSALS, make_connect)
     }
 
+    /// The clients of edges get other settings than those that connect directly, so `make_connect` is called for both.
     fn with_acceptor<A: Actor>(
         self,
-        connections: Dynamic<A>,
+        connections: &Dynamic<A>,
         replies: RefusalReplies,
-        connect: MakeConnect,
+        make_connect: impl Fn() -> MakeConnect,
     ) -> Supervisor {
         let supervisor = Supervisor::new(self.name.as_str(), Strategy::OneForOne)
             .intensity(10, Duration::from_secs(10))
-            .child(&connections);
+            .child(connections);
+
+        let connections = connections.clone();
+        let direct = make_connect();
+        let through_edge = make_connect();
+        let kept_entrance = Mutex::new(None);
         let make_config: MakeConfig = Arc::new(move |settings| {
             let config = settings.of::<Config>();
-            let listener = config.listeners.get(&self.name)?;
-            if family(listener.protocol) != family(self.protocol) {
-                return None;
-            }
-            let open = self.factory.parts.ports.open(&self.name)?;
-            connections.set_limit(listener.max_connections as usize);
-            let connect = connect(&self.factory, config, listener, &open.security);
-            Some(AcceptorConfig {
-                connect: only_from(listener.allow_from.clone(), replies, connect),
-                proxies: Proxies::in_networks(&listener.proxy_from),
-                limits: Some(self.factory.shared.limits.listener(&self.name)),
-                replies,
-                sockets: open.sockets,
-            })
+            let acceptor = self.acceptor_config(config, replies, &direct)?;
+            connections.set_limit(config.listeners.get(&self.name)?.max_connections as usize);
+
+            let distrustful = edge::without_trusted_networks(config);
+            let for_edges = self.acceptor_config(&distrustful, replies, &through_edge)?;
+            let entrance = Arc::new(Entrance::new(for_edges, self.factory.limit.clone()));
+            self.factory.shared.edges.set_entrance(&self.name, &entrance);
+            *kept_entrance.lock() = Some(entrance);
+            Some(acceptor)
         });
         let (acceptor, _) =
             child::<Acceptor>("acceptor", Restart::Permanent, move |_| Arc::clone(&make_config));
         supervisor.child(acceptor)
+    }
+
+    /// `None` if the configuration does not have this listener any more.
+    fn acceptor_config(
+        &self,
+        config: &Config,
+        replies: RefusalReplies,
+        make_connect: &MakeConnect,
+    ) -> Option<AcceptorConfig> {
+        let listener = config.listeners.get(&self.name)?;
+        if family(listener.protocol) != family(self.protocol) {
+            return None;
+        }
+
+        let open = self.factory.parts.ports.open(&self.name)?;
+        let connect = make_connect(&self.factory, config, listener, &open.security);
+        Some(AcceptorConfig {
+            connect: only_from(listener.allow_from.clone(), replies, connect),
+            proxies: Proxies::in_networks(&listener.proxy_from),
+            limits: Some(self.factory.shared.limits.listener(&self.name)),
+            replies,
+            sockets: open.sockets,
+        })
     }
 }
 

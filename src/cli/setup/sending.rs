@@ -1,7 +1,8 @@
-//! The part of `angarium setup` that tries port 25, and adds a smart host once that has worked.
+//! The part of `angarium setup` that tries port 25, and adds an edge, or a smart host once that has worked.
 
 use std::{
     fs,
+    net::IpAddr,
     path::{self, Path, PathBuf},
 };
 
@@ -10,7 +11,7 @@ use config::Config;
 use operation_schema::text::cell;
 use serde_json::Value;
 
-use super::{INSTALLED, Installation, SERVICE_USER, answer, apply, operation, print, write_secret};
+use super::{INSTALLED, Installation, SERVICE_USER, answer, apply, edge, operation, print, write_secret};
 use crate::{
     cli::{commands::ask, password},
     privileges::check_readable,
@@ -24,6 +25,9 @@ pub(super) struct Sending {
     /// Greet the mail server of this other domain, to see whether port 25 is open
     #[arg(long, value_name = "DOMAIN")]
     pub(super) probe: Option<String>,
+    /// Receive and send through the rented server with this IP address, and print the command to run there
+    #[arg(long, value_name = "ADDRESS")]
+    edge: Option<IpAddr>,
     /// Send all mail through this server, if it can be used (default port: 587)
     #[arg(long, value_name = "HOST[:PORT]")]
     smart_host: Option<String>,
@@ -41,6 +45,9 @@ pub(super) struct Sending {
 impl Sending {
     /// Fails if it was seen that mail cannot leave.
     pub(super) fn arrange(&self, target: &Installation, config: &Config, domain: &str) -> anyhow::Result<()> {
+        if let Some(address) = self.edge {
+            edge::add(target, address)?;
+        }
         if config.routes.contains_key("*") {
             print("the route * exists and is not changed\n")?;
             ensure!(
@@ -68,11 +75,8 @@ impl Sending {
                 "not checked: whether port 25 is open; --probe DOMAIN tries it\n",
             )?);
         }
-        if may_leave(
-            target,
-            domain,
-            Some(probe.as_str()).filter(|probe| *probe != "none"),
-        )? {
+        let probe = Some(probe.as_str()).filter(|probe| *probe != "none");
+        if may_leave(target, domain, probe)? {
             return Ok(());
         }
 
@@ -82,7 +86,15 @@ impl Sending {
                 Err(error) => eprintln!("{error:#}"),
             }
         }
-        bail!("mail cannot leave: run this command again when port 25 is open, or with --smart-host")
+        if let Some(address) = edge::ask_for_address()? {
+            edge::add(target, address)?;
+            if may_leave(target, domain, probe)? {
+                return Ok(());
+            }
+        }
+        bail!(
+            "mail cannot leave: run this command again when port 25 is open, or with --smart-host or --edge"
+        )
     }
 }
 

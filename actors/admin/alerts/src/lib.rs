@@ -7,6 +7,7 @@ mod actor;
 mod blocked;
 mod connected;
 mod domains;
+mod edges;
 pub mod notify;
 mod people;
 mod placeholders;
@@ -128,6 +129,7 @@ enum AttentionKind {
     Blocked,
     TlsReport,
     DnsProvider,
+    Edge,
 }
 
 /// The result of a routine check.

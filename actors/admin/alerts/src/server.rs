@@ -30,6 +30,7 @@ const RESERVES_AHEAD: u64 = 4;
 
 pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
     add_cluster(report, context);
+    crate::edges::add_to(report, context).await;
     add_disk(report, context);
     add_database(report, context);
     add_memory(report, context);

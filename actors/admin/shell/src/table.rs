@@ -475,6 +475,10 @@ const TABLE: &[Registered] = &[
     of::<EncryptionRecoveryKey>(),
     of::<MaintenanceShow>().get("/store/maintenance", ServerRead, Level::Server),
     of::<MaintenanceEnd>().delete("/store/maintenance", ServerWrite, Level::Server),
+    // An edge can read mail that has no TLS, so a token of the API cannot add one.
+    of::<edge::EdgeList>().get("/edges", ServerRead, Level::Server),
+    of::<edge::EdgeAdd>(),
+    of::<edge::EdgeRemove>(),
     // Cluster. Whoever can add a node can read all mail, so the members cannot be changed with a token of the API.
     of::<ClusterStatus>().get("/cluster", ServerRead, Level::Server),
     of::<ClusterVerify>().post("/cluster/verify", ServerWrite, Level::Server),

@@ -1,6 +1,29 @@
-//! Tells public addresses from private and reserved ones.
+//! Tells public addresses from private and reserved ones, and finds those of this machine.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+
+/// Addresses for documentation, to which the default routes lead. RFC 5737, RFC 3849
+const ELSEWHERE: [(IpAddr, IpAddr); 2] = [
+    (
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+        IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)),
+    ),
+    (
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+        IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
+    ),
+];
+
+/// The addresses that the system chooses for connections to the internet. Connecting a UDP socket sends nothing.
+#[must_use]
+pub fn default_sources() -> Vec<IpAddr> {
+    let sources = ELSEWHERE.into_iter().filter_map(|(any, elsewhere)| {
+        let socket = UdpSocket::bind((any, 0)).ok()?;
+        socket.connect((elsewhere, 25)).ok()?;
+        Some(socket.local_addr().ok()?.ip())
+    });
+    sources.collect()
+}
 
 /// Whether an address is reached through the Internet. Networks for documentation are: they lead nowhere.
 #[must_use]

@@ -22,7 +22,7 @@ mod webhook_target;
 pub use rustls::pki_types::ServerName;
 
 pub use self::{
-    address::is_public,
+    address::{default_sources, is_public},
     aws_signature::AwsCredentials,
     dial::{Socket, SocketStream, dial, dial_socket},
     dns::{DnsAnswer, DnsError, DnsSettings, DnsZone, Mx, Resolver, policy_tag},

@@ -67,6 +67,8 @@ pub const CLASSES: &[&str] = &[
     "directory",
     "dmarc_reporter",
     "dns_publisher",
+    "edge",
+    "edge_keeper",
     "event_hub",
     "event_stream",
     "fetch_source",

@@ -378,6 +378,19 @@ table! {
     /// Time since the start.
     PROCESS_CLOCK_UPTIME: Gauge = "process.clock.uptime", Seconds;
 
+    /// Edges that have joined.
+    EDGE_LINKS_WANTED: Gauge = "edge.links.wanted", Count;
+    /// Edges that are connected.
+    EDGE_LINKS_OPEN: Gauge = "edge.links.open", Count;
+    /// Links to edges that were lost.
+    EDGE_LINKS_LOST: Counter = "edge.links.lost", Count;
+    /// Open connections that have come through an edge.
+    EDGE_CONNECTIONS_OPEN: Gauge = "edge.connections.open", Count;
+    /// Connections of an edge that were refused: the client has no public address, or the listener is not open there.
+    EDGE_CONNECTIONS_REFUSED: Counter = "edge.connections.refused", Count;
+    /// Connections to other mail servers that an edge has opened.
+    EDGE_CONNECTIONS_OUTGOING: Counter = "edge.connections.outgoing", Count;
+
     /// Members of the cluster. All metrics of the cluster are 0 on a node alone.
     CLUSTER_NODES_MEMBERS: Gauge = "cluster.nodes.members", Count;
     /// Members from which this node has not heard for five seconds.

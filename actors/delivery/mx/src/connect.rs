@@ -2,6 +2,7 @@
 
 use std::{
     collections::VecDeque,
+    io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
     path::PathBuf,
     time::Duration,
@@ -9,6 +10,7 @@ use std::{
 };
 
 use config::{Dnssec, HttpsUrl, TlsRequired};
+use edge::Edges;
 use message::{DomainName, Timestamp};
 use net::{
     DnsError, DnsSettings, HttpsClient, Resolver, Socket, TlsClient, TlsFailure, TlsPolicy, TlsRequirement,
@@ -136,7 +138,7 @@ pub struct OpenSocket {
     pub stream: Socket,
     /// The server.
     pub host: ServerName<'static>,
-    /// To connect again with [`dial`], when a server closes the connection after a failed handshake.
+    /// To connect again with [`ConnectAttempt::dial`], when a server closes the connection after a failed handshake.
     pub address: SocketAddr,
     /// What TLS must prove.
     pub tls: TlsRequirement,
@@ -158,6 +160,7 @@ pub struct ConnectAttempt<'a> {
     /// With the port of the smart host, if it is one.
     settings: AttemptSettings,
     socket: Option<PathBuf>,
+    edges: Option<Edges>,
     /// Since the first connection.
     until: Option<Instant>,
 }
@@ -279,6 +282,7 @@ impl Connector {
             proven_domain: None,
             settings: settings.clone(),
             socket: None,
+            edges: None,
             until: None,
         };
         match to {
@@ -405,6 +409,22 @@ impl ConnectAttempt<'_> {
         self.current.as_ref().map(|current| (&current.host, &current.tls))
     }
 
+    /// Lets the connections go through the edges of this server, if it has any.
+    pub fn use_edges(&mut self, edges: &Edges) {
+        self.edges = Some(edges.clone());
+    }
+
+    /// Connects to one address, on the way that this attempt takes.
+    ///
+    /// # Errors
+    /// Why it was not reached.
+    pub async fn dial(&self, to: SocketAddr) -> io::Result<Socket> {
+        match &self.edges {
+            Some(edges) => edges.dial(to, &self.settings.sources).await,
+            None => dial(to, &self.settings.sources).await,
+        }
+    }
+
     /// Connects to the next address. `None` if there is none left: [`ConnectAttempt::failures`] tells why.
     pub async fn next(&mut self) -> Option<OpenSocket> {
         let until = *self.until.get_or_insert_with(|| Instant::now() + ATTEMPT_TIME);
@@ -418,7 +438,7 @@ impl ConnectAttempt<'_> {
             let to = SocketAddr::new(address, self.settings.port);
             let dialled = match &self.socket {
                 Some(path) => dial_socket(path).await,
-                None => dial(to, &self.settings.sources).await,
+                None => self.dial(to).await,
             };
             match dialled {
                 Ok(stream) => {

@@ -7,6 +7,7 @@
 //! [`challenge`] and `dns_challenge` prove control of a name.
 
 mod authority;
+mod caa;
 pub mod challenge;
 mod dns_challenge;
 mod https;
@@ -22,6 +23,7 @@ use supervision::{Actor, ActorError, Context, Settings, boxed};
 use tokio::task::JoinSet;
 
 pub use self::{
+    caa::caa_record,
     operations::{
         CertificateList, CertificateRenew, CertificateRollKey, CertificateRow, certificates,
         own_tlsa_records, tlsa_records,

@@ -3,12 +3,13 @@
 //! It connects to name servers, to this server's own names and to hosts in the configuration. It sends no mail.
 
 pub(crate) mod addresses;
+mod edges;
 mod incoming;
 pub(crate) mod outgoing;
 mod senders;
 mod web;
 
-use std::collections::HashMap;
+use std::{collections::HashMap, net::IpAddr};
 
 use config::Config;
 use directory::{
@@ -184,7 +185,10 @@ pub struct Checker<'c> {
 /// The check of one domain.
 struct DomainTest<'t> {
     checker: &'t Checker<'t>,
+    /// With the addresses of the edges as sources.
     config: &'t Config,
+    /// The public addresses of the edges, if there are any.
+    edges: &'t [IpAddr],
     prober: &'t Prober<'t>,
     dns: &'t Resolver,
     /// Whether `dns` asks the name servers of the domain.
@@ -217,7 +221,17 @@ impl<'c> Checker<'c> {
         Box::pin(async move {
             let lookups = Lookups::new(&domain.name, self.config).await;
             let enforcement = discovery::enforcement(self.context, tenant, domain).await?;
-            let mut records = dns::compare(domain, self.config, enforcement, &lookups).await?;
+            let edges = edge::public_addresses(self.context).await?;
+            let config = edges::seen_from_outside(self.config, &edges);
+
+            // The records are lines of the domain's zone, and the host name may be in another.
+            let mut records = Vec::new();
+            let host = &config.server.hostname;
+            if is_in_zone(host, &domain.name) {
+                let dns = lookups.as_ref().ok().map(|lookups| &lookups.any);
+                records = edges::address_records(dns, host.as_str(), &edges).await;
+            }
+            records.extend(dns::compare(domain, &config, enforcement, &lookups).await?);
 
             if let Ok(lookups) = &lookups {
                 let tlsa = self.tlsa_records(&lookups.any).await.into_iter();
@@ -242,9 +256,12 @@ impl<'c> Checker<'c> {
                 .context
                 .read(move |store| records::tenant(&store.snapshot(), tenant))
                 .await?;
+            let edges = edge::public_addresses(self.context).await?;
+            let config = edges::seen_from_outside(self.config, &edges);
             let test = DomainTest {
                 checker: self,
-                config: self.config,
+                config: &config,
+                edges: &edges,
                 prober,
                 dns: &lookups.any,
                 is_authoritative: !lookups.each.is_empty(),
@@ -253,8 +270,7 @@ impl<'c> Checker<'c> {
                 enforcement: discovery::enforcement(self.context, tenant, domain).await?,
             };
 
-            let mut records =
-                dns::compare(domain, self.config, test.enforcement, &Ok(lookups.clone())).await?;
+            let mut records = dns::compare(domain, &config, test.enforcement, &Ok(lookups.clone())).await?;
             records.extend(self.tlsa_records(test.dns).await);
             records.push(test.address_record().await);
             Ok(join_all(records.into_iter().map(|record| test.checked(record))).await)
@@ -300,6 +316,10 @@ impl DomainTest<'_> {
             purpose,
         }
     }
+}
+
+pub(crate) fn is_in_zone(name: &DomainName, zone: &DomainName) -> bool {
+    name == zone || name.as_str().ends_with(&format!(".{zone}"))
 }
 
 /// RFC 9989 §4.7, RFC 8460 §3

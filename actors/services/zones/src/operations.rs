@@ -8,7 +8,7 @@ use runtime::admin::{AdminContext, Arg, Call, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{CheckedRecord, Checker};
+use crate::{CheckedRecord, Checker, check::is_in_zone};
 
 /// Show the DNS records that a domain needs, as lines of a zone file, and check which of them are published
 #[derive(Deserialize, JsonSchema)]
@@ -30,6 +30,7 @@ impl Operation for DomainDns {
 
         let records = Checker::new(&server, &config).records(tenant, &domain).await?;
         let mut lines = zone_file(&domain, &config, records);
+        lines.extend(offer_caa(&server, &config, &domain.name).await?);
         if let Some(ttl) = self.ttl {
             for line in lines.iter_mut().filter(|line| !line.starts_with(';')) {
                 *line = line.replacen(" IN ", &format!(" {ttl} IN "), 1);
@@ -37,6 +38,29 @@ impl Operation for DomainDns {
         }
         Ok(lines)
     }
+}
+
+/// Whoever has an edge gets the challenges of ACME for the host name. The record is a comment, because it also stops other
+/// certificates for that name which the operator may need.
+async fn offer_caa(
+    server: &AdminContext,
+    config: &Config,
+    domain: &DomainName,
+) -> Result<Vec<String>, Problem> {
+    let host = &config.server.hostname;
+    if !is_in_zone(host, domain) || edge::public_addresses(server).await?.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let mut lines = Vec::new();
+    if let Some(value) = acme::caa_record(server).await? {
+        lines.push(
+            "; optional: with this record, the owner of an edge cannot get a certificate for your name"
+                .to_owned(),
+        );
+        lines.push(format!("; {host}. IN CAA {value}"));
+    }
+    Ok(lines)
 }
 
 /// Test whether mail works for a domain: look up each DNS record, and use it as other servers do

@@ -84,6 +84,7 @@ rules! {
     Blocked, "blocked", ObjectOfAnyNode, ServerRead, "today", "A provider or a block list blocks an address of this server";
     TlsReport, "tls_report", Object, DomainsRead, "tls reports DOMAIN", "Other servers report failures of TLS";
     DnsProvider, "dns_provider", Object, ServerRead, "today", "DNS records cannot be changed at their provider";
+    Edge, "edge", Object, ServerRead, "edge list", "An edge is not connected, or works only in part";
 }
 
 impl AlertRule {

@@ -10,6 +10,10 @@ use operation_schema::{Problem, Server, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation, Word};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use store::{
+    key::{SYSTEM_TENANT, edge::EDGES},
+    read::outbound::saved_after,
+};
 use supervision::boxed;
 use tokio::sync::Mutex;
 
@@ -138,6 +142,19 @@ fn require_alone(context: &AdminContext) -> Result<(), Problem> {
     Ok(())
 }
 
+async fn require_no_edge(context: &AdminContext) -> Result<(), Problem> {
+    let first = context.read(|store| {
+        let view = store.snapshot();
+        saved_after(&view, &EDGES, SYSTEM_TENANT, None).next().transpose()
+    });
+    match first.await? {
+        Some((name, _)) => Err(Problem::failed(format!(
+            "a node of a cluster cannot use an edge: remove it first (`edge remove {name}`)"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Makes the change by which this node becomes a member, and restarts a running server.
 async fn enter(
     context: &AdminContext,
@@ -152,6 +169,7 @@ async fn enter(
     let task = tokio::spawn(boxed(async move {
         let _only = ONE_AT_A_TIME.lock().await;
         require_alone(&context)?;
+        require_no_edge(&context).await?;
         // With a wrong address the server would not start any more.
         drop(start::bind(&context.config(), address).await?);
         let running = context.service::<StopRequest>().ok();

@@ -1,4 +1,4 @@
-//! Tries waiting mail at once when its route has changed, by a reload or over a restart.
+//! Tries waiting mail at once when its route has changed, by a reload or over a restart, or when an edge is back.
 //!
 //! Supervised by `/` (permanent); in a cluster it runs on the leader. Nothing is lost when it dies: the digests of the routes are
 //! saved only after the mail was made due.
@@ -11,6 +11,7 @@ use std::{
 
 use config::{Config, RouteConfig};
 use directory::{Directory, DirectorySnapshot};
+use edge::Edges;
 use message::Timestamp;
 use operation_schema::Problem;
 use runtime::admin::AdminContext;
@@ -58,6 +59,7 @@ pub struct RouteWatcher;
 pub struct State {
     context: AdminContext,
     task: JoinSet<()>,
+    _edge_task: JoinSet<()>,
 }
 
 impl Actor for RouteWatcher {
@@ -73,7 +75,14 @@ impl Actor for RouteWatcher {
             ctx.settings().shared_of(),
             Cause::Start,
         )));
-        Ok(State { context, task })
+
+        let mut edge_task = JoinSet::new();
+        edge_task.spawn(boxed(follow_edges(context.clone())));
+        Ok(State {
+            context,
+            task,
+            _edge_task: edge_task,
+        })
     }
 
     async fn handle(_: &Context<()>, (): (), _: &mut State) -> Result<(), ActorError> {
@@ -105,6 +114,8 @@ struct Changes {
     names: BTreeSet<String>,
     /// Whether a password or an authority may have been corrected in its file.
     may_have_new_files: bool,
+    /// Whether the link to an edge has come up.
+    has_new_link: bool,
     /// Later attempts have used the new routes.
     at: Timestamp,
 }
@@ -118,6 +129,26 @@ async fn follow(context: AdminContext, config: Arc<Config>, cause: Cause) {
     while let Err(error) = compare(&context, &config, cause, at).await {
         tracing::warn!(target: "angarium::queue", %error, "cannot look for mail whose route has changed");
         sleep(RETRY).await;
+    }
+}
+
+async fn follow_edges(context: AdminContext) {
+    let Ok(mut links) = context.service::<Edges>().map(Edges::follow_links) else {
+        return;
+    };
+
+    while links.changed().await.is_ok() {
+        sleep(DELAY).await;
+        let changes = Changes {
+            config: context.config(),
+            names: BTreeSet::new(),
+            may_have_new_files: false,
+            has_new_link: true,
+            at: context.clock.timestamp(),
+        };
+        if let Err(error) = retry(&context, changes).await {
+            tracing::warn!(target: "angarium::queue", %error, "cannot look for mail that has waited for an edge");
+        }
     }
 }
 
@@ -141,6 +172,7 @@ async fn compare(
         config: Arc::clone(config),
         names: names.map(str::to_owned).collect(),
         may_have_new_files: has_files && cause == Cause::Reload,
+        has_new_link: false,
         at,
     };
     // At the first start there is nothing to compare with.
@@ -193,11 +225,11 @@ async fn retry(context: &AdminContext, changes: Changes) -> Result<(), Problem> 
 
     while let Some(mut part) = reader.part(PART).await? {
         let directory = context.service::<Directory>()?.snapshot();
-        let changes = changes.clone();
+        let shared = changes.clone();
         let read = context.node.read(move |store| {
             let view = store.snapshot();
             part.retain_mut(|queued| {
-                queued.retain(|queued, recipient| changes.concern(&view, &directory, queued, recipient))
+                queued.retain(|queued, recipient| shared.concern(&view, &directory, queued, recipient))
             });
             part
         });
@@ -210,7 +242,9 @@ async fn retry(context: &AdminContext, changes: Changes) -> Result<(), Problem> 
                     .iter()
                     .filter(|(domain, _)| recipient.route.remote_domain() == Some(domain));
                 paused.extend(domains.map(|(domain, _)| (queued.tenant, domain.clone())));
-                if let Some(command) = make_due(&queued, *number, recipient, context.clock.timestamp()) {
+                if let Some(command) =
+                    make_due(&changes, &queued, *number, recipient, context.clock.timestamp())
+                {
                     let node = context.node.clone();
                     proposals.spawn(boxed(async move { node.propose_until_taken(command).await }));
                 }
@@ -232,6 +266,7 @@ async fn retry(context: &AdminContext, changes: Changes) -> Result<(), Problem> 
 
 /// `None` if the recipient waits only for the pause of its domain.
 fn make_due(
+    changes: &Changes,
     queued: &QueuedMessage,
     number: RecipientNumber,
     recipient: &SpoolRecipient,
@@ -241,6 +276,11 @@ fn make_due(
         return None;
     }
 
+    let why = if changes.has_new_link {
+        "retried because an edge has connected"
+    } else {
+        "retried after a change of the configuration"
+    };
     Some(Command::Settle(Settle {
         tenant: queued.tenant,
         message: queued.id,
@@ -248,10 +288,7 @@ fn make_due(
         attempt: recipient.attempts.saturating_add(1),
         settlement: Settlement::Deferred {
             next_due: now,
-            why: Reason::new(
-                ReasonKind::Operator,
-                "retried after a change of the configuration",
-            ),
+            why: Reason::new(ReasonKind::Operator, why),
         },
         route: None,
         actor: "/routes".to_owned(),
@@ -278,6 +315,9 @@ impl Changes {
             return false;
         }
 
+        if self.has_new_link {
+            return matches!(reason.kind, ReasonKind::Unreachable | ReasonKind::ConnectionLost);
+        }
         if self.names.contains(OUTBOUND)
             || (self.may_have_new_files && matches!(reason.kind, ReasonKind::Login | ReasonKind::Tls))
         {

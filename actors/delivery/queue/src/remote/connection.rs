@@ -12,7 +12,7 @@ use message::{
     long_lines::LongLineFinder,
 };
 use mx::{ConnectAttempt, Connector, HostError, ServerChoice};
-use net::{ServerName, Socket, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, dial};
+use net::{ServerName, Socket, TlsClient, TlsFailure, TlsPolicy, TlsRequirement};
 use runtime::{
     clock::Clock,
     node::{Node, SendPermit},
@@ -157,7 +157,7 @@ impl Connection {
                 && client.login.is_none()
             {
                 tracing::info!(target: "angarium::outbound", server, %why, "sending in clear text");
-                greeted = match dial(found.address, &target.source.addresses).await {
+                greeted = match attempt.dial(found.address).await {
                     Ok(stream) => connect(stream, TlsRequired::None).await,
                     Err(why) => Err((
                         HostError::Connect(why.to_string().into()),

@@ -7,6 +7,7 @@ pub mod keeper;
 use std::{collections::HashMap, net::IpAddr, ops::Deref, sync::Arc, time::Duration};
 
 use config::Config;
+use edge::Edges;
 use message::time::Timestamp;
 use mx::{ConnectAttempt, Connector, ServerChoice};
 use net::WebClients;
@@ -48,6 +49,7 @@ struct PoolParts {
     mechanisms: Mutex<HashMap<Target, &'static str>>,
     warm_up: WarmUp,
     web: WebClients,
+    edges: Edges,
 }
 
 /// A pool also serves for requests to the URLs of users.
@@ -84,7 +86,14 @@ impl ConnectionPool {
             mechanisms: Mutex::default(),
             warm_up: WarmUp::default(),
             web: WebClients::default(),
+            edges: Edges::default(),
         }))
+    }
+
+    /// Those through which its connections go.
+    #[must_use]
+    pub fn edges(&self) -> &Edges {
+        &self.0.edges
     }
 
     /// They are kept here, because the pool outlives the queues.
@@ -170,9 +179,10 @@ impl ConnectionPool {
     pub(super) async fn open(
         &self,
         connector: &Connector,
-        attempt: ConnectAttempt<'_>,
+        mut attempt: ConnectAttempt<'_>,
         target: &Target,
     ) -> Result<Connection, Unreachable> {
+        attempt.use_edges(&self.0.edges);
         let known = self.0.mechanisms.lock().get(target).copied();
         let opened = Connection::open(connector, attempt, target, known, self.0.node.clock).await;
 

@@ -3,6 +3,7 @@
 use std::{net::IpAddr, time::Duration};
 
 use config::{Config, RouteConfig};
+use edge::Edges;
 use message::{DomainName, ReversePath};
 use mx::{Connector, HostError};
 use net::{DnsSettings, Socket, TlsClient, TlsRequirement, public_roots};
@@ -26,6 +27,7 @@ pub struct Prober<'p> {
     node: &'p Node,
     config: &'p Config,
     connector: Connector,
+    edges: Edges,
 }
 
 impl<'p> Prober<'p> {
@@ -51,6 +53,7 @@ impl<'p> Prober<'p> {
             node,
             config,
             connector,
+            edges: context.service::<Edges>().cloned().unwrap_or_default(),
         })
     }
 
@@ -86,10 +89,11 @@ impl<'p> Prober<'p> {
     ) -> Result<Connection, Unreachable> {
         let target = self.target(route, domain)?;
         let settings = target.attempt(self.config, false);
-        let attempt = self
+        let mut attempt = self
             .connector
             .attempt(&target.server, &settings, self.node.clock.timestamp())
             .await?;
+        attempt.use_edges(&self.edges);
         Connection::open(&self.connector, attempt, &target, None, self.node.clock).await
     }
 

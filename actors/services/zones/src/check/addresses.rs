@@ -2,44 +2,46 @@
 
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
+    net::{IpAddr, SocketAddr, UdpSocket},
     time::Duration,
 };
 
+use edge::Edges;
 use net::{Socket, dial};
 use tokio::time::timeout;
 
-use super::Verdict;
+use super::{Checker, Verdict};
 
 /// Addresses of a name that are tried.
 pub(super) const MAX_ADDRESSES: usize = 8;
 const CONNECT_TIME: Duration = Duration::from_secs(5);
 
-/// Addresses for documentation, to which the default routes lead. RFC 5737, RFC 3849
-const ELSEWHERE: [(IpAddr, IpAddr); 2] = [
-    (
-        IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-        IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)),
-    ),
-    (
-        IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-        IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
-    ),
-];
-
-/// The addresses that the system chooses for connections to the internet. Connecting a UDP socket sends nothing.
-pub(crate) fn default_sources() -> Vec<IpAddr> {
-    let sources = ELSEWHERE.into_iter().filter_map(|(any, elsewhere)| {
-        let socket = UdpSocket::bind((any, 0)).ok()?;
-        socket.connect((elsewhere, 25)).ok()?;
-        Some(socket.local_addr().ok()?.ip())
-    });
-    sources.collect()
-}
-
 /// Whether an interface of this machine has the address.
 pub(crate) fn is_local(address: IpAddr) -> bool {
     UdpSocket::bind((address, 0)).is_ok()
+}
+
+impl Checker<'_> {
+    /// Connects to a mail server that others must reach. Behind an edge, port 25 is usually blocked, so it goes through that.
+    pub(super) async fn connect_to_mail_server(&self, host: &str, to: SocketAddr) -> Result<Socket, Verdict> {
+        let addresses = edge::public_addresses(self.context).await;
+        if addresses.map_err(Verdict::not_checked)?.is_empty() {
+            return connect(host, to).await;
+        }
+
+        let Ok(edges) = self.context.service::<Edges>() else {
+            return Err(Verdict::fails("the edges have no link: start the server"));
+        };
+        match timeout(CONNECT_TIME, edges.dial(to, &[])).await {
+            Ok(Ok(stream)) => Ok(stream),
+            Ok(Err(error)) => Err(Verdict::fails(format!(
+                "{host} does not answer at {to} ({error}): see `edge list`"
+            ))),
+            Err(_) => Err(Verdict::not_checked(format!(
+                "{host} does not answer at {to} from an edge: open port 25 in its firewall, in both directions, and try from elsewhere"
+            ))),
+        }
+    }
 }
 
 /// Connects to a server that others must reach.

@@ -7,11 +7,12 @@ use directory::dns::DnsRow;
 use futures_util::future::join_all;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use message::DomainName;
-use net::{DnsError, Resolver, ServerName, TlsPolicy, TlsRequirement};
+use net::{DnsError, Resolver, ServerName, TlsPolicy, TlsRequirement, default_sources};
 
 use super::{
     CheckResult, Checker, DomainTest, Verdict,
-    addresses::{MAX_ADDRESSES, connect, default_sources, is_local},
+    addresses::{MAX_ADDRESSES, is_local},
+    edges::wrong_address,
 };
 
 /// RFC 7672 §2.2.3
@@ -110,7 +111,8 @@ impl Checker<'_> {
                 });
         tls.tlsa = records.collect();
 
-        let stream = connect(host.as_str(), SocketAddr::new(address, self.config.outbound.port))
+        let stream = self
+            .connect_to_mail_server(host.as_str(), SocketAddr::new(address, self.config.outbound.port))
             .await
             .ok()?;
         Some(
@@ -215,6 +217,10 @@ impl DomainTest<'_> {
         let Ok(name) = ServerName::try_from(host.to_string()) else {
             return server;
         };
+        let is_behind_edge = !self.edges.is_empty() && *host == self.config.server.hostname;
+        if is_behind_edge && let Some(answers) = wrong_address(self.dns, host.as_str(), self.edges).await {
+            return MailServer { answers, ..server };
+        }
         let addresses = match self.addresses_of(host.as_str()).await {
             Ok(addresses) => addresses,
             Err(answers) => return MailServer { answers, ..server },
@@ -226,9 +232,12 @@ impl DomainTest<'_> {
                 .iter()
                 .map(|address| SocketAddr::new(*address, self.config.outbound.port)),
         );
-        server.answers = self
-            .try_addresses(&to, &tls, "answers this machine, with STARTTLS", "see its log")
-            .await;
+        let success = if is_behind_edge {
+            "answers at each edge, with STARTTLS; a firewall in front of an edge cannot be seen from there"
+        } else {
+            "answers this machine, with STARTTLS"
+        };
+        server.answers = self.try_addresses(&to, &tls, success, "see its log").await;
         if *host == self.config.server.hostname {
             // Many routers do not lead the public address back inside. The certificate is the same at the listener.
             if server.answers.result == CheckResult::NotChecked {
@@ -236,6 +245,8 @@ impl DomainTest<'_> {
             }
             let stranger = if server.answers.result == CheckResult::Works {
                 self.find_stranger(host, &addresses).await
+            } else if is_behind_edge {
+                None
             } else {
                 leads_elsewhere(host, &addresses)
             };
@@ -305,7 +316,7 @@ impl DomainTest<'_> {
     ) -> Verdict {
         let host = &tls.name.to_str();
         let attempts = addresses.iter().map(|to| async move {
-            let stream = match connect(host, *to).await {
+            let stream = match self.checker.connect_to_mail_server(host, *to).await {
                 Ok(stream) => stream,
                 Err(verdict) => return verdict,
             };

@@ -2,10 +2,12 @@
 
 use config::{Config, RouteConfig, RouteKind};
 use directory::dns::DnsRow;
+use edge::Edges;
 use message::DomainName;
+use net::default_sources;
 use store::record::reason::ReasonKind;
 
-use super::{DomainTest, Verdict, addresses::default_sources};
+use super::{DomainTest, Verdict};
 
 /// A route with its name. Without one, mail goes to the recipient's MX.
 pub(crate) type Way<'c> = (&'c str, Option<&'c RouteConfig>);
@@ -16,7 +18,11 @@ impl DomainTest<'_> {
         let host = self.config.server.hostname.as_str();
         let (address, state) = match self.dns.addresses(host).await {
             Ok(answer) if answer.records.is_empty() => (
-                default_sources().into_iter().find(|own| net::is_public(*own)),
+                self.edges
+                    .iter()
+                    .copied()
+                    .chain(default_sources())
+                    .find(|own| net::is_public(*own)),
                 "missing",
             ),
             Ok(answer) => (answer.records.into_iter().min(), "published"),
@@ -77,10 +83,24 @@ impl DomainTest<'_> {
                 "to try port 25, name another domain in the setting outbound.probe (`--probe`)",
             );
         };
+        let has_edges = !self.edges.is_empty();
+        if has_edges && self.checker.context.service::<Edges>().is_err() {
+            return Verdict::not_checked(
+                "mail leaves through an edge, to which only the running server has a link",
+            );
+        }
+
         match self.prober.try_route(route, probe).await {
+            Ok(server) if has_edges => {
+                Verdict::works(format!("{server} answers on port 25, through an edge"))
+            }
+            Err(reason) if has_edges && reason.kind == ReasonKind::Unreachable => Verdict::fails(format!(
+                "port 25 of {probe} cannot be reached ({}): see `edge list`, or ask the provider of the edge to open it",
+                reason.text
+            )),
             Ok(server) => Verdict::works(format!("{server} answers on port 25")),
             Err(reason) if reason.kind == ReasonKind::Unreachable => Verdict::fails(format!(
-                "port 25 of {probe} cannot be reached ({}): ask your provider to open it, or use a smart host",
+                "port 25 of {probe} cannot be reached ({}): ask your provider to open it, or use a smart host or an edge",
                 reason.text
             )),
             Err(reason) => Verdict::not_checked(format!(

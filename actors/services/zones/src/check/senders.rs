@@ -12,10 +12,7 @@ use sender_auth::{AuthResult, Authentication, Client, Spf, authenticate, check_s
 use sender_checks::SenderDns;
 use store::record::directory::DkimKey;
 
-use super::{
-    CheckResult, DomainTest, Verdict,
-    addresses::{MAX_ADDRESSES, default_sources},
-};
+use super::{CheckResult, DomainTest, Verdict, addresses::MAX_ADDRESSES};
 
 /// An address that no SPF record names, so that all its terms are evaluated.
 const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(240, 0, 0, 1));
@@ -92,7 +89,7 @@ impl DomainTest<'_> {
     async fn spf_of_source(&self, name: &str, source: &MailSource) -> Verdict {
         let mut addresses = source.addresses.clone();
         if addresses.is_empty() && source.name == self.config.server.hostname {
-            addresses = default_sources();
+            addresses = net::default_sources();
         }
 
         // Receivers see the address of the gateway then, which the name should have.

@@ -14,7 +14,7 @@ use super::{
     plan::{Decision, Plan, RecordSet},
     read,
 };
-use crate::{Checker, check::addresses::default_sources};
+use crate::Checker;
 
 /// Within this time, each node of a cluster has read a new certificate.
 const CERTIFICATE_SPREAD: Duration = Duration::from_secs(60 * 60);
@@ -79,6 +79,9 @@ impl Planner<'_> {
         let mut chosen = Vec::new();
         if self.mandate != Mandate::Maintain && *host == self.config.server.hostname {
             chosen = self.addresses.to_vec();
+            if chosen.is_empty() && !has_foreign {
+                chosen = edge::public_addresses(self.context).await?;
+            }
             if chosen.is_empty() && !has_foreign && !owns_address(&plan.publication, name) {
                 chosen = self.public_addresses();
             }
@@ -108,7 +111,7 @@ impl Planner<'_> {
 
     /// Those of this machine. Behind NAT they are unknown.
     fn public_addresses(&self) -> Vec<IpAddr> {
-        let mut addresses = default_sources();
+        let mut addresses = net::default_sources();
         if addresses
             .iter()
             .any(|address| address.is_ipv4() && !net::is_public(*address))

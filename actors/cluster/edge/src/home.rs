@@ -1,0 +1,157 @@
+//! The side at home: what the server knows about its edges, and the way out through them.
+
+pub(crate) mod keeper;
+pub(crate) mod listeners;
+pub(crate) mod operations;
+mod peer;
+pub(crate) mod records;
+mod session;
+pub(crate) mod status;
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use connection::listener::acceptor::Entrance;
+use net::Socket;
+use parking_lot::Mutex;
+use telemetry::EDGE_CONNECTIONS_OUTGOING;
+use tokio::sync::watch;
+
+use self::peer::Peer;
+use crate::{
+    SMTP_PORT,
+    link::Opener,
+    wire::{self, Answer, Request, plain, within},
+};
+
+/// A little more than the edge itself waits for a mail server.
+const CONNECT_TIME: Duration = Duration::from_secs(25);
+
+/// The edges of a running server. Clones share them.
+#[derive(Clone, Default)]
+pub struct Edges(Arc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    peers: watch::Sender<BTreeMap<IpAddr, Arc<Peer>>>,
+    reading: Mutex<Reading>,
+    /// By the name of the listener, to which they belong.
+    entrances: Mutex<BTreeMap<String, Weak<Entrance>>>,
+    connected: watch::Sender<()>,
+    /// Held while an edge is added or removed.
+    changing: tokio::sync::Mutex<()>,
+}
+
+/// Whether the records of the edges have been read.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Reading {
+    /// It stays so in a cluster, which has no edges.
+    #[default]
+    NotTried,
+    Failed,
+    Done,
+}
+
+impl Edges {
+    /// Tells where the clients of a listener go, for as long as the caller keeps the entrance.
+    pub fn set_entrance(&self, listener: &str, entrance: &Arc<Entrance>) {
+        let mut entrances = self.0.entrances.lock();
+        entrances.insert(listener.to_owned(), Arc::downgrade(entrance));
+    }
+
+    /// Changes whenever waiting mail may have a way out, as when a link has come up. One that is up already counts.
+    #[must_use]
+    pub fn follow_links(&self) -> watch::Receiver<()> {
+        let mut links = self.0.connected.subscribe();
+        if self.peers().iter().any(|peer| peer.opener().is_some()) {
+            links.mark_changed();
+        }
+        links
+    }
+
+    /// Connects to a mail server. Once an edge was added, port 25 of public addresses is reached only through an edge, unless
+    /// `sources` names an address of this machine.
+    ///
+    /// # Errors
+    /// Why the server was not reached. No edge may be connected.
+    pub async fn dial(&self, to: SocketAddr, sources: &[IpAddr]) -> io::Result<Socket> {
+        if to.port() != SMTP_PORT || !net::is_public(to.ip()) || !sources.is_empty() {
+            return net::dial(to, sources).await;
+        }
+        if *self.0.reading.lock() == Reading::Failed {
+            return Err(io::Error::other("the edges cannot be read from the store"));
+        }
+
+        let peers = self.peers();
+        if peers.is_empty() {
+            return net::dial(to, sources).await;
+        }
+
+        // Always in the same order, because servers that greylist want each attempt from the same address.
+        let mut failures = Vec::new();
+        let mut passed_over = Vec::<Arc<Peer>>::new();
+        for peer in peers {
+            let name = peer.name();
+            let Some(opener) = peer.opener() else {
+                failures.push(format!("the edge {name} is not connected"));
+                continue;
+            };
+            match within(CONNECT_TIME, connect_through(&opener, to)).await {
+                Ok(socket) => {
+                    peer.state.lock().cannot_reach = None;
+                    // Not every edge has IPv6.
+                    for other in passed_over.iter().filter(|_| to.is_ipv4()) {
+                        other.state.lock().cannot_reach = Some(to.ip());
+                    }
+                    return Ok(socket);
+                }
+                Err(error) => failures.push(format!("from the edge {name}: {error}")),
+            }
+            // A link that has just ended says nothing about port 25.
+            if peer.opener().is_some() {
+                passed_over.push(peer);
+            }
+        }
+        Err(io::Error::other(failures.join("; ")))
+    }
+
+    /// In the order of their addresses.
+    fn peers(&self) -> Vec<Arc<Peer>> {
+        self.0.peers.borrow().values().cloned().collect()
+    }
+
+    fn peer(&self, address: IpAddr) -> Option<Arc<Peer>> {
+        self.0.peers.borrow().get(&address).cloned()
+    }
+
+    /// Replaces or removes an edge. The link of the old one ends at once.
+    fn set_peer(&self, address: IpAddr, peer: Option<Peer>) {
+        self.0.peers.send_modify(|peers| {
+            if let Some(old) = peers.remove(&address) {
+                old.remove();
+            }
+            if let Some(peer) = peer {
+                peers.insert(address, Arc::new(peer));
+            }
+        });
+    }
+
+    fn entrance(&self, listener: &str) -> Option<Arc<Entrance>> {
+        self.0.entrances.lock().get(listener)?.upgrade()
+    }
+}
+
+async fn connect_through(opener: &Opener, to: SocketAddr) -> io::Result<Socket> {
+    let mut stream = opener.open().await?;
+    wire::send(&mut stream, &Request::Connect(to)).await?;
+    let answer: Answer = wire::receive(&mut stream).await?;
+    answer.map_err(|error| io::Error::other(plain(&error)))?;
+
+    EDGE_CONNECTIONS_OUTGOING.count(1);
+    Ok(Box::new(stream))
+}

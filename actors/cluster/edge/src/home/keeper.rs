@@ -1,0 +1,127 @@
+//! The keeper: reads the edges from the store, and starts an actor for each.
+//!
+//! Supervised by `/edges` (permanent). If it dies, the links stay.
+
+use std::{sync::Arc, time::Duration};
+
+use operation_schema::Problem;
+use runtime::admin::AdminContext;
+use supervision::{
+    Actor, ActorError, Context, Dynamic, Intensity, Restart, Strategy, Supervisor, boxed, permanent,
+};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+use super::{
+    Edges, Reading,
+    peer::{Args, Peer, PeerActor},
+    records,
+};
+use crate::LOG;
+
+/// Less than an actor may take to start.
+const READ_TIME: Duration = Duration::from_secs(5);
+
+/// How often it looks for edges without an actor: that of a removed edge may still have had the name.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// More restarts than the growing delays between them allow: without a link, an administrator may not reach this server.
+const PEER_INTENSITY: Intensity = Intensity::new(20, Duration::from_secs(60));
+
+/// The supervisor `/edges`. It must start before the queues, which otherwise send from home, and stop after them and the listeners.
+#[must_use]
+pub fn branch(context: &AdminContext, edges: &Edges) -> Supervisor {
+    let peers = Dynamic::new("peers", usize::MAX, Restart::Transient, PEER_INTENSITY);
+    let args = (context.clone(), edges.clone(), peers.clone());
+    Supervisor::new("edges", Strategy::RestForOne)
+        .intensity(10, Duration::from_secs(10))
+        .child(&peers)
+        .child(permanent::<Keeper>("keeper", args))
+}
+
+struct Keeper;
+
+impl Actor for Keeper {
+    const CLASS: &'static str = "edge_keeper";
+    type Msg = ();
+    type Args = (AdminContext, Edges, Dynamic<PeerActor>);
+    type State = JoinSet<()>;
+
+    async fn pre_start(
+        _: &Context<()>,
+        (context, edges, actors): Self::Args,
+    ) -> Result<JoinSet<()>, ActorError> {
+        read_once(&context, &edges).await;
+
+        let mut task = JoinSet::new();
+        task.spawn(boxed(start_actors(context, edges, actors)));
+        Ok(task)
+    }
+
+    async fn handle(_: &Context<()>, (): (), _: &mut JoinSet<()>) -> Result<(), ActorError> {
+        Ok(())
+    }
+}
+
+/// A failure is no crash: the server must also run while its master key or its database is missing.
+async fn read_once(context: &AdminContext, edges: &Edges) {
+    let _changing = edges.0.changing.lock().await;
+    let before = *edges.0.reading.lock();
+    if before == Reading::Done {
+        return;
+    }
+
+    let read = timeout(READ_TIME, records::all(context)).await;
+    let reading = match read.unwrap_or_else(|_| Err(Problem::failed("the store does not answer"))) {
+        Ok(records) => {
+            for record in records {
+                let peer = Peer::new(record, context.clock.timestamp());
+                edges.set_peer(peer.name(), Some(peer));
+            }
+            Reading::Done
+        }
+        Err(error) => {
+            if before != Reading::Failed {
+                tracing::error!(target: LOG, %error, "cannot read the edges; mail to other servers waits");
+            }
+            Reading::Failed
+        }
+    };
+    *edges.0.reading.lock() = reading;
+}
+
+async fn start_actors(context: AdminContext, edges: Edges, actors: Dynamic<PeerActor>) {
+    if *edges.0.reading.lock() == Reading::Failed {
+        while *edges.0.reading.lock() == Reading::Failed {
+            sleep(CHECK_INTERVAL).await;
+            read_once(&context, &edges).await;
+        }
+        // The mail that has waited is tried again, also if there is no edge.
+        edges.0.connected.send_replace(());
+    }
+
+    let mut changes = edges.0.peers.subscribe();
+    loop {
+        let peers = edges.peers();
+        for peer in &peers {
+            let name = peer.name().to_string();
+            if actors.running(&name).is_none() {
+                let args = Args {
+                    context: context.clone(),
+                    edges: edges.clone(),
+                    peer: Arc::clone(peer),
+                };
+                // It fails if the actor is being restarted, or the server stops.
+                drop(actors.start(name, move |_| args.clone()));
+            }
+        }
+
+        if peers.is_empty() {
+            drop(changes.changed().await);
+        } else {
+            drop(timeout(CHECK_INTERVAL, changes.changed()).await);
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! The actor of one edge: keeps the link to it.
+//!
+//! Supervised by `/edges/peers` (transient). If it dies, the link and all connections through it are closed, and its successor
+//! connects again. It ends when the edge is removed.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use message::Timestamp;
+use parking_lot::Mutex;
+use runtime::admin::AdminContext;
+use store::record::edge::{Edge, EdgeStanding};
+use supervision::{Actor, ActorError, Context, Inspection, boxed, catching};
+use telemetry::{EDGE_LINKS_LOST, EDGE_LINKS_WANTED};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+
+use super::{Edges, session};
+use crate::{LOG, link::Opener, wire::PortReport};
+
+/// The pause before the first new attempt. It doubles with each failure.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(4);
+
+/// What is known about an edge. It outlives the actor.
+pub(super) struct Peer {
+    name: IpAddr,
+    pub(super) state: Mutex<PeerState>,
+    is_removed: watch::Sender<bool>,
+}
+
+pub(super) struct PeerState {
+    pub(super) record: Edge,
+    pub(super) link: Option<LinkFacts>,
+    /// When the link came up or was lost, or else when the server started.
+    pub(super) since: Timestamp,
+    /// Why there is no link.
+    pub(super) error: Option<String>,
+    /// How many clients without a public address have come since the last one with it.
+    pub(super) private_clients: u32,
+    /// A mail server that another edge has reached after this one had failed, unless this one has reached any since.
+    pub(super) cannot_reach: Option<IpAddr>,
+}
+
+/// A link that has answered a heartbeat.
+pub(super) struct LinkFacts {
+    pub(super) opener: Opener,
+    pub(super) ports: Vec<PortReport>,
+    pub(super) round_trip: Duration,
+    pub(super) clients: usize,
+}
+
+impl Peer {
+    pub(super) fn new(record: Edge, now: Timestamp) -> Self {
+        Self {
+            name: record.address.ip(),
+            state: Mutex::new(PeerState {
+                record,
+                link: None,
+                since: now,
+                error: None,
+                private_clients: 0,
+                cannot_reach: None,
+            }),
+            is_removed: watch::Sender::new(false),
+        }
+    }
+
+    pub(super) const fn name(&self) -> IpAddr {
+        self.name
+    }
+
+    pub(super) fn record(&self) -> Edge {
+        self.state.lock().record.clone()
+    }
+
+    pub(super) fn has_joined(&self) -> bool {
+        matches!(self.state.lock().record.standing, EdgeStanding::Joined { .. })
+    }
+
+    pub(super) fn opener(&self) -> Option<Opener> {
+        Some(self.state.lock().link.as_ref()?.opener.clone())
+    }
+
+    pub(super) fn remove(&self) {
+        self.is_removed.send_replace(true);
+    }
+
+    pub(super) fn note_client(&self, address: IpAddr) {
+        let mut state = self.state.lock();
+        state.private_clients = if net::is_public(address) {
+            0
+        } else {
+            state.private_clients.saturating_add(1)
+        };
+    }
+
+    pub(super) fn set_link(&self, facts: LinkFacts, now: Timestamp) {
+        let mut state = self.state.lock();
+        if state.link.replace(facts).is_none() {
+            state.since = now;
+            state.cannot_reach = None;
+        }
+        state.error = None;
+    }
+
+    /// Returns whether there was a link.
+    fn lose_link(&self, error: String, now: Timestamp) -> bool {
+        let mut state = self.state.lock();
+        let had_link = state.link.take().is_some();
+        if had_link {
+            state.since = now;
+            EDGE_LINKS_LOST.count(1);
+        }
+        state.error = Some(error);
+        had_link
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Args {
+    pub(super) context: AdminContext,
+    pub(super) edges: Edges,
+    pub(super) peer: Arc<Peer>,
+}
+
+/// What its task sends it.
+pub(super) enum Msg {
+    Removed,
+    Panicked(String),
+}
+
+pub(super) struct PeerActor;
+
+pub(super) struct State {
+    args: Args,
+    _task: JoinSet<()>,
+}
+
+impl Drop for State {
+    fn drop(&mut self) {
+        let Args { context, peer, .. } = &self.args;
+        peer.lose_link("its actor has ended".to_owned(), context.clock.timestamp());
+    }
+}
+
+impl Actor for PeerActor {
+    const CLASS: &'static str = "edge";
+    type Msg = Msg;
+    type Args = Args;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
+        let actor = ctx.address();
+        let mut work = Box::pin(keep_link(args.clone()));
+        let mut is_removed = args.peer.is_removed.subscribe();
+
+        let mut task = JoinSet::new();
+        task.spawn(boxed(async move {
+            let end = tokio::select! {
+                biased;
+                _ = is_removed.wait_for(|is_removed| *is_removed) => Msg::Removed,
+                Err(panic) = catching(work.as_mut()) => Msg::Panicked(panic),
+            };
+            drop(work);
+            let _ = actor.cast(end);
+        }));
+        Ok(State { args, _task: task })
+    }
+
+    async fn handle(ctx: &Context<Msg>, msg: Msg, _: &mut State) -> Result<(), ActorError> {
+        match msg {
+            Msg::Removed => {
+                ctx.stop();
+                Ok(())
+            }
+            Msg::Panicked(panic) => Err(ActorError(panic)),
+        }
+    }
+
+    fn inspect(state: &State) -> Inspection {
+        let state = state.args.peer.state.lock();
+        Inspection::default()
+            .with("address", state.record.address.to_string())
+            .with("connected", state.link.is_some())
+            .with(
+                "clients",
+                state.link.as_ref().map_or(0, |link| link.clients as u64),
+            )
+            .with("error", state.error.clone().unwrap_or_default())
+    }
+}
+
+/// Connects again and again. Returns only when the token has expired unused.
+async fn keep_link(args: Args) {
+    let Args { context, peer, .. } = &args;
+    let mut wanted = EDGE_LINKS_WANTED.share(0);
+    let mut pause = FIRST_PAUSE;
+    let mut logged = String::new();
+
+    while !peer.record().has_expired(context.clock.timestamp()) {
+        wanted.set(peer.has_joined().into());
+        let began = Instant::now();
+        let Err(error) = session::run(&args, &mut wanted).await;
+
+        // Nobody listens until `edge join` has run, and an outage repeats its error.
+        let error = error.to_string();
+        let had_link = peer.lose_link(error.clone(), context.clock.timestamp());
+        if had_link || (peer.has_joined() && error != logged) {
+            tracing::warn!(target: LOG, edge = %peer.name, %error, "no link to the edge");
+            logged = error;
+        }
+
+        if had_link && began.elapsed() > LONGEST_PAUSE {
+            pause = FIRST_PAUSE;
+        }
+        sleep(pause).await;
+        pause = LONGEST_PAUSE.min(pause * 2);
+    }
+}

@@ -1,0 +1,87 @@
+//! Passes the bytes of one connection on, in both directions.
+
+use std::{
+    cell::RefCell,
+    future::poll_fn,
+    io,
+    pin::{Pin, pin},
+    task::{Poll, ready},
+    time::Duration,
+};
+
+use tokio::{
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf, split},
+    time::timeout,
+};
+
+use crate::wire::within;
+
+/// How long a side may take no bytes, and how long a server may go on after its client has finished.
+const PATIENCE: Duration = Duration::from_secs(300);
+
+/// How long a client is still read after the server has finished. Closing a socket with unread input would destroy the last reply.
+const LINGER: Duration = Duration::from_secs(2);
+
+thread_local! {
+    /// All connections of a thread share it, so that idle ones have no buffer.
+    static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; 16 << 10]);
+}
+
+/// How one direction has ended.
+enum End {
+    /// The sender has finished, and the receiver knows.
+    Finished,
+    SenderBroken,
+    ReceiverBroken,
+}
+
+/// Returns when the connection has ended.
+pub(crate) async fn relay(client: impl AsyncRead + AsyncWrite, server: impl AsyncRead + AsyncWrite) {
+    let (from_client, to_client) = split(client);
+    let (from_server, to_server) = split(server);
+    let mut requests = pin!(forward(from_client, to_server));
+    let mut replies = pin!(forward(from_server, to_client));
+
+    tokio::select! {
+        end = &mut requests => {
+            // A server that reads no more may have said why.
+            if !matches!(end, End::SenderBroken) {
+                drop(timeout(PATIENCE, replies).await);
+            }
+        }
+        end = &mut replies => {
+            if matches!(end, End::Finished) {
+                drop(timeout(LINGER, requests).await);
+            }
+        }
+    }
+}
+
+async fn forward(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> End {
+    loop {
+        let Ok(bytes) = read(&mut from).await else {
+            return End::SenderBroken;
+        };
+        if bytes.is_empty() {
+            return match to.shutdown().await {
+                Ok(()) => End::Finished,
+                Err(_) => End::ReceiverBroken,
+            };
+        }
+        if within(PATIENCE, to.write_all(&bytes)).await.is_err() {
+            return End::ReceiverBroken;
+        }
+    }
+}
+
+/// What has arrived; nothing at the end of the input.
+async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    poll_fn(|context| {
+        READ_BUFFER.with_borrow_mut(|buffer| {
+            let mut buffer = ReadBuf::new(buffer);
+            ready!(Pin::new(&mut *from).poll_read(context, &mut buffer))?;
+            Poll::Ready(Ok(buffer.filled().to_vec()))
+        })
+    })
+    .await
+}

@@ -1,0 +1,82 @@
+//! The one file of an edge.
+
+use std::{fs, io, net::IpAddr, path::Path};
+
+use serde::{Deserialize, Serialize};
+use store::{disk, record::edge::LinkKey};
+
+use crate::{
+    EdgeToken,
+    tls::{self, Fingerprint, Secret},
+};
+
+/// All that an edge keeps. Its key opens the link, and nothing else.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct EdgeFile {
+    /// Where home connects.
+    pub(super) port: u16,
+    /// Those to listen on and to send from; all if there are none.
+    pub(super) addresses: Vec<IpAddr>,
+    pub(super) home: Fingerprint,
+    pub(super) key: LinkKey,
+    /// Until home has accepted the key.
+    pub(super) secret: Option<Secret>,
+}
+
+impl EdgeFile {
+    /// For a machine that is to join, with a new key.
+    ///
+    /// # Errors
+    /// When no key can be made.
+    pub fn new(token: &EdgeToken) -> io::Result<Self> {
+        Ok(Self {
+            port: token.address.port(),
+            addresses: Vec::new(),
+            home: token.home,
+            key: tls::generate_key()?,
+            secret: Some(token.secret),
+        })
+    }
+
+    /// `None` if there is no such file.
+    ///
+    /// # Errors
+    /// When it cannot be read, or is damaged.
+    pub fn read(path: &Path) -> io::Result<Option<Self>> {
+        match fs::read(path) {
+            Ok(json) => Ok(Some(serde_json::from_slice(&json)?)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Replaces the file durably. Only its owner can read it.
+    ///
+    /// # Errors
+    /// Those of the system.
+    pub fn write(&self, path: &Path) -> io::Result<()> {
+        disk::write_file(path, 0o600, &serde_json::to_vec(self)?)
+    }
+
+    /// Whether it was made from this token.
+    #[must_use]
+    pub fn is_of(&self, token: &EdgeToken) -> bool {
+        self.home == token.home
+    }
+
+    /// Whether home is known to have accepted its key.
+    #[must_use]
+    pub const fn has_joined(&self) -> bool {
+        self.secret.is_none()
+    }
+
+    /// Forgets the token, after home has accepted the key.
+    pub const fn set_joined(&mut self) {
+        self.secret = None;
+    }
+
+    /// Limits the edge to these addresses of its machine; with none it uses all.
+    pub fn set_addresses(&mut self, addresses: Vec<IpAddr>) {
+        self.addresses = addresses;
+    }
+}

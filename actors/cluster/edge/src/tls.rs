@@ -1,0 +1,174 @@
+//! TLS 1.3 on the link. Both sides have a self-signed certificate, which is known by its hash: names and dates mean nothing.
+
+use std::{io, sync::Arc};
+
+use rustls::{
+    CertificateError, ClientConfig, ConnectionCommon, DigitallySignedStruct, DistinguishedName, Error,
+    PeerIncompatible, ServerConfig, SignatureScheme,
+    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    crypto::{self, WebPkiSupportedAlgorithms, aws_lc_rs::default_provider},
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
+    server::danger::{ClientCertVerified, ClientCertVerifier},
+    version::TLS13,
+};
+use store::record::edge::LinkKey;
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector, client};
+
+/// A change of the messages that an older program cannot ignore needs a further name.
+const PROTOCOL: &[u8] = b"angarium-edge/1";
+
+/// The name in all certificates. It is never looked up (RFC 6761 §6.4).
+const NAME: &str = "edge.invalid";
+
+/// The BLAKE3 hash of a certificate.
+pub(crate) type Fingerprint = [u8; 32];
+
+/// The secret of a token.
+pub(crate) type Secret = [u8; 16];
+
+pub(crate) fn generate_key() -> io::Result<LinkKey> {
+    let made = rcgen::generate_simple_self_signed([NAME.to_owned()]).map_err(io::Error::other)?;
+    Ok(LinkKey::new(made.signing_key.serialize_pem(), made.cert.pem()))
+}
+
+pub(crate) fn fingerprint(key: &LinkKey) -> io::Result<Fingerprint> {
+    Ok(blake3::hash(&certificate(key)?).into())
+}
+
+/// That of the other side.
+pub(crate) fn peer_fingerprint<D>(tls: &ConnectionCommon<D>) -> Option<Fingerprint> {
+    Some(blake3::hash(tls.peer_certificates()?.first()?).into())
+}
+
+/// Shows that the edge has the secret of a token. It holds only for this connection, so whoever is in between cannot pass it on.
+/// RFC 8446 §7.5
+pub(crate) fn proof<D>(tls: &ConnectionCommon<D>, secret: &Secret) -> io::Result<blake3::Hash> {
+    let key = tls
+        .export_keying_material([0; 32], b"EXPERIMENTAL angarium edge join", None)
+        .map_err(io::Error::other)?;
+    Ok(blake3::keyed_hash(&key, secret))
+}
+
+/// Connects to whoever holds the key of the certificate that it shows. **The caller must check who that is**, by its fingerprint
+/// or its proof. It is left to the caller so that a machine that is refused can be told why.
+pub(crate) async fn connect(socket: TcpStream, key: &LinkKey) -> io::Result<client::TlsStream<TcpStream>> {
+    let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_protocol_versions(&[&TLS13])
+        .map_err(io::Error::other)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(AnyEdge))
+        .with_client_auth_cert(vec![certificate(key)?], private_key(key)?)
+        .map_err(io::Error::other)?;
+    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    config.enable_sni = false;
+
+    let name = ServerName::try_from(NAME).map_err(io::Error::other)?;
+    TlsConnector::from(Arc::new(config)).connect(name, socket).await
+}
+
+/// Accepts only the client with this fingerprint.
+pub(crate) fn acceptor(key: &LinkKey, home: Fingerprint) -> io::Result<TlsAcceptor> {
+    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_protocol_versions(&[&TLS13])
+        .map_err(io::Error::other)?
+        .with_client_cert_verifier(Arc::new(PinnedHome(home)))
+        .with_single_cert(vec![certificate(key)?], private_key(key)?)
+        .map_err(io::Error::other)?;
+    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    config.send_tls13_tickets = 0;
+    Ok(Arc::new(config).into())
+}
+
+fn certificate(key: &LinkKey) -> io::Result<CertificateDer<'static>> {
+    CertificateDer::from_pem_slice(key.certificate.as_bytes()).map_err(io::Error::other)
+}
+
+fn private_key(key: &LinkKey) -> io::Result<PrivateKeyDer<'static>> {
+    PrivateKeyDer::from_pem_slice(key.private_key.as_bytes()).map_err(io::Error::other)
+}
+
+fn algorithms() -> WebPkiSupportedAlgorithms {
+    default_provider().signature_verification_algorithms
+}
+
+#[derive(Debug)]
+struct AnyEdge;
+
+impl ServerCertVerifier for AnyEdge {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Err(PeerIncompatible::Tls12NotOffered.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls13_signature(message, certificate, signature, &algorithms())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        algorithms().supported_schemes()
+    }
+}
+
+#[derive(Debug)]
+struct PinnedHome(Fingerprint);
+
+impl ClientCertVerifier for PinnedHome {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        if blake3::hash(certificate) != self.0 {
+            return Err(CertificateError::ApplicationVerificationFailure.into());
+        }
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Err(PeerIncompatible::Tls12NotOffered.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls13_signature(message, certificate, signature, &algorithms())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        algorithms().supported_schemes()
+    }
+}

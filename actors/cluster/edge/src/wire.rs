@@ -1,0 +1,151 @@
+//! The messages of the link: JSON after its length in two bytes. Unknown fields are ignored, so the versions may differ.
+//!
+//! | where | first | answer |
+//! |---|---|---|
+//! | after the handshake | [`Greeting`] from the edge | an [`Answer`] |
+//! | a stream that the edge opens | [`Client`] | an [`Answer`], and then the bytes of the connection |
+//! | a stream that home opens | [`Request::Connect`] | the same |
+//! | the first stream that home opens | [`Request::Heartbeats`], and each [`Heartbeat`] | a [`Report`] for each |
+
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+
+/// The pause between heartbeats. They also keep the entry of the link in a NAT.
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long a side waits for a message that the other sends at once.
+pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(15);
+
+/// The most characters of a text from the other side that are kept.
+const MAX_TEXT: usize = 255;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Greeting {
+    Hello {
+        /// From an edge that still has its token.
+        proof: Option<[u8; 32]>,
+        /// Those from which it sends mail.
+        addresses: Vec<IpAddr>,
+    },
+    /// Another process with the key of home has a link that works.
+    Occupied,
+}
+
+/// Yes, or why not.
+pub(crate) type Answer = Result<(), String>;
+
+/// Somebody has connected to the edge.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Client {
+    pub(crate) listener: String,
+    pub(crate) address: SocketAddr,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Request {
+    Heartbeats,
+    /// To a mail server.
+    Connect(SocketAddr),
+}
+
+/// Each one names all ports, so a reload needs no message of its own, and a port that was in use is tried again.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Heartbeat {
+    pub(crate) hostname: String,
+    pub(crate) ports: Vec<Port>,
+    pub(crate) address_limit: AddressLimit,
+}
+
+/// How many connections home allows an address.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct AddressLimit {
+    /// 0 is no limit.
+    pub(crate) connections: usize,
+    /// The networks without one.
+    pub(crate) exempt: Vec<String>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) ports: Vec<PortReport>,
+    /// Open connections, also those whose session at home has ended.
+    pub(crate) clients: usize,
+}
+
+/// A port that the edge is to open.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Port {
+    pub(crate) listener: String,
+    /// With 0 the edge chooses.
+    pub(crate) number: u16,
+    /// Whether its clients are mail servers, which understand a 421 in clear text.
+    pub(crate) is_for_servers: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PortReport {
+    pub(crate) listener: String,
+    pub(crate) number: u16,
+    /// Why it is not open.
+    pub(crate) error: Option<String>,
+}
+
+pub(crate) async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
+    let json = serde_json::to_vec(message)?;
+    let length = u16::try_from(json.len()).map_err(io::Error::other)?;
+    to.write_all(&[&length.to_be_bytes()[..], &json].concat()).await?;
+    to.flush().await
+}
+
+/// Reads no byte beyond the message.
+pub(crate) async fn receive<M: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> io::Result<M> {
+    let read = async {
+        let mut json = vec![0; from.read_u16().await?.into()];
+        from.read_exact(&mut json).await?;
+        Ok::<_, io::Error>(json)
+    };
+    let json = read.await.map_err(|error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => closed(),
+        _ => error,
+    })?;
+
+    // The error would quote the other side.
+    serde_json::from_slice(&json).map_err(|_| {
+        io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the other side has sent an unknown message",
+        )
+    })
+}
+
+pub(crate) fn closed() -> io::Error {
+    io::Error::new(io::ErrorKind::UnexpectedEof, "the link was closed")
+}
+
+/// Fails if an exchange takes longer.
+pub(crate) async fn within<T>(
+    limit: Duration,
+    exchange: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    match tokio::time::timeout(limit, exchange).await {
+        Ok(result) => result,
+        Err(_) => Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("no answer in {} s", limit.as_secs()),
+        )),
+    }
+}
+
+/// A text from the other side, made fit for a log line, a terminal and a reply of SMTP.
+pub(crate) fn plain(text: &str) -> String {
+    let characters = text.chars().take(MAX_TEXT);
+    characters
+        .map(|it| if it.is_ascii_graphic() { it } else { ' ' })
+        .collect()
+}

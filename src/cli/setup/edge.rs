@@ -1,0 +1,90 @@
+//! The part of `angarium setup` that adds an edge, and waits until it has joined.
+
+use std::{net::IpAddr, thread::sleep, time::Duration};
+
+use anyhow::{Context as _, bail, ensure};
+use operation_schema::Exit;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{Client, Installation, answer, ask, operation, print, show};
+
+const POLL: Duration = Duration::from_secs(1);
+
+/// The address of a rented server, if somebody at a terminal names one.
+pub(super) fn ask_for_address() -> anyhow::Result<Option<IpAddr>> {
+    loop {
+        let question = "Or the IP address of a rented server, which lends its port 25 as an edge";
+        let address = answer(None, "edge", question, Some("none"))?;
+        if address == "none" {
+            return Ok(None);
+        }
+        match address.parse() {
+            Ok(address) => return Ok(Some(address)),
+            Err(_) => eprintln!("{address:?} is not an IP address"),
+        }
+    }
+}
+
+/// What is needed here of a row of `edge list`.
+#[derive(Default, Deserialize)]
+struct Row {
+    edge: String,
+    state: String,
+    since: Value,
+    error: Option<String>,
+}
+
+/// Prints the token, unless the edge has joined. A running server is watched until it has.
+pub(super) fn add(target: &Installation, address: IpAddr) -> anyhow::Result<()> {
+    let name = address.to_canonical().to_string();
+    let has_joined =
+        find(target, &name)?.is_some_and(|row| matches!(&*row.state, "connected" | "disconnected"));
+    if !has_joined {
+        ensure!(
+            show(target, &["edge", "add", &name])? == Exit::DONE,
+            "the edge was not added"
+        );
+    }
+    if Client::connect(&target.data).is_err() {
+        ensure!(
+            has_joined,
+            "start the server, let the edge join, and run this command again"
+        );
+        return Ok(());
+    }
+
+    print(&format!("waiting for the edge {name}\n"))?;
+    let mut before = Row::default();
+    loop {
+        let row = find(target, &name)?.context("the edge was removed")?;
+        match (&*row.state, &row.error) {
+            // The link of `edge join` itself ends at once, and that of the service follows.
+            ("connected", None) if before.state == row.state && before.since == row.since => {
+                return Ok(print(&format!("done: connect to the edge {name}\n"))?);
+            }
+            ("expired", _) => bail!("the edge has not joined in time: run this command again"),
+            ("connected" | "disconnected", Some(error)) if row.error != before.error => {
+                print(&format!("still waiting: {error}\n"))?;
+            }
+            _ => {}
+        }
+        before = row;
+        sleep(POLL);
+    }
+}
+
+/// Whether an edge was added.
+pub(super) fn has_any(target: &Installation) -> anyhow::Result<bool> {
+    Ok(!list(target)?.is_empty())
+}
+
+fn find(target: &Installation, name: &str) -> anyhow::Result<Option<Row>> {
+    Ok(list(target)?.into_iter().find(|row| row.edge == name))
+}
+
+fn list(target: &Installation) -> anyhow::Result<Vec<Row>> {
+    let end = ask(target, &operation(&["edge", "list"])?)?;
+    let rows = end.answer.with_context(|| end.error.unwrap_or_default())?;
+    Ok(serde_json::from_value(rows)?)
+}
