@@ -32,6 +32,8 @@ const CLASSES: Partial<Record<string, [purpose: string, loss?: string]>> = {
   connection_pool: ['connections to other servers'],
   directory: ['index of domains and accounts', 'The index is read again from the store.'],
   dynamic_supervisor: ['started on demand', CHILDREN],
+  edge: ['keeps the link to this edge', 'All connections through the edge are closed.'],
+  edge_keeper: ['starts the actors of edges'],
   event_hub: ['passes events to streams'],
   imap_session: ['IMAP session', SESSION],
   indexer: ['writes the search index'],

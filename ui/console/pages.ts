@@ -53,6 +53,8 @@ export const PAGES: PageEntry[] = [
     view: lazy(() => import('./store')), topics: 'Backups, restoring, disk space, encryption and the cluster' },
   { group: 'Server', id: 'certificates', name: 'Certificates', icon: 'shield', needs: ['server:read', 'server'],
     view: lazy(() => import('./certificates')) },
+  { group: 'Server', id: 'edges', name: 'Edges', icon: 'domain', needs: ['server:read', 'server'],
+    view: lazy(() => import('./edges')), topics: 'Rented servers that lend their address to a server at home' },
   { group: 'Server', id: 'secrets', name: 'Secrets', icon: 'key', needs: ['server:read', 'server'],
     view: lazy(() => import('./secrets')) },
   { group: 'Server', id: 'configuration', name: 'Settings', icon: 'settings', needs: ['server:read', 'server'],

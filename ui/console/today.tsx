@@ -40,6 +40,7 @@ const REMEDIES: Partial<Record<Problem['kind'], Remedy>> = {
   scanner: { label: 'Show actors', page: '/supervision' },
   certificate: { label: 'Show certificate', page: '/certificates', parameter: 'id' },
   secret: { label: 'Show secret', page: '/secrets', parameter: 'id' },
+  edge: { label: 'Show edge', page: '/edges', parameter: 'id' },
   disk: { label: 'Reclaim space', page: '/store' },
   store: { label: 'Check the store', page: '/store' },
   bucket: { label: 'Show store', page: '/store' },

@@ -14,6 +14,7 @@ const WITHOUT_FORM = {
   'is about the program, or needs a stopped server': ['adopt', 'check config', 'check upgrade', 'cluster try', 'cluster recover', 'completion', 'man', 'restore', 'salvage', 'sendmail', 'serve', 'setup', 'shell', 'web'],
   'takes files of the machine': ['account export', 'archive export', 'backup verify', 'collection export', 'collection import file', 'filter learn', 'filter score', 'import', 'mailbox export', 'mailbox import imap', 'mailbox import maildir', 'mailbox import mbox'],
   'would give a web session the keys to all mail': ['cluster init', 'cluster join', 'cluster remove', 'cluster token', 'encryption enable', 'encryption extend', 'encryption recover', 'encryption recovery-key', 'encryption rotate'],
+  'decides who can read mail on its way, and has no route': ['edge add', 'edge join', 'edge leave', 'edge remove', 'edge serve'],
   'may delete the mail of another server, and has no route': ['bucket clean'],
   'only diagnoses': ['filter explain', 'filter signals', 'mailbox list', 'top', 'trace', 'trace smtp', 'whatif'],
   'is a form of the app': ['account openpgp publish', 'account openpgp remove', 'collection refresh', 'event add', 'event change'],

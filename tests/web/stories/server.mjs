@@ -1,6 +1,6 @@
 // Supervision, the store and the command palette.
 import assert from 'node:assert/strict';
-import { until } from '../server.mjs';
+import { brokenServer, until } from '../server.mjs';
 import { story } from '../story.mjs';
 
 story('restart an actor, and see a crash as it happens', async (tab, server) => {
@@ -75,6 +75,18 @@ story('a secret that cannot be read leads from Today to its page', async (tab) =
   await tab.see(/secrets.vault_url is not set/i);
   await tab.check();
 }, { settings: ['oidc.client_secret=vault:secret/mail#oidc'] });
+
+story('an edge that has not joined leads from Today to its page', async (tab, server) => {
+  const port = await brokenServer();
+  await server.shell('edge', 'add', '127.0.0.1', '--port', `${port}`, '--listener', 'mx', '--valid', '1s');
+  await until(async () => (await server.shell('edge', 'list'))[0].state === 'expired');
+  await tab.logIn();
+  await tab.see(/The edge 127.0.0.1 has not joined/);
+  await tab.follow('Show edge');
+  await tab.see('Expired', tab.row('127.0.0.1'));
+  await tab.see('angarium edge remove 127.0.0.1');
+  await tab.check();
+});
 
 story('see an alert, silence it, and learn why a receiver fails', async (tab, server) => {
   await server.post('/actors/%2Fstore%2Findexer/kill');
