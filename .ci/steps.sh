@@ -28,6 +28,7 @@ cluster          run      servers  six faults in a cluster of three processes
 irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
 sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix
 installation     run      servers  setup and domain check in a private internet, also behind four proxies; DNS providers; reports
+edge             run      servers  a server behind NAT and edges in that internet; ledger through each fault of the link
 imap             run      servers  IMAP clients; connected accounts with Dovecot
 pages            run      servers  types, ESLint, format and catalogues of the pages
 people           run      servers  the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
@@ -50,6 +51,7 @@ soak             release  -        cargo test --workspace with a new seed, more 
 model            release  -        the store against its model with five new seeds, on each engine
 cluster-all      release  -        each fault once in the cluster, and power cuts, with a new seed
 database-faults  release  -        each fault of PostgreSQL and of shards, with a new seed
+edge-faults      release  -        ledger through 200 faults of the link, the edges and home, with a new seed
 patroni          release  -        ledger through a switchover, a killed and a frozen primary under Patroni, with a new seed
 postgres-18      release  -        URLs, certificates, hosts and PgBouncer with PostgreSQL 18 and its psql
 adoption-all     release  -        angarium adopt from mdbox, and with kills
@@ -270,11 +272,27 @@ step_sending() {
     interop differential/sending.py interop/{routes.py,outcomes.py,neighbours.py,masks.py,send_through.py}
 }
 
-step_installation() {
+need_private_internet() {
     [ "$(id -u)" -eq 0 ] || skip "it needs root"
     unshare --net --mount true || skip "this machine forbids namespaces"
     need_clients
-    need_debian bind9:named bind9-dnsutils:nsupdate nginx:nginx caddy:caddy apache2:apache2 knot:knotd pdns-server pdns-backend-sqlite3
+    need_debian bind9:named bind9-dnsutils:nsupdate
+}
+
+step_edge() {
+    need_private_internet
+    interop interop/{edge.py,edge_faults.py}
+}
+
+step_edge_faults() {
+    need_private_internet
+    use_new_seed
+    EDGE_FAULTS=200 interop interop/edge_faults.py
+}
+
+step_installation() {
+    need_private_internet
+    need_debian nginx:nginx caddy:caddy apache2:apache2 knot:knotd pdns-server pdns-backend-sqlite3
     need_conda traefik traefik
     interop interop/{installation.py,publishing.py,reports.py}
 }

@@ -83,9 +83,10 @@ def show(element):
 
 
 class Phone:
-    """A device of an account. `tls` is an SSLContext, if the port has TLS."""
+    """A device of an account. `tls` is an SSLContext, if the port of `host` has TLS."""
 
-    def __init__(self, port, user, password, version="16.1", device="phone1", tls=None):
+    def __init__(self, port, user, password, version="16.1", device="phone1", tls=None, host="localhost"):
+        self.host = host
         self.port, self.user, self.version, self.device, self.tls = port, user, version, device, tls
         self.authorization = "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
         self.policy_key, self.folder_key = "0", "0"
@@ -95,7 +96,7 @@ class Phone:
     def begin(self, command, body, headers=(), query=None, method="POST"):
         """Sends a request, and returns the connection."""
         if self.tls:
-            connection = http.client.HTTPSConnection("localhost", self.port, timeout=120, context=self.tls)
+            connection = http.client.HTTPSConnection(self.host, self.port, timeout=120, context=self.tls)
         else:
             connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=120)
         fields = {

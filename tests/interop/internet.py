@@ -4,6 +4,7 @@ The caller's own namespace is the new machine, which is connected to it by a pai
 """
 
 import contextlib
+import ctypes
 import json
 import os
 import pathlib
@@ -30,6 +31,7 @@ ZONES = {
     "example.org.": "",
     "example.net.": f'@ MX 10 mx\nmx A {PEER}\n@ TXT "v=spf1 mx -all"\n_dmarc TXT "v=DMARC1; p=reject"\nns2 A {SECONDARY}',
     "2.0.192.in-addr.arpa.": "10 PTR mail.example.org.",
+    "113.0.203.in-addr.arpa.": "10 PTR mail.example.org.\n140 PTR mail.example.org.",
 }
 
 POSTFIX = f"""
@@ -42,6 +44,7 @@ virtual_transport = virtual
 virtual_mailbox_base = {{directory}}/mail
 virtual_uid_maps = static:65534
 virtual_gid_maps = static:65534
+smtpd_peername_lookup = yes
 smtp_dns_support_level = dnssec
 smtp_tls_security_level = dane-only
 # A process remembers TLSA records, and each check has another key.
@@ -97,6 +100,30 @@ def certify(name: str, *alternatives: str) -> None:
     )
 
 
+class Namespace:
+    """The network of another machine. `prefix` runs a command there."""
+
+    def __init__(self, stack: contextlib.ExitStack) -> None:
+        holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        stack.enter_context(holder).stdout.readline()
+        self.pid = holder.pid
+        self.prefix = f"nsenter --net --target {holder.pid}"
+
+    def ip(self, *commands: str) -> None:
+        run(f"{self.prefix} ip -batch -", "".join(f"{command}\n" for command in commands))
+
+    @contextlib.contextmanager
+    def entered(self):
+        """The sockets and processes that this thread makes meanwhile are there, and stay there."""
+        libc = ctypes.CDLL(None)
+        with open("/proc/thread-self/ns/net") as own, open(f"/proc/{self.pid}/ns/net") as other:
+            assert libc.setns(other.fileno(), 0) == 0
+            try:
+                yield
+            finally:
+                assert libc.setns(own.fileno(), 0) == 0
+
+
 class Peer(Postfix):
     """The mail server of example.net, which is also a smart host. It sends only with DANE."""
 
@@ -136,11 +163,10 @@ class Internet:
         self.stack.enter_context(daemon(f"{self.outside} {command}", address, port))
 
     def connect(self) -> None:
-        holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.stack.enter_context(holder).stdout.readline()
-        self.outside = f"nsenter --net --target {holder.pid}"
+        self.network = Namespace(self.stack)
+        self.outside = self.network.prefix
 
-        run(f"ip link add uplink type veth peer name downlink netns {holder.pid}")
+        run(f"ip link add uplink type veth peer name downlink netns {self.network.pid}")
         servers = "".join(f"address add {address} dev lo\n" for address in (NAME_SERVER, SECONDARY, RESOLVER, AUTHORITY, PEER))
         run(f"{self.outside} ip -batch -", f"link set lo up\nlink set downlink up\naddress add {GATEWAY}/24 dev downlink\n{servers}")
         run("ip -batch -", f"link set lo up\nlink set uplink up\naddress add {MACHINE}/24 dev uplink\nroute add default via {GATEWAY}\n")
@@ -174,6 +200,7 @@ class Internet:
   trust-anchor-file: anchor
   root-hints: hints
   local-zone: "2.0.192.in-addr.arpa." nodefault
+  local-zone: "113.0.203.in-addr.arpa." nodefault
   do-ip6: no
   username: ""
   chroot: ""

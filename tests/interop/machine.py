@@ -109,7 +109,7 @@ def proxy_command(proxy: str) -> str:
     return f"setsid apache2 -DFOREGROUND -d {here} -f {write('apache.conf', main + text)}"
 
 
-def main(checks) -> int:
+def main(checks, world=Internet) -> int:
     if "ANGARIUM_TEST_INSIDE" not in os.environ:
         os.environ["ANGARIUM_TEST_INSIDE"] = "1"
         os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv])
@@ -128,4 +128,4 @@ def main(checks) -> int:
         settings = {"ACME__DIRECTORY": DIRECTORY_URL, "ACME__CA": f"{directory}/ca.pem", "ACME__DNS_DELAY": "0s"}
         settings |= {"OUTBOUND__CA_FILE": f"{directory}/roots.pem", "OUTBOUND__DNSSEC": "trust"}
         os.environ.update({f"ANGARIUM__{name}": value for name, value in settings.items()}, no_proxy="*", NO_PROXY="*")
-        return run_checks([check for check in checks if check.__name__ in sys.argv[2:] or not sys.argv[2:]], Internet(stack))
+        return run_checks([check for check in checks if check.__name__ in sys.argv[2:] or not sys.argv[2:]], world(stack))

@@ -299,6 +299,27 @@ def setup_can_be_repeated_after_a_failure(work):
         shell("python3 - first", input=MAIL)
 
 
+def the_edge_runs_as_a_service(work):
+    """Home is in the same machine, on loopback."""
+    greeting = "import socket; print(socket.create_connection(('203.0.113.10', 25), 5).recv(3).decode())"
+    with booted(work) as shell:
+        shell("apt-get install -y /mnt/release/angarium_*.deb; ip address add 203.0.113.10 dev lo; systemctl stop exim4")
+        shell("systemd-run --unit home angarium serve --data /root/home --set listeners.mx.bind=127.0.0.1:25")
+        until("home", lambda: shell("ss -Hltn src 127.0.0.1:25"))
+        token = json.loads(shell("angarium edge add 203.0.113.10 --listener mx --json --data /root/home"))["token"]
+
+        join = f"edge join {token} --address 203.0.113.10"
+        assert "first install it" in shell(f"cp /usr/bin/angarium /root; /root/angarium {join}", fails=True)
+        for _ in range(2):
+            assert "with the ports 25" in shell(f"angarium {join}")
+        assert shell("python3 -", input=greeting) == "220"
+        assert shell("stat -c %u /proc/$(systemctl show --value --property MainPID angarium-edge)/status") != "0"
+
+        shell("systemctl kill --signal KILL angarium-edge")
+        until("the edge is back", lambda: shell("python3 - 2>&1 || true", input=greeting) == "220")
+        shell("angarium edge leave; test ! -e /etc/angarium/edge.json; ! systemctl cat angarium-edge; test -z \"$(ss -Hltn sport 2481)\"")
+
+
 def the_ansible_role_installs_once(work):
     package = file_of(work, "angarium_*.deb").name
     variables = f"angarium_package=/mnt/release/{package} angarium_domain=example.org angarium_account=alice angarium_password=secret"
@@ -450,7 +471,7 @@ def main():
     of_files.append(the_chart_renders_nodes_that_share_databases)
     in_podman = [the_image_runs_without_privileges, three_containers_with_the_settings_of_the_chart_form_a_cluster]
     in_debian = [the_debian_package_from_installation_to_purge, setup_can_be_repeated_after_a_failure, the_ansible_role_installs_once]
-    in_debian.append(the_package_adopts_the_postfix_and_dovecot_of_debian)
+    in_debian += [the_package_adopts_the_postfix_and_dovecot_of_debian, the_edge_runs_as_a_service]
     with tempfile.TemporaryDirectory() as work, concurrent.futures.ThreadPoolExecutor() as pool:
         work = pathlib.Path(work)
         work.chmod(0o755)
