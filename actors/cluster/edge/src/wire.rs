@@ -16,7 +16,7 @@ use std::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-/// The pause between heartbeats. They also keep the entry of the link in a NAT.
+/// The pause between heartbeats. They also keep the NAT mapping of the link alive.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a side waits for a message that the other sends at once.
@@ -30,7 +30,7 @@ pub(crate) enum Greeting {
     Hello {
         /// From an edge that still has its token.
         proof: Option<[u8; 32]>,
-        /// Those from which it sends mail.
+        /// The source addresses of its outgoing mail.
         addresses: Vec<IpAddr>,
     },
     /// Another process with the key of home has a link that works.

@@ -59,7 +59,7 @@ fn port(name: &str, listener: &Listener, chosen: &[String]) -> Option<Port> {
     })
 }
 
-/// Those of all listeners.
+/// The ports that an edge is to open.
 pub(crate) fn ports(config: &Config, chosen: &[String]) -> Vec<Port> {
     let listeners = config.listeners.iter();
     listeners
