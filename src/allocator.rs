@@ -6,6 +6,12 @@ use tokio::time::sleep;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
+/// Lets mimalloc return unused pages after one second instead of four. A busy server frees several MiB in each second, so the longer
+/// wait raises its peak.
+pub(crate) fn shorten_purge_delay() {
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_mult, 1);
+}
+
 /// Runs for ever. mimalloc itself releases memory only when more is freed later, so a quiet server would keep that of its last
 /// password hashes: 19 MiB for each.
 pub(crate) async fn release_free_memory() {

@@ -79,6 +79,7 @@ impl Serve {
             clock: Clock::system(),
             inherited,
         };
+        allocator::shorten_purge_delay();
         runtime.spawn(allocator::release_free_memory());
         let served = runtime.block_on(serve(setup));
         // Do not wait for blocking reads whose results are not needed any more.
