@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, Write as _},
+    net::SocketAddr,
     pin::pin,
     process::ExitCode,
     sync::Arc,
@@ -282,7 +283,7 @@ async fn create_account(config: &Config, store: &Store) -> anyhow::Result<String
 
     let mut examples = String::new();
     for listener in config.listeners.values() {
-        match (listener.protocol, listener.bind.first()) {
+        match (listener.protocol, listener.bind.first().map(example_address)) {
             (Protocol::Smtp, Some(bind)) => {
                 examples += &format!("    swaks --server {bind} --to {address}\n");
             }
@@ -300,6 +301,15 @@ async fn create_account(config: &Config, store: &Store) -> anyhow::Result<String
          Send a message to it, and read it:\n\n{examples}\n\
          Add another account: angarium account add NAME@DOMAIN --data {data}\n"
     ))
+}
+
+/// With port 0 the system has not chosen yet; the line `ready` will have the port.
+fn example_address(bind: &SocketAddr) -> String {
+    let address = bind.to_string();
+    match address.strip_suffix(":0") {
+        Some(host) => format!("{host}:PORT"),
+        None => address,
+    }
 }
 
 /// 20 letters and digits that are not easily confused: 100 bits.
