@@ -63,6 +63,7 @@
 //! ├── routes                            retries waiting mail whose route has changed; in a cluster only on the leader
 //! ├── otlp                              sends trails as traces; in a cluster only on the leader
 //! ├── tenancy                           applies tiers, records usage, sends notices, erases deleted tenants
+//! ├── synchroniser                      copies people and groups from LDAP directories; in a cluster only on the leader
 //! ├── checks                            checks DNS records, mailboxes and the queue for `today`; sends alerts
 //! ├── scanners/<name>                   has messages checked by another program
 //! ├── fetcher                           starts the actors of connected accounts; in a cluster only on the leader

@@ -20,7 +20,7 @@ use message::address::Domain;
 use pages::AcmeChallenges;
 use parking_lot::Mutex;
 use pop3_server::Pop3Session;
-use runtime::node::{MailScan, MailScanner};
+use runtime::node::{MailScan, MailScanner, Node};
 use smtp_server::{SmtpSession, direct::ListenerParts};
 use store::{blob::SealedBlob, command::Spooled};
 use supervision::{Actor, Dynamic, Restart, Settings, Strategy, Supervisor, child};
@@ -286,77 +286,72 @@ impl ListenerBranch {
         }
     }
 
-    fn sessions<S: Session>(
-        self,
-        make_parts: fn(&ListenerFactory, &Config, &Listener, &Security) -> S::Parts,
-    ) -> Supervisor {
+    fn sessions<S: Session>(self, make_parts: MakeParts<S>) -> Supervisor {
         let connections = connections();
-        let make_connect = || -> MakeConnect {
-            let sessions = connections.clone();
-            Box::new(move |factory, config, listener, security| {
-                let parts = make_parts(factory, config, listener, security);
-                let node = factory.parts.node.clone();
-                let connect = factory.connect::<S>(parts, &sessions, security);
-                Arc::new(move |stream, peer, permit| {
-                    if node.unready().is_none() {
-                        return connect(stream, peer, permit);
-                    }
-                    S::PROTOCOL.refusals.refuse_unready(stream);
-                    Ok(())
-                })
-            })
-        };
-        self.with_acceptor(&connections, S::PROTOCOL.refusals, make_connect)
+        let direct = session_starter::<S>(make_parts, connections.clone());
+        let through_edge = session_starter::<S>(make_parts, connections.clone());
+        self.with_acceptor(&connections, S::PROTOCOL.refusals, direct, through_edge)
     }
 
     fn http(self, router: Router) -> Supervisor {
         let connections = connections();
-        let factory = self.factory.clone();
-        let make_connect = || -> MakeConnect {
-            let listener = Arc::new(WebListener {
-                site: factory.site(&factory.parts.config).into(),
-                router: router.clone(),
-                connections: connections.clone(),
-                limit: factory.limit.clone(),
-            });
-            Box::new(move |factory, config, _, security| {
-                listener.site.store(factory.site(config));
-                Arc::clone(&listener).connect(security.clone())
-            })
+        let listener = || WebListener {
+            site: self.factory.site(&self.factory.parts.config).into(),
+            router: router.clone(),
+            connections: connections.clone(),
+            limit: self.factory.limit.clone(),
         };
-        self.with_acceptor(&connections, http_listener::listener::REFUSALS, make_connect)
+
+        let direct = web_starter(listener());
+        let through_edge = web_starter(listener());
+        self.with_acceptor(
+            &connections,
+            http_listener::listener::REFUSALS,
+            direct,
+            through_edge,
+        )
     }
 
-    /// The clients of edges get other settings than those that connect directly, so `make_connect` is called for both.
+    /// The clients of edges get other settings than those that connect directly.
     fn with_acceptor<A: Actor>(
         self,
         connections: &Dynamic<A>,
         replies: RefusalReplies,
-        make_connect: impl Fn() -> MakeConnect,
+        direct: MakeConnect,
+        through_edge: MakeConnect,
     ) -> Supervisor {
         let supervisor = Supervisor::new(self.name.as_str(), Strategy::OneForOne)
             .intensity(10, Duration::from_secs(10))
             .child(connections);
 
         let connections = connections.clone();
-        let direct = make_connect();
-        let through_edge = make_connect();
         let kept_entrance = Mutex::new(None);
         let make_config: MakeConfig = Arc::new(move |settings| {
             let config = settings.of::<Config>();
             let acceptor = self.acceptor_config(config, replies, &direct)?;
             connections.set_limit(config.listeners.get(&self.name)?.max_connections as usize);
 
-            let distrustful = edge::without_trusted_networks(config);
-            let for_edges = self.acceptor_config(&distrustful, replies, &through_edge)?;
-            let entrance = Arc::new(Entrance::new(for_edges, self.factory.limit.clone()));
-            self.factory.shared.edges.set_entrance(&self.name, &entrance);
-            *kept_entrance.lock() = Some(entrance);
+            *kept_entrance.lock() = Some(self.open_entrance(config, replies, &through_edge)?);
             Some(acceptor)
         });
         let (acceptor, _) =
             child::<Acceptor>("acceptor", Restart::Permanent, move |_| Arc::clone(&make_config));
         supervisor.child(acceptor)
+    }
+
+    /// Admits the clients of edges for as long as the result is kept.
+    fn open_entrance(
+        &self,
+        config: &Config,
+        replies: RefusalReplies,
+        make_connect: &MakeConnect,
+    ) -> Option<Arc<Entrance>> {
+        let config = edge::without_trusted_networks(config);
+        let acceptor = self.acceptor_config(&config, replies, make_connect)?;
+
+        let entrance = Arc::new(Entrance::new(acceptor, self.factory.limit.clone()));
+        self.factory.shared.edges.set_entrance(&self.name, &entrance);
+        Some(entrance)
     }
 
     /// `None` if the configuration does not have this listener any more.
@@ -383,6 +378,34 @@ impl ListenerBranch {
     }
 }
 
+fn session_starter<S: Session>(make_parts: MakeParts<S>, sessions: Dynamic<SessionActor<S>>) -> MakeConnect {
+    Box::new(move |factory, config, listener, security| {
+        let parts = make_parts(factory, config, listener, security);
+        let connect = factory.connect::<S>(parts, &sessions, security);
+        only_when_ready(factory.parts.node.clone(), S::PROTOCOL.refusals, connect)
+    })
+}
+
+/// Open connections share the listener, so their next request sees a new configuration.
+fn web_starter(listener: WebListener) -> MakeConnect {
+    let listener = Arc::new(listener);
+    Box::new(move |factory, config, _, security| {
+        listener.site.store(factory.site(config));
+        Arc::clone(&listener).connect(security.clone())
+    })
+}
+
+/// Refuses all clients while the node takes no new sessions.
+fn only_when_ready(node: Node, replies: RefusalReplies, connect: Connect) -> Connect {
+    Arc::new(move |stream, peer, permit| {
+        if node.unready().is_none() {
+            return connect(stream, peer, permit);
+        }
+        replies.refuse_unready(stream);
+        Ok(())
+    })
+}
+
 /// Refuses the clients outside of some networks, if there are any.
 fn only_from(networks: Vec<config::Network>, replies: RefusalReplies, connect: Connect) -> Connect {
     if networks.is_empty() {
@@ -399,6 +422,9 @@ fn only_from(networks: Vec<config::Network>, replies: RefusalReplies, connect: C
 
 /// Makes the function that starts connections, again for each configuration.
 type MakeConnect = Box<dyn Fn(&ListenerFactory, &Config, &Listener, &Security) -> Connect + Send + Sync>;
+
+/// Makes what the sessions of a listener share.
+type MakeParts<S> = fn(&ListenerFactory, &Config, &Listener, &Security) -> <S as Session>::Parts;
 
 /// The limit is set before the first connection is accepted.
 fn connections<A: Actor>() -> Dynamic<A> {
