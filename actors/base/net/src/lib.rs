@@ -30,7 +30,9 @@ pub use self::{
     https::{HttpsClient, HttpsError, USER_AGENT, connect as connect_http, request_url},
     openid::OpenIdProvider,
     tls::{
-        Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, file_roots, public_roots,
+        Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, file_roots,
+        own_rule::{CertificateRule, RuleVerifier},
+        public_roots,
         service::{ServiceVerifier, Verification},
     },
     trust::TrustRoots,

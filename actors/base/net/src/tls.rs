@@ -2,6 +2,7 @@
 //! and ends the handshake only if the policy requires a valid one.
 
 mod known;
+pub(crate) mod own_rule;
 mod server_key;
 pub(crate) mod service;
 mod tlsa;

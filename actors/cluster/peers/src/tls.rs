@@ -6,14 +6,11 @@ use std::{
     time::Duration,
 };
 
+use net::{CertificateRule, RuleVerifier};
 use runtime::clock::Clock;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, PeerIncompatible, RootCertStore,
-    ServerConfig, SignatureScheme,
-    client::{
-        WebPkiServerVerifier,
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    },
+    CertificateError, ClientConfig, Error, RootCertStore, ServerConfig,
+    client::{WebPkiServerVerifier, danger::ServerCertVerifier as _},
     crypto::{self, CryptoProvider},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
     server::WebPkiClientVerifier,
@@ -72,7 +69,7 @@ pub(crate) fn joining_client(fingerprint: [u8; 32]) -> io::Result<ClientConfig> 
         .with_protocol_versions(&[&TLS13])
         .map_err(io::Error::other)?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(PinnedAuthority(fingerprint)))
+        .with_custom_certificate_verifier(Arc::new(RuleVerifier::new(PinnedAuthority(fingerprint))))
         .with_no_client_auth())
 }
 
@@ -96,47 +93,20 @@ impl TimeProvider for NodeTime {
 #[derive(Debug)]
 struct PinnedAuthority([u8; 32]);
 
-impl ServerCertVerifier for PinnedAuthority {
-    fn verify_server_cert(
+impl CertificateRule for PinnedAuthority {
+    fn check(
         &self,
         certificate: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
+    ) -> Result<(), Error> {
         let authority = chain.iter().find(|it| blake3::hash(it) == self.0);
         let roots = roots(authority.ok_or(CertificateError::UnknownIssuer)?)?;
         WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&PROVIDER))
             .build()
             .map_err(|why| Error::General(why.to_string()))?
-            .verify_server_cert(certificate, &[], name, ocsp, now)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Err(PeerIncompatible::Tls12NotOffered.into())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        crypto::verify_tls13_signature(
-            message,
-            certificate,
-            signature,
-            &PROVIDER.signature_verification_algorithms,
-        )
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        PROVIDER.signature_verification_algorithms.supported_schemes()
+            .verify_server_cert(certificate, &[], name, &[], now)?;
+        Ok(())
     }
 }
