@@ -22,9 +22,11 @@ import tarfile
 import eas
 from home_line import HOME, ROUTER, Edge, HomeLine
 from installation import await_certificates, publish, use_the_web
-from internet import CAROL, GATEWAY, MACHINE, PEER, run
+from internet import CAROL, GATEWAY, MACHINE, NAME_SERVER, PEER, run
 from machine import ALICE, CONFIG, HOST, PROGRAM, angarium, empty_machine, main, not_working, receive_mail, send_mail, setup
+from publishing import AT_BIND
 from server import PASSWORD, until
+from terminal import Terminal
 
 UNVERIFIED = ssl.create_default_context()
 UNVERIFIED.check_hostname, UNVERIFIED.verify_mode = False, ssl.CERT_NONE
@@ -51,6 +53,11 @@ def greeting_from_outside(world: HomeLine, edge: Edge, port: int = 25) -> str:
 
 def problems() -> list[dict]:
     return [problem for problem in json.loads(angarium("today --json"))["problems"] if problem["kind"] == "edge"]
+
+
+def fails(check: str, reason: str) -> bool:
+    """Whether `domain check` says so."""
+    return any(row[:2] == (check, "fails") and reason in row[2] for row in not_working(1))
 
 
 def metric(name: str) -> int:
@@ -107,7 +114,7 @@ def setup_leads_to_mail_both_ways(world: HomeLine) -> None:
                     assert process.wait() == 0, printed
                 finally:
                     process.kill()
-            assert "answers on port 25, through an edge" in printed and f"{HOST}. IN A {edge.address}" in printed, printed
+            assert "answers on port 25, through each edge" in printed and f"{HOST}. IN A {edge.address}" in printed, printed
             assert edge.row()["ports"] == [25, 443, 465, 587, 993]
 
             publish(world)
@@ -125,6 +132,35 @@ def setup_leads_to_mail_both_ways(world: HomeLine) -> None:
             assert edge.address in angarium("tree /edges") and "1 of 1 connected" in angarium("today")
             assert re.search(rf'; {HOST}. IN CAA 0 issue ".*; accounturi=https://', angarium("domain dns example.org"))
             wrong_addresses_are_named(world, edge)
+
+
+def setup_asks_for_an_edge_and_publishes_its_address(world: HomeLine) -> None:
+    edge = world.edges[0]
+    command = f"{PROGRAM} setup --no-start --domain example.org --account alice --probe example.net {AT_BIND}"
+    with empty_machine(world):
+        setup()
+        with world.running(), Terminal(command) as terminal:
+            terminal.answer("HOST:PORT [none]: ", "")
+            terminal.answer("as an edge [none]: ", "rented.example.net")
+            terminal.read_until("is not an IP address")
+            terminal.answer("as an edge [none]: ", edge.address)
+            edge.join(re.search(r"edge join (\S{40,})", terminal.read_until("waiting for the edge"))[1])
+            terminal.answer("Publish? [y/N] ", "y")
+            terminal.finish()
+
+            assert run(f"dig +short @{NAME_SERVER} {HOST} A").split() == [edge.address]
+            world.expire_caches()
+            assert not_working(None) == [], not_working(None)
+            send_mail(world, edge.address)
+            receive_mail(world)
+
+            spare = world.edges[1]
+            spare.join(spare.invite())
+            angarium("domain publish example.org")
+            assert set(run(f"dig +short @{NAME_SERVER} {HOST} A").split()) == {edge.address, spare.address}
+            angarium(f"edge remove {edge.address}")
+            angarium("domain publish example.org")
+            assert run(f"dig +short @{NAME_SERVER} {HOST} A").split() == [spare.address]
 
 
 def clients_are_told_of_new_mail(world: HomeLine) -> None:
@@ -160,8 +196,7 @@ def header_of_last() -> bytes:
 def wrong_addresses_are_named(world: HomeLine, edge: Edge) -> None:
     for change, reason in (f"add {HOST}. A {MACHINE}", "is no edge"), (f"delete {HOST}. A", f"lacks the address {edge.address}"):
         with world.changed(change):
-            found = not_working(1)
-            assert any(row[:2] == ("incoming mail", "fails") and reason in row[2] for row in found), found
+            assert fails("incoming mail", reason)
 
 
 def may_relay(address: str) -> bool:
@@ -317,13 +352,13 @@ def two_edges_cover_for_each_other(world: HomeLine) -> None:
         world.home.stop()
         world.home.start()
         until("both are connected", lambda: not problems())
-        rules = "table ip provider {\nchain out {\ntype filter hook output priority 0; tcp dport 25 reject\n}\n}\n"
-        run(f"{first.network.prefix} nft -f -", rules)
-        try:
+        with second.blocking("output", 25):
+            assert fails("outgoing mail", f"the edge {second.address} cannot reach port 25")
+        with second.blocking("input", 443):
+            assert fails("MTA-STS", "open port 443 in the firewall of that edge")
+        with first.blocking("output", 25):
             send_mail(world, second.address)
             assert "may block port 25" in first.row()["error"]
-        finally:
-            run(f"{first.network.prefix} nft delete table ip provider")
 
 
 def clients_with_ipv6_keep_their_address(world: HomeLine) -> None:
@@ -357,6 +392,7 @@ def stored_keys_still_open_the_link(world: HomeLine) -> None:
 
 CHECKS = [
     setup_leads_to_mail_both_ways,
+    setup_asks_for_an_edge_and_publishes_its_address,
     no_address_has_rights_through_an_edge,
     local_and_banned_clients_are_refused,
     tokens_end_and_edges_are_cut_off,

@@ -97,6 +97,16 @@ class Edge(Process):
     def until(self, state: str) -> None:
         until(f"the edge {self.address} is {state}", lambda: self.row()["state"] == state)
 
+    @contextlib.contextmanager
+    def blocking(self, direction: str, port: int):
+        """Its provider rejects the connections to a port, in the direction `input` or `output`."""
+        rule = f"type filter hook {direction} priority 0; tcp dport {port} reject"
+        run(f"{self.network.prefix} nft -f -", f"table ip provider {{\nchain firewall {{\n{rule}\n}}\n}}\n")
+        try:
+            yield
+        finally:
+            run(f"{self.network.prefix} nft delete table ip provider")
+
     def reset(self) -> None:
         self.stop()
         self.file.unlink(missing_ok=True)

@@ -34,7 +34,11 @@ const CONNECT_TIME: Duration = Duration::from_secs(25);
 
 /// The edges of a running server. Clones share them.
 #[derive(Clone, Default)]
-pub struct Edges(Arc<Shared>);
+pub struct Edges {
+    shared: Arc<Shared>,
+    /// The one edge that [`Self::dial`] may use, if it may not use all.
+    only: Option<IpAddr>,
+}
 
 #[derive(Default)]
 struct Shared {
@@ -60,18 +64,32 @@ enum Reading {
 impl Edges {
     /// Tells where the clients of a listener go, for as long as the caller keeps the entrance.
     pub fn set_entrance(&self, listener: &str, entrance: &Arc<Entrance>) {
-        let mut entrances = self.0.entrances.lock();
+        let mut entrances = self.shared.entrances.lock();
         entrances.insert(listener.to_owned(), Arc::downgrade(entrance));
     }
 
     /// Changes whenever waiting mail may have a way out, as when a link has come up. One that is up already counts.
     #[must_use]
     pub fn follow_links(&self) -> watch::Receiver<()> {
-        let mut links = self.0.connected.subscribe();
+        let mut links = self.shared.connected.subscribe();
         if self.peers().iter().any(|peer| peer.opener().is_some()) {
             links.mark_changed();
         }
         links
+    }
+
+    /// Each edge that has joined, with a way out that leads through no other. A spare edge is never tried otherwise.
+    #[must_use]
+    pub fn one_by_one(&self) -> Vec<(IpAddr, Self)> {
+        let mut ways = Vec::new();
+        for peer in self.peers().iter().filter(|peer| peer.has_joined()) {
+            let way = Self {
+                shared: Arc::clone(&self.shared),
+                only: Some(peer.name()),
+            };
+            ways.push((peer.name(), way));
+        }
+        ways
     }
 
     /// Connects to a mail server. Once an edge was added, port 25 of public addresses is reached only through an edge, unless
@@ -83,14 +101,15 @@ impl Edges {
         if to.port() != SMTP_PORT || !net::is_public(to.ip()) || !sources.is_empty() {
             return net::dial(to, sources).await;
         }
-        if *self.0.reading.lock() == Reading::Failed {
+        if *self.shared.reading.lock() == Reading::Failed {
             return Err(io::Error::other("the edges cannot be read from the store"));
         }
 
-        let peers = self.peers();
+        let mut peers = self.peers();
         if peers.is_empty() {
             return net::dial(to, sources).await;
         }
+        peers.retain(|peer| self.only.is_none_or(|only| only == peer.name()));
 
         // Always in the same order, because servers that greylist want each attempt from the same address.
         let mut failures = Vec::new();
@@ -122,16 +141,16 @@ impl Edges {
 
     /// In the order of their addresses.
     fn peers(&self) -> Vec<Arc<Peer>> {
-        self.0.peers.borrow().values().cloned().collect()
+        self.shared.peers.borrow().values().cloned().collect()
     }
 
     fn peer(&self, address: IpAddr) -> Option<Arc<Peer>> {
-        self.0.peers.borrow().get(&address).cloned()
+        self.shared.peers.borrow().get(&address).cloned()
     }
 
     /// Replaces or removes an edge. The link of the old one ends at once.
     fn set_peer(&self, address: IpAddr, peer: Option<Peer>) {
-        self.0.peers.send_modify(|peers| {
+        self.shared.peers.send_modify(|peers| {
             if let Some(old) = peers.remove(&address) {
                 old.remove();
             }
@@ -142,7 +161,7 @@ impl Edges {
     }
 
     fn entrance(&self, listener: &str) -> Option<Arc<Entrance>> {
-        self.0.entrances.lock().get(listener)?.upgrade()
+        self.shared.entrances.lock().get(listener)?.upgrade()
     }
 }
 

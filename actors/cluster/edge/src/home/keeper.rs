@@ -67,8 +67,8 @@ impl Actor for Keeper {
 
 /// A failure is no crash: the server must also run while its master key or its database is missing.
 async fn read_once(context: &AdminContext, edges: &Edges) {
-    let _changing = edges.0.changing.lock().await;
-    let before = *edges.0.reading.lock();
+    let _changing = edges.shared.changing.lock().await;
+    let before = *edges.shared.reading.lock();
     if before == Reading::Done {
         return;
     }
@@ -89,20 +89,20 @@ async fn read_once(context: &AdminContext, edges: &Edges) {
             Reading::Failed
         }
     };
-    *edges.0.reading.lock() = reading;
+    *edges.shared.reading.lock() = reading;
 }
 
 async fn start_actors(context: AdminContext, edges: Edges, actors: Dynamic<PeerActor>) {
-    if *edges.0.reading.lock() == Reading::Failed {
-        while *edges.0.reading.lock() == Reading::Failed {
+    if *edges.shared.reading.lock() == Reading::Failed {
+        while *edges.shared.reading.lock() == Reading::Failed {
             sleep(CHECK_INTERVAL).await;
             read_once(&context, &edges).await;
         }
         // The mail that has waited is tried again, also if there is no edge.
-        edges.0.connected.send_replace(());
+        edges.shared.connected.send_replace(());
     }
 
-    let mut changes = edges.0.peers.subscribe();
+    let mut changes = edges.shared.peers.subscribe();
     loop {
         let peers = edges.peers();
         for peer in &peers {

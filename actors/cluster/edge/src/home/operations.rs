@@ -196,14 +196,14 @@ async fn replace(context: &AdminContext, name: IpAddr, record: Option<Edge>) -> 
         return records::save(context, name, record.as_ref()).await;
     };
 
-    let _changing = edges.0.changing.lock().await;
+    let _changing = edges.shared.changing.lock().await;
     records::save(context, name, record.as_ref()).await?;
     edges.set_peer(
         name,
         record.map(|record| Peer::new(record, context.clock.timestamp())),
     );
     if edges.peers().is_empty() {
-        edges.0.connected.send_replace(());
+        edges.shared.connected.send_replace(());
     }
     Ok(())
 }

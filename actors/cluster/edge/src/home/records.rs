@@ -36,7 +36,7 @@ pub(super) async fn update(args: &Args, record: Edge) -> Result<(), Problem> {
 
     // In a task, so that the store and the memory agree even if the link ends now.
     let task = tokio::spawn(boxed(async move {
-        let _changing = edges.0.changing.lock().await;
+        let _changing = edges.shared.changing.lock().await;
         if edges
             .peer(peer.name())
             .is_none_or(|current| !Arc::ptr_eq(&current, &peer))

@@ -178,7 +178,7 @@ async fn send_heartbeats(args: &Args, opener: Opener) -> io::Result<Infallible> 
         if open.is_none() {
             tracing::info!(target: LOG, edge = %peer.name(), "connected to the edge");
             open = Some(EDGE_LINKS_OPEN.share(1));
-            edges.0.connected.send_replace(());
+            edges.shared.connected.send_replace(());
         }
         sleep(HEARTBEAT_INTERVAL).await;
     }

@@ -71,7 +71,20 @@ impl<'p> Prober<'p> {
         route: Option<&RouteConfig>,
         domain: &DomainName,
     ) -> Result<String, Reason> {
-        match timeout(TIME_LIMIT, Box::pin(self.open(route, domain))).await {
+        self.try_route_through(&self.edges, route, domain).await
+    }
+
+    /// The same through these edges only.
+    ///
+    /// # Errors
+    /// Why mail would wait or be returned.
+    pub async fn try_route_through(
+        &self,
+        edges: &Edges,
+        route: Option<&RouteConfig>,
+        domain: &DomainName,
+    ) -> Result<String, Reason> {
+        match timeout(TIME_LIMIT, Box::pin(self.open(edges, route, domain))).await {
             Ok(Ok(connection)) => {
                 let server = connection.server.clone();
                 connection.quit().await;
@@ -84,6 +97,7 @@ impl<'p> Prober<'p> {
 
     async fn open(
         &self,
+        edges: &Edges,
         route: Option<&RouteConfig>,
         domain: &DomainName,
     ) -> Result<Connection, Unreachable> {
@@ -93,7 +107,7 @@ impl<'p> Prober<'p> {
             .connector
             .attempt(&target.server, &settings, self.node.clock.timestamp())
             .await?;
-        attempt.use_edges(&self.edges);
+        attempt.use_edges(edges);
         Connection::open(&self.connector, attempt, &target, None, self.node.clock).await
     }
 

@@ -3,9 +3,10 @@
 use config::{Config, RouteConfig, RouteKind};
 use directory::dns::DnsRow;
 use edge::Edges;
+use futures_util::future::join_all;
 use message::DomainName;
 use net::default_sources;
-use store::record::reason::ReasonKind;
+use store::record::reason::{Reason, ReasonKind};
 
 use super::{DomainTest, Verdict};
 
@@ -83,32 +84,46 @@ impl DomainTest<'_> {
                 "to try port 25, name another domain in the setting outbound.probe (`--probe`)",
             );
         };
-        let has_edges = !self.edges.is_empty();
-        if has_edges && self.checker.context.service::<Edges>().is_err() {
-            return Verdict::not_checked(
-                "mail leaves through an edge, to which only the running server has a link",
-            );
+        if !self.edges.is_empty() {
+            return self.try_each_edge(route, probe).await;
         }
 
         match self.prober.try_route(route, probe).await {
-            Ok(server) if has_edges => {
-                Verdict::works(format!("{server} answers on port 25, through an edge"))
-            }
-            Err(reason) if has_edges && reason.kind == ReasonKind::Unreachable => Verdict::fails(format!(
-                "port 25 of {probe} cannot be reached ({}): see `edge list`, or ask the provider of the edge to open it",
-                reason.text
-            )),
             Ok(server) => Verdict::works(format!("{server} answers on port 25")),
             Err(reason) if reason.kind == ReasonKind::Unreachable => Verdict::fails(format!(
                 "port 25 of {probe} cannot be reached ({}): ask your provider to open it, or use a smart host or an edge",
                 reason.text
             )),
-            Err(reason) => Verdict::not_checked(format!(
-                "{probe} takes no mail from here ({}): try another domain",
-                reason.text
-            )),
+            Err(reason) => refused(probe, &reason),
         }
     }
+
+    async fn try_each_edge(&self, route: Option<&RouteConfig>, probe: &DomainName) -> Verdict {
+        let Ok(edges) = self.checker.context.service::<Edges>() else {
+            return Verdict::not_checked(
+                "mail leaves through an edge, to which only the running server has a link",
+            );
+        };
+
+        let attempts = edges.one_by_one().into_iter().map(|(name, edge)| async move {
+            match self.prober.try_route_through(&edge, route, probe).await {
+                Ok(server) => Verdict::works(format!("{server} answers on port 25, through each edge")),
+                Err(reason) if reason.kind == ReasonKind::Unreachable => Verdict::fails(format!(
+                    "the edge {name} cannot reach port 25 of {probe} ({}): see `edge list`, or ask its provider to open the port",
+                    reason.text
+                )),
+                Err(reason) => refused(probe, &reason),
+            }
+        });
+        Verdict::worst(join_all(attempts).await)
+    }
+}
+
+fn refused(probe: &DomainName, reason: &Reason) -> Verdict {
+    Verdict::not_checked(format!(
+        "{probe} takes no mail from here ({}): try another domain",
+        reason.text
+    ))
 }
 
 /// The usual way first. Routes to single domains are left out: they often lead to an internal server.

@@ -33,7 +33,17 @@ impl DomainTest<'_> {
     }
 
     async fn handshake(&self, name: &str, to: SocketAddr) -> Result<(), Verdict> {
-        let stream = connect(name, to).await?;
+        let stream = match connect(name, to).await {
+            Ok(stream) => stream,
+            // This machine reaches an edge over the internet, as everybody else does.
+            Err(_) if self.edges.contains(&to.ip()) => {
+                return Err(Verdict::fails(format!(
+                    "{name} does not answer at {to}: see `edge list`, and open port {HTTPS_PORT} in the firewall of that edge"
+                )));
+            }
+            Err(verdict) => return Err(verdict),
+        };
+
         let tls = TlsRequirement::verified(
             ServerName::try_from(name.to_owned()).map_err(Verdict::fails)?,
             None,
