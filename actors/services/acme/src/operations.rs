@@ -151,7 +151,7 @@ impl Operation for CertificateRenew {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let (name, at) = (managed_name(context, &self.name)?, context.clone());
-        let change = call.change(format!("renew the certificate of {name}"));
+        let change = call.change(format!("begin to renew the certificate of {name}"));
         let work = async move {
             let renewals = at.service::<Renewals>()?;
             renewals
