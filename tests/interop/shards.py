@@ -249,7 +249,7 @@ def stored_shards_open(postgres):
         assert is_sound(node)
 
 
-def base64_is_decoded_only_when_all_nodes_can_read_that(postgres):
+def new_formats_are_written_only_when_all_nodes_can_read_them(postgres):
     with Site(postgres) as site:
         def ask(statement):
             return postgres.sql(statement, f"{site.name}_main")
@@ -265,9 +265,11 @@ def base64_is_decoded_only_when_all_nodes_can_read_that(postgres):
             time.sleep(1)
             assert decoded_chunks() == 0
         assert ask("SELECT record_format FROM angarium.shard") == "4"
+        node.refuses(f"mask add {ALICE}", "all nodes of the cluster are upgraded")
 
         ask("DELETE FROM angarium.node WHERE number = 999")
         until("base64 is decoded", decoded_chunks)
+        node.shell("mask", "add", ALICE)
         assert ask("SELECT record_format FROM angarium.shard") == "5"
         assert is_sound(node)
 
@@ -384,7 +386,7 @@ CHECKS = [
     encrypted_mail_moves_in_and_out_with_its_uids,
     a_database_of_one_node_is_shared_and_taken_back,
     stored_shards_open,
-    base64_is_decoded_only_when_all_nodes_can_read_that,
+    new_formats_are_written_only_when_all_nodes_can_read_them,
     wrong_databases_are_refused,
     a_shard_is_added_by_restarting_one_node_after_the_other,
     the_outage_of_a_shard_stops_only_its_tenants,

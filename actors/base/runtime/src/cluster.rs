@@ -42,6 +42,11 @@ pub trait Cluster: Send + Sync {
         None
     }
 
+    /// Of nodes that share databases: whether one of them runs a version with an earlier store format.
+    fn has_older_nodes(&self) -> bool {
+        false
+    }
+
     /// Whether a majority has confirmed this node as the leader so recently that no other can have been elected.
     fn has_lease(&self) -> bool;
 

@@ -36,7 +36,7 @@ pub(crate) async fn write_what_all_can_read(node: &SharedNode) {
     }
 }
 
-fn are_all_upgraded(node: &SharedNode) -> bool {
+pub(crate) fn are_all_upgraded(node: &SharedNode) -> bool {
     let roster = node.roster();
     let mut members = roster.0.iter().filter(|member| member.silent_for < GONE_AFTER);
     members.all(|member| member.report.store_format >= RECORD_FORMAT)

@@ -35,6 +35,7 @@ use tokio::{
 use crate::{
     LOG,
     balance::Candidate,
+    format,
     roster::{NodeStage, Report, Roster},
     settings::NodeSettings,
     workers::workers,
@@ -385,6 +386,10 @@ impl Cluster for SharedNode {
 
     fn shares(&self) -> Option<watch::Receiver<WorkShare>> {
         Some(self.share.subscribe())
+    }
+
+    fn has_older_nodes(&self) -> bool {
+        !format::are_all_upgraded(self)
     }
 
     fn has_lease(&self) -> bool {

@@ -18,16 +18,23 @@ use crate::cluster::NodeState;
 /// How long a read index may take. That is enough for an election.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(5);
 
+/// Every version that can share a database has this format level.
+const FIRST_LEVEL_WITH_SHARDS: u32 = 7;
+
 impl Node {
     /// Whether all nodes know the commands and records of a format level. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read.
     pub fn has_format_level(&self, level: u32) -> Result<bool, StoreError> {
-        // Every version that can share a database has all levels.
-        if !self.store.is_replica() || self.store.is_remote() {
+        if !self.store.is_replica() {
             return Ok(true);
         }
+        if self.store.is_remote() {
+            let has_older_nodes = self.cluster.as_ref().is_some_and(|it| it.has_older_nodes());
+            return Ok(level <= FIRST_LEVEL_WITH_SHARDS || !has_older_nodes);
+        }
+
         let roster = saved(&self.store.snapshot(), &ROSTER, SYSTEM_TENANT, "roster")?;
         Ok(roster.is_some_and(|it| it.format_level >= level))
     }
