@@ -163,6 +163,9 @@ async fn shares_and_scopes_limit_what_a_caller_reaches() -> Result<()> {
             .expect(403)?,
         &["mail:send"],
     );
+    // Bob now sees two calendars of this name, and means his own.
+    node.run("collection share bob@example.org Calendar alice@example.org read")
+        .await?;
     node.run("contact list bob@example.org").await?;
     has(
         node.run("audit list").await?,

@@ -162,22 +162,27 @@ impl OpenAccount {
             .unwrap_or_default()
     }
 
-    /// The collection with this id or name. Without a word, the default one of the kind.
+    /// The collection with this id or name. Without a word, the default one of the kind. The account's own collections hide shared
+    /// ones of the same name.
     pub(crate) fn collection(
         &self,
         word: Option<&str>,
         kind: Option<CollectionKind>,
     ) -> Result<&Collection, Problem> {
-        let mut found = self.collections.iter().filter(|it| {
+        let mut found = Vec::from_iter(self.collections.iter().filter(|it| {
             kind.is_none_or(|kind| it.kind == kind)
                 && match word {
                     Some(word) => word == it.id().to_string() || word == it.display_name(),
                     None => it.is_default() && it.access == AccessLevel::Owner,
                 }
-        });
-        let problem = match (found.next(), found.next()) {
-            (Some(only), None) => return Ok(only),
-            (None, _) => Problem::not_found("there is no such collection"),
+        }));
+        if found.iter().any(|it| it.access == AccessLevel::Owner) {
+            found.retain(|it| it.access == AccessLevel::Owner);
+        }
+
+        let problem = match found[..] {
+            [only] => return Ok(only),
+            [] => Problem::not_found("there is no such collection"),
             _ => Problem::usage("several collections have this name; use the id"),
         };
         Err(problem.in_field("collection"))
