@@ -40,6 +40,9 @@ use crate::{
     sources::{ConfigErrors, Overrides},
 };
 
+/// Builds between two releases have the same number, so the commit tells them apart.
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("BUILT_COMMIT"), ")");
+
 /// A self-hosted mail server
 #[derive(Parser)]
 #[command(name = "angarium", version)]
@@ -79,7 +82,7 @@ enum Command {
     Completion(completion::Completion),
     /// Print the man page; read it with: angarium man | man -l -
     Man,
-    /// Print the version
+    /// Print the version, and the commit from which it was built
     Version,
 }
 
@@ -226,7 +229,7 @@ impl Arguments {
             Command::Sendmail(sendmail) => return Ok(sendmail.run()),
             Command::Completion(completion) => completion.script(&program(None))?,
             Command::Man => man::page(program(None))?,
-            Command::Version => concat!("angarium ", env!("CARGO_PKG_VERSION"), "\n").to_owned(),
+            Command::Version => format!("angarium {VERSION}\n"),
         };
         printer::print(&text)?;
         Ok(ExitCode::SUCCESS)

@@ -70,10 +70,13 @@ async fn help_and_version_make_no_files() -> Result<()> {
             "{arguments:?}"
         );
     }
+    let number = env!("CARGO_PKG_VERSION");
+    let version = run(program.bare(&["--version"]), "").await?;
+    assert_eq!(String::from_utf8(version.stdout)?, format!("angarium {number}\n"));
     let version = run(program.bare(&["version"]), "").await?;
     assert_eq!(
         String::from_utf8(version.stdout)?,
-        format!("angarium {}\n", env!("CARGO_PKG_VERSION"))
+        format!("angarium {number} (commit {})\n", env!("BUILT_COMMIT"))
     );
     for arguments in [&["serv"][..], &[], &["account"], &["trace"]] {
         assert_eq!(
