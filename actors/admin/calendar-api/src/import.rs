@@ -149,7 +149,7 @@ async fn import_into(
     .await
 }
 
-/// Import an .ics, .vcf or .csv file into a collection; a repetition adds what is missing
+/// Import an .ics, .vcf or .csv file into a collection; run it again to add what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct ImportItemFile {
     #[serde(flatten)]
@@ -192,7 +192,7 @@ impl Operation for ImportItemFile {
     }
 }
 
-/// Import an .ics, .vcf or .csv file into a collection; a repetition adds what is missing
+/// Import an .ics, .vcf or .csv file into a collection; run it again to add what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct CollectionUpload {
     #[serde(flatten)]

@@ -66,7 +66,7 @@ const SERVICES: [DavService; 2] = [
     },
 ];
 
-/// Import the calendars, task lists and address books of another CalDAV or CardDAV server; a repetition adds what is missing
+/// Import the calendars, task lists and address books of another CalDAV or CardDAV server; run it again to add what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct ImportDav {
     /// Address of the account here

@@ -27,7 +27,7 @@ use crate::{
     report::TransferReport,
 };
 
-/// Write the mailboxes of an account into a directory; a repetition adds what is new
+/// Write the mailboxes of an account into a directory; run it again to add what is new
 #[derive(Deserialize, JsonSchema)]
 pub struct MailboxExport {
     /// Address of the account

@@ -20,7 +20,7 @@ use crate::{
     report::TransferReport,
 };
 
-/// Import mail, calendars and contacts from files, folders and archives; a repetition adds what is missing
+/// Import mail, calendars and contacts from files, folders and archives; run it again to add what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct Import {
     /// Address of the account
@@ -101,7 +101,7 @@ impl Operation for Import {
     }
 }
 
-/// Import an mbox file, or a directory of them; a repetition adds what is missing
+/// Import an mbox file, or a directory of them; run it again to add what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct ImportMbox {
     /// Address of the account
@@ -127,7 +127,7 @@ impl Operation for ImportMbox {
     }
 }
 
-/// Import a Maildir with its folders; a repetition adds what is missing
+/// Import a Maildir with its folders; run it again to add what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct ImportMaildir {
     /// Address of the account

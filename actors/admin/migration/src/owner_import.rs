@@ -31,7 +31,7 @@ const RETRY: Duration = Duration::from_mins(10);
 /// Imports that run on this node. Each has a thread, and memory for the UIDs of a folder.
 static RUNNING: Semaphore = Semaphore::const_new(8);
 
-/// Import the mail of an account at another provider, over IMAP with TLS; a repetition adds what is missing
+/// Import the mail of an account at another provider, over IMAP with TLS; run it again to add what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct MailImport {
     /// Address of the account here

@@ -40,7 +40,7 @@ const PAGE: usize = 200;
 /// Octets of the messages that are fetched in one command, unless one is larger.
 const FETCH_OCTETS: u64 = 16 << 20;
 
-/// Import an account of another IMAP server; a repetition adds what is missing
+/// Import an account of another IMAP server; run it again to add what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct ImportImap {
     /// Address of the account here

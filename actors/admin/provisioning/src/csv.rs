@@ -27,7 +27,7 @@ use crate::{
     report::SyncReport,
 };
 
-/// Add and update accounts from a CSV file; a dry run shows the plan, and a repetition changes only what differs
+/// Add and update accounts from a CSV file; a dry run shows the plan, and another run changes only what differs
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountImport {
     /// Columns: address, and any of name, password, hash, quota, aliases, groups and status
