@@ -17,6 +17,7 @@ pub(crate) fn shorten_purge_delay() {
 pub(crate) async fn release_free_memory() {
     loop {
         sleep(INTERVAL).await;
+        auth::password::release_spare_memory();
         mimalloc::collect(true);
     }
 }

@@ -3,14 +3,18 @@
 //! A stored hash contains its own cost, so whoever can write one could demand any amount of work. The cost is checked when a
 //! hash is parsed.
 
+mod memory;
+
 use std::fmt;
 
-use argon2::password_hash::{PasswordHasher, PasswordVerifier};
+use argon2::password_hash::PasswordHasher;
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64ct::{Base64Unpadded, Encoding};
 use serde::{Deserialize, Serialize};
+use subtle::ConstantTimeEq as _;
 use thiserror::Error;
 
+pub use self::memory::release_spare_memory;
 use crate::{
     imported::{HashError, Imported},
     secret::Secret,
@@ -168,13 +172,26 @@ impl PasswordHash {
             return is_valid && Imported::parse(&self.0).is_ok_and(|hash| hash.verify(password.expose()));
         }
 
-        let hash = argon2::PasswordHash::new(&self.0).ok().filter(|_| is_valid);
-        hash.is_some_and(|hash| {
-            Argon2::default()
-                .verify_password(password.expose(), &hash)
-                .is_ok()
-        })
+        is_valid && argon2id_matches(&self.0, password.expose())
     }
+}
+
+/// The text must have passed [`PasswordHash::from_phc`], which checks its algorithm, its version and its cost.
+fn argon2id_matches(text: &str, password: &[u8]) -> bool {
+    let Ok(hash) = argon2::PasswordHash::new(text) else {
+        return false;
+    };
+    let (Ok(params), Some(salt), Some(expected)) = (Params::try_from(&hash), hash.salt, hash.hash) else {
+        return false;
+    };
+
+    let block_count = params.block_count();
+    let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
+    let mut output = vec![0; expected.len()];
+    let hashed = memory::with_blocks(block_count, |blocks| {
+        argon2.hash_password_into_with_memory(password, &salt, &mut output, blocks)
+    });
+    hashed.is_ok() && output.ct_eq(expected.as_bytes()).into()
 }
 
 impl fmt::Debug for PasswordHash {

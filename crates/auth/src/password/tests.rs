@@ -47,6 +47,20 @@ fn a_hash_of_the_reference_implementation_is_verified() {
 }
 
 #[test]
+fn the_memory_of_earlier_verifications_changes_no_result() {
+    let passwords = [Secret::new("first"), Secret::new("second")];
+    for (memory_kib, passes, lanes) in [(64, 1, 1), (64, 2, 4), (100, 3, 3), (8, 1, 1)] {
+        let cost = Cost::new(memory_kib, passes, lanes).unwrap();
+        for right in 0..2 {
+            let hash = PasswordHash::create(&passwords[right], [1; SALT_LENGTH], cost).unwrap();
+            for tried in [0, 1, 1, 0] {
+                assert_eq!(hash.verify(&passwords[tried]), tried == right, "{cost:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn the_length_of_passwords_is_limited() {
     let create =
         |password: Vec<u8>| PasswordHash::create(&Secret::new(password), [0; SALT_LENGTH], CHEAP).map(drop);
