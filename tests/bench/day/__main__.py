@@ -105,7 +105,7 @@ def measure(site, plan, corpus, options):
     """Returns the figures of one round. The site and its logs stay in `running` until the next one."""
     directory = options.state / "running"
     shutil.rmtree(directory, ignore_errors=True)
-    run("cp", "-a", options.state / site.key, directory)
+    run("cp", "-a", options.state / ("before" if options.same_store else site.key), directory)
     # Pages that the copying has left in the cache would not count against the limit of the site.
     drop_page_cache(directory)
 
@@ -152,7 +152,8 @@ def compare(sites, options):
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
     for site in sites:
-        load(site, plan, corpus, options.state)
+        if site.key == "before" or not options.same_store:
+            load(site, plan, corpus, options.state)
     if options.load_only:
         return
 
@@ -180,6 +181,8 @@ def main():
     other = parser.add_mutually_exclusive_group()
     other.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="compare with this build instead of the other servers")
     other.add_argument("--alone", action="store_true", help="measure only Angarium")
+    # What the loading happens to leave in the journal is in memory after a start: between nothing and 20 MiB.
+    parser.add_argument("--same-store", action="store_true", help="both builds begin with the store of --before; use it to compare memory")
     parser.add_argument("--stalwart", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of Stalwart")
     parser.add_argument("--stalwart-rules", type=os.path.abspath, metavar="FILE", help="its spam-filter-rules.json.gz")
     parser.add_argument("--mox", type=os.path.abspath, metavar="PROGRAM", help="also compare with this build of mox")
@@ -201,6 +204,8 @@ def main():
     sites = chosen_sites(options)
     for key in set(options.sites or []) - {site.key for site in sites}:
         parser.error(f"the site {key} needs --{key} PROGRAM")
+    if options.same_store and [site.key for site in sites] != ["angarium", "before"]:
+        parser.error("--same-store needs --before, and no other sites")
     if options.chart and len(sites) < 2:
         parser.error("--chart needs two sites")
     if options.load_only and not options.state:
