@@ -146,7 +146,9 @@ fn check_call(offered: &BTreeMap<&str, Vec<&str>>, words: &[String]) -> Result<(
         return Ok(());
     }
 
-    let mut beginnings = (1..=words.len()).rev().map(|length| words[..length].join(" "));
+    let mut beginnings = (1..=words.len())
+        .rev()
+        .map(|length| words.split_at(length).0.join(" "));
     let name = beginnings
         .find(|name| offered.contains_key(name.as_str()))
         .context("no such command")?;
