@@ -8,6 +8,7 @@ plug-ins; a Dockerfile would be a second definition of the image. The static bin
 and the resolver of musl differ from what is tested."""
 
 import argparse
+import concurrent.futures
 import gzip
 import hashlib
 import io
@@ -61,6 +62,17 @@ def build(target_directory, is_static):
     # With --target the flags do not apply to procedural macros, which cannot be static.
     run("cargo", "build", "--profile", "dist", "--locked", "--bin", "angarium", "--target", TARGET, env=environment)
     return (target_directory / TARGET / "dist/angarium").read_bytes()
+
+
+def build_both(target_directory: str) -> tuple[bytes, bytes]:
+    """The dynamic and the static program. At the same time, because a third of each build uses only one core."""
+    if run("git", "status", "--porcelain", "--untracked-files=no"):
+        raise SystemExit("commit your changes first: the program names the commit from which it was built")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        dynamic = pool.submit(build, target_directory, is_static=False)
+        static = pool.submit(build, target_directory, is_static=True)
+    return dynamic.result(), static.result()
 
 
 def libraries(program):
@@ -306,10 +318,11 @@ def main():
         "angarium.toml": (ROOT / "config/angarium.toml").read_bytes(),
     }
     with_system = documents | {"copyright.system": b"\n".join(system)}
+    dynamic, static = (options.program.read_bytes(), None) if options.program else build_both(metadata["target_directory"])
     with tempfile.TemporaryDirectory() as work:
         work = pathlib.Path(work)
         program = work / "angarium"
-        program.write_bytes(options.program.read_bytes() if options.program else build(metadata["target_directory"], is_static=False))
+        program.write_bytes(dynamic)
         program.chmod(0o755)
         version = run(program, "version").split()[1]
         chart = directory(PACKAGING / "helm/angarium")
@@ -321,8 +334,8 @@ def main():
             f"angarium-{version}-chart.tgz": compress(tar(chart)),
             f"angarium-{version}.cdx.json": documents["bom.cdx.json"],
         }
-        if not options.program:
-            program.write_bytes(build(metadata["target_directory"], is_static=True))
+        if static:
+            program.write_bytes(static)
             if libraries(program):
                 raise SystemExit("the static program needs shared libraries")
             run(program, "version")

@@ -13,6 +13,7 @@ import json
 import os
 import pathlib
 import platform
+import re
 import shutil
 import signal
 import subprocess
@@ -366,11 +367,11 @@ def restricted_image(work):
 
 
 @contextlib.contextmanager
-def container(work, name, *options):
+def container(work, name, *options, ready="imaps=0.0.0.0:993"):
     """Runs the server. Yields its process id."""
     podman(work, "run", "--detach", "--name", name, *options)
     try:
-        until("the server", lambda: "imaps=0.0.0.0:993" in podman(work, "logs", name))
+        until("the server", lambda: ready in podman(work, "logs", name))
         yield podman(work, "inspect", "--format={{.State.Pid}}", name)
         podman(work, "stop", "--time=90", name)
         assert podman(work, "inspect", "--format={{.State.ExitCode}}", name) == "0"
@@ -400,6 +401,19 @@ def the_image_runs_without_privileges(work):
     assert "IN MX 10 mail.example.org." in podman(work, "run", "--rm", "-i", *options, *SETUP, input="secret\n")
     with container(work, "mail", *options) as process:
         in_network(process, sys.executable, "-", "first", input=MAIL)
+
+
+def the_image_takes_the_first_steps_of_the_readme(work):
+    options = ["-v", "trial:/var/lib/angarium", "--workdir=/var/lib/angarium", *restricted_image(work), "serve"]
+    with container(work, "trial", *options, ready="imap=127.0.0.1:2143") as process:
+        password = re.search(r"postmaster@localhost +password (\S+)", podman(work, "logs", "trial"))[1]
+        curl = ["curl", "--silent", "--fail", "--location", "--noproxy", "*"]
+
+        in_network(process, "swaks", "--server=127.0.0.1:2525", "--to=postmaster@localhost", "--from=alice@example.org", "--ehlo=client")
+        message = [*curl, "--user", f"postmaster@localhost:{password}", "imap://127.0.0.1:2143/INBOX;UID=1"]
+        eventually(lambda: "This is a test mailing" in in_network(process, *message))
+        assert "alice@example.org" in podman(work, "exec", "trial", "angarium", "find")
+        assert "<script" in in_network(process, *curl, "http://127.0.0.1:2080/mail")
 
 
 def three_containers_with_the_settings_of_the_chart_form_a_cluster(work):
@@ -470,6 +484,7 @@ def main():
     of_files = [the_bill_of_materials_lists_what_is_linked, the_package_has_the_man_page_and_completions, the_chart_renders_valid_objects_and_settings]
     of_files.append(the_chart_renders_nodes_that_share_databases)
     in_podman = [the_image_runs_without_privileges, three_containers_with_the_settings_of_the_chart_form_a_cluster]
+    in_podman.append(the_image_takes_the_first_steps_of_the_readme)
     in_debian = [the_debian_package_from_installation_to_purge, setup_can_be_repeated_after_a_failure, the_ansible_role_installs_once]
     in_debian += [the_package_adopts_the_postfix_and_dovecot_of_debian, the_edge_runs_as_a_service]
     with tempfile.TemporaryDirectory() as work, concurrent.futures.ThreadPoolExecutor() as pool:
