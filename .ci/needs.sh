@@ -293,3 +293,20 @@ need_optimised() {
     without_warnings cargo build --locked --profile "$profile"
     export ANGARIUM=$CARGO_TARGET_DIR/$profile/angarium
 }
+
+# A debug build without pages, in a target directory of its own, so that it replaces none of today's programs.
+install_release() {
+    local commit=$1 directory=$2 work
+    work=$(mktemp --directory --tmpdir="$RUN")
+    git archive "$commit" | tar --extract --directory "$work"
+
+    (cd "$work" && ANGARIUM_PAGES=none CARGO_INCREMENTAL=0 CARGO_TARGET_DIR=target command cargo build --locked --bin angarium)
+    install -D --strip "$work/target/debug/angarium" "$directory/angarium"
+    rm -r "$work"
+}
+
+# Sets PREVIOUS to the program of an earlier commit.
+need_release() {
+    install_once "angarium-$1" "$1" install_release "$1"
+    export PREVIOUS=$CACHE/angarium-$1/angarium
+}

@@ -52,6 +52,9 @@ model            release  -        the store against its model with five new see
 cluster-all      release  -        each fault once in the cluster, and power cuts, with a new seed
 database-faults  release  -        each fault of PostgreSQL and of shards, with a new seed
 edge-faults      release  -        ledger through 200 faults of the link, the edges and home, with a new seed
+upgrade-node     release  -        a node is upgraded under load from each earlier release, which this builds
+upgrade-cluster  release  -        the same with a cluster, one node at a time
+upgrade-postgres release  -        the same with PostgreSQL and a spare, and with shards
 patroni          release  -        ledger through a switchover, a killed and a frozen primary under Patroni, with a new seed
 postgres-18      release  -        URLs, certificates, hosts and PgBouncer with PostgreSQL 18 and its psql
 adoption-all     release  -        angarium adopt from mdbox, and with kills
@@ -72,8 +75,13 @@ dist-libraries   release  -        the first half of the dist build
 dist             release  -        its second half, and the first steps with that program
 deb              release  -        the first steps with the program of the Debian package
 packages         release  -        the packages in a booted Debian and in Podman
+release-files    release  -        the command that makes a release; the first steps with its programs, and the static one as a service
+workflow         release  -        lints the workflow that publishes a release
 cargo-install    release  -        cargo install of the last commit, and the first steps with that program
 '
+
+# The commits from which an upgrade is tested, the oldest first.
+RELEASES=(89d9491d 84412482)
 
 # Runs these scripts of tests/ against the server; a name may be followed by arguments. Each starts a server of its own, so all run
 # at the same time.
@@ -463,6 +471,37 @@ step_database_faults() {
     WEED=$(command -v weed) interop interop/shards_delivery.py interop/shards_nodes.py
 }
 
+step_upgrade_node() {
+    need_tools
+    need_programs
+    for commit in "${RELEASES[@]}"; do
+        need_release "$commit"
+        tests/interop/upgrade.py "$ANGARIUM" "$PREVIOUS"
+    done
+}
+
+step_upgrade_cluster() {
+    use_new_seed
+    for commit in "${RELEASES[@]}"; do
+        need_release "$commit"
+        cluster_faults --previous "$PREVIOUS" --only kill,fall_behind
+    done
+}
+
+step_upgrade_postgres() {
+    use_new_seed
+    need_debian "${TOOLS[@]}" postgresql
+    need_conda seaweedfs weed
+    need_clients
+
+    # The first release had only the embedded store.
+    for commit in "${RELEASES[@]:1}"; do
+        need_release "$commit"
+        WEED=$(command -v weed) tests/interop/postgres_faults.py "$ANGARIUM" --previous "$PREVIOUS"
+        WEED=$(command -v weed) tests/interop/shards_faults.py "$ANGARIUM" --previous "$PREVIOUS" --rate 2 --only killed_owner move
+    done
+}
+
 # Runs the end-to-end tests that these files do not list.
 e2e_on_postgres() {
     local skipped
@@ -627,23 +666,47 @@ step_deb() {
     tests/interop/first_steps.sh "$RUN/deb/root/usr/bin/angarium"
 }
 
-step_packages() {
+# Runs packages.py with these arguments.
+test_packages() {
     need_conda kubernetes-helm helm
     need_debian "${TOOLS[@]}" dpkg-dev mmdebstrap systemd-container podman runc
     need_python packaging
-    need_optimised dist
 
     export DEBIAN_ROOT=$CACHE/debian
     [ -d "$DEBIAN_ROOT" ] || [ "$(id -u)" -ne 0 ] || apt-get update -qq
-    tests/interop/packages.py "$ANGARIUM"
+    tests/interop/packages.py "$@"
+}
+
+step_packages() {
+    need_optimised dist
+    test_packages "$ANGARIUM"
+}
+
+step_release_files() {
+    need_debian "${TOOLS[@]}" dpkg-dev
+    need_node
+    local files=$RUN/release-files
+    packaging/release.py "$files"
+
+    dpkg-deb --extract "$files"/angarium_*.deb "$RUN/package"
+    tests/interop/first_steps.sh "$RUN/package/usr/bin/angarium"
+    tar --extract --file "$files"/*-static.tar.gz --directory "$RUN"
+    tests/interop/first_steps.sh "$RUN"/angarium-*-static/angarium
+    test_packages "$files" static first_steps
+}
+
+step_workflow() {
+    need_conda shellcheck shellcheck
+    need_conda actionlint actionlint
+    actionlint .github/workflows/*.yml
 }
 
 step_cargo_install() {
     need_tools
     git diff --quiet HEAD || echo "SKIPPED: changes that are not committed, which cargo install does not see"
 
-    # Cargo warns about a root that is not in PATH.
+    # Cargo warns about a root that is not in PATH. In a used target directory, it would keep the crates of another commit.
     local root=$RUN/cargo-install
-    PATH=$root/bin:$PATH without_warnings cargo install --locked --git "file://$PWD" --root "$root" angarium
+    PATH=$root/bin:$PATH without_warnings cargo install --locked --git "file://$PWD" --root "$root" --target-dir "$root/target" angarium
     tests/interop/first_steps.sh "$root/bin/angarium"
 }

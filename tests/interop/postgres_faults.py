@@ -78,6 +78,18 @@ class Site:
         assert self.node.process.poll() is None, "the node has ended"
 
 
+def upgrade(site, program):
+    """The spare first, as the manual says. Afterwards the earlier version must refuse the database."""
+    site.spare.program = program
+    site.take_over(signal.SIGTERM)
+    assert site.spare.process.wait(180) == 0
+    site.wait_for_mail()
+
+    site.spare.refuses("serve", "run the version that wrote it")
+    site.spare.program = program
+    print("ok     the upgrade", flush=True)
+
+
 def killed_node(site):
     site.take_over(signal.SIGKILL)
     site.spare.process.wait()
@@ -154,6 +166,8 @@ def run(site, options):
     threading.Thread(target=site.follow, args=[sender.stdout], daemon=True).start()
 
     site.wait_for_mail()
+    if options.previous:
+        upgrade(site, options.program)
     faults = FAULTS * options.rounds
     random.Random(options.seed).shuffle(faults)
     for fault in faults:
@@ -176,13 +190,14 @@ def run(site, options):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=os.path.abspath)
+    parser.add_argument("--previous", type=os.path.abspath, metavar="PROGRAM", help="begin with this version, and upgrade under load")
     parser.add_argument("--rounds", type=int, default=1, help="how often each fault happens")
     parser.add_argument("--rate", type=int, default=20, help="messages per second")
     parser.add_argument("--seed", type=int, default=SEED)
     options = parser.parse_args()
 
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), contextlib.ExitStack() as stack:
-        run(Site(options.program, stack), options)
+        run(Site(options.previous or options.program, stack), options)
 
 
 if __name__ == "__main__":

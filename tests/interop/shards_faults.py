@@ -86,8 +86,8 @@ class Member(Node):
 
 
 class Site:
-    def __init__(self, program, stack, seed):
-        self.stack, self.flows, self.random = stack, [], random.Random(seed)
+    def __init__(self, program, previous, stack, seed):
+        self.program, self.stack, self.flows, self.random = program, stack, [], random.Random(seed)
         self.times = collections.defaultdict(list)
         self.bucket = bucket.Site(program)
         stack.callback(self.bucket.weed.wait)
@@ -103,7 +103,8 @@ class Site:
         settings = self.bucket.settings(url=f"https://{self.to_bucket.name}/mail/old", timeout=f"{TIMEOUT}s", delete_after="1h")
         settings += [f"store.postgres_timeout={TIMEOUT}s", "queue.retry=1s", *(f"limits.{name}=0" for name in LIMITS)]
         settings += [f'routes."other.example".{setting}' for setting in route]
-        self.nodes = [stack.enter_context(Member(program, self.shards, [*settings, 'store.placement=["main"]'])) for _ in range(3)]
+        settings.append('store.placement=["main"]')
+        self.nodes = [stack.enter_context(Member(previous or program, self.shards, settings)) for _ in range(3)]
         for node in self.nodes:
             node.start()
         self.wait_until_healthy()
@@ -128,16 +129,17 @@ class Site:
             if kind is Flow:
                 words.append(f"--imap={node.fronts['imap'].name}")
 
-        flow = kind(self.nodes[0].program, name, users)
+        flow = kind(self.program, name, users)
         flow.start(self.stack, *words)
         self.flows.append(flow)
 
-    def wait_until_healthy(self):
+    def wait_until_healthy(self, expected_problem=None):
         def is_healthy(node):
             assert node.process.poll() is None, f"a node has ended: {node.log()[-2000:]}"
             status = node.shell("shard", "list")
             states = [it["state"] for it in status["nodes"] + status["shards"]]
-            return not status["problems"] and states == ["running"] * len(self.nodes) + ["ready"] * len(SHARDS)
+            problems = [it for it in status["problems"] if not expected_problem or expected_problem not in it]
+            return not problems and states == ["running"] * len(self.nodes) + ["ready"] * len(SHARDS)
 
         until("all nodes are healthy", lambda: all(map(is_healthy, self.nodes)))
 
@@ -186,6 +188,20 @@ class Site:
             return is_resting and next(shard for shard in SHARDS if not rows[shard])
 
         return until("the tenant rests", find)
+
+
+def upgrade(site):
+    """One node after the other. Both versions run together until the last one, and each owns shards in turn."""
+    for number, node in enumerate(site.nodes, 1):
+        node.stop()
+        node.program = site.program
+        node.start()
+        site.wait_until_healthy("runs an earlier version")
+        for _ in range(3):
+            site.wait_for_mail()
+        print(f"ok     the upgrade of node {number}", flush=True)
+
+    site.wait_until_healthy()
 
 
 def killed_owner(site, shard):
@@ -356,6 +372,8 @@ def run_faults(site, options):
 
 def run(site, options):
     start_flows(site, options.rate)
+    if options.previous:
+        upgrade(site)
     interruptions = run_faults(site, options)
     for flow in site.flows:
         flow.stop()
@@ -376,6 +394,7 @@ def run(site, options):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=os.path.abspath)
+    parser.add_argument("--previous", type=os.path.abspath, metavar="PROGRAM", help="begin with this version, and upgrade under load")
     parser.add_argument("--rounds", type=int, default=1, help="how often each fault happens")
     parser.add_argument("--only", nargs="+", choices=[fault.__name__ for fault in FAULTS], metavar="FAULT")
     parser.add_argument("--minutes", type=float, default=25, help="no fault begins after this time")
@@ -384,7 +403,7 @@ def main():
     options = parser.parse_args()
 
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), contextlib.ExitStack() as stack:
-        run(Site(options.program, stack, options.seed), options)
+        run(Site(options.program, options.previous, stack, options.seed), options)
 
 
 if __name__ == "__main__":
