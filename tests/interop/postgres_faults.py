@@ -85,7 +85,10 @@ def upgrade(site, program):
     assert site.spare.process.wait(180) == 0
     site.wait_for_mail()
 
+    # It looks at the format only when it has the lock.
+    site.node.stop()
     site.spare.refuses("serve", "run the version that wrote it")
+    site.serve(site.node.spawn())
     site.spare.program = program
     print("ok     the upgrade", flush=True)
 
