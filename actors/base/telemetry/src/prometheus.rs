@@ -61,6 +61,7 @@ mod tests {
 
     #[test]
     fn renders_each_type_and_each_name_once() {
+        let _alone = crate::TIMINGS_IN_TESTS.lock();
         STORE_COMPACTIONS_FREED.count(1_099_511_627_776);
         ACTORS_OLDEST.set_time("limits", Duration::from_millis(1_500));
         QUEUE_BOUNCED.count("mailbox-full", 2);

@@ -400,6 +400,7 @@ mod tests {
 
     #[test]
     fn sends_whole_lines_in_small_datagrams() {
+        let _alone = crate::TIMINGS_IN_TESTS.lock();
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
         SMTP_MESSAGES_ACCEPTED.count(100);
