@@ -22,7 +22,7 @@ fn commit_of_checkout() -> Option<String> {
         return None;
     }
 
-    // HEAD changes with the branch, and its log with each commit. Cargo would always run this again for a missing file.
+    // Build again after a checkout or a commit. Missing files are left out, because Cargo counts them as changed in each build.
     for name in ["HEAD", "logs/HEAD"] {
         let path = git(&["rev-parse", "--git-path", name])?;
         if Path::new(&path).exists() {

@@ -41,7 +41,7 @@ pub(super) fn text(file: &Path) -> anyhow::Result<String> {
     Ok(text.replace(super::FILE, as_word(file)?))
 }
 
-/// A path that means itself in a unit.
+/// The path as text, if it needs no quoting or escaping in a systemd unit.
 fn as_word(path: &Path) -> anyhow::Result<&str> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._-".contains(&byte);
     let word = path.to_str().filter(|word| word.bytes().all(is_plain));
@@ -75,7 +75,7 @@ pub(super) fn start(text: &str) -> anyhow::Result<String> {
     }
 }
 
-/// Returns whether it was installed for this file of an edge.
+/// Stops and deletes the service, if it uses this `edge.json`. Returns whether it did.
 pub(super) fn remove(file: &Path) -> anyhow::Result<bool> {
     let ending = format!(":{}", file.display());
     let installed = fs::read_to_string(FILE).unwrap_or_default();

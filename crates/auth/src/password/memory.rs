@@ -10,7 +10,7 @@ use std::{
 
 use argon2::Block;
 
-/// Only that of one hash: several at the same time are rare.
+/// The memory of the last verification. Only one is kept, because verifications rarely overlap.
 static SPARE: Mutex<Vec<Block>> = Mutex::new(Vec::new());
 
 /// Lends so many blocks. They need not be cleared, because Argon2 writes each before it reads it (RFC 9106 §3.2).
