@@ -146,16 +146,23 @@ impl Link {
 async fn pump(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<Infallible> {
     let mut buffer = Vec::with_capacity(BUFFER_BYTES);
     loop {
-        let step = async {
-            buffer.clear();
-            match from.read_buf(&mut buffer).await {
-                Ok(0) => return Err(closed()),
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(closed()),
-                read => read?,
-            };
-            to.write_all(&buffer).await?;
-            to.flush().await
-        };
-        within(SILENCE_LIMIT, step).await?;
+        within(SILENCE_LIMIT, receive(&mut from, &mut buffer)).await?;
+        within(SILENCE_LIMIT, send(&mut to, &buffer)).await?;
     }
+}
+
+/// Replaces the content of `buffer` with the next bytes. A link never ends by agreement, so its end is an error.
+async fn receive(from: &mut (impl AsyncRead + Unpin), buffer: &mut Vec<u8>) -> io::Result<()> {
+    buffer.clear();
+    match from.read_buf(buffer).await {
+        Ok(0) => Err(closed()),
+        Ok(_) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(closed()),
+        Err(error) => Err(error),
+    }
+}
+
+async fn send(to: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+    to.write_all(bytes).await?;
+    to.flush().await
 }
