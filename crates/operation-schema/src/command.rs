@@ -317,7 +317,7 @@ impl Field {
         } else if has_type(value, "integer") {
             Kind::Number
         } else {
-            let format = value["format"].as_str().or(property["format"].as_str());
+            let format = property["format"].as_str().or(value["format"].as_str());
             Kind::Text(format.map(str::to_owned))
         };
         Self {

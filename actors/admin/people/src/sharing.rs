@@ -142,11 +142,11 @@ impl Operation for MailboxShare {
         let shared = context
             .read(move |store| mailboxes(&store.snapshot(), &account, top.as_ref()))
             .await?;
-        let what = format!(
-            "the rights {} in {} mailboxes",
-            rights_in_words(rights),
-            shared.len()
-        );
+        let place = match shared.len() {
+            1 => "1 mailbox".to_owned(),
+            count => format!("{count} mailboxes"),
+        };
+        let what = format!("the rights {} in {place}", rights_in_words(rights));
         record_use(context, call, &owner, &format!("gave {} {what}", self.with)).await?;
 
         let change = call

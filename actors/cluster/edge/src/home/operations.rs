@@ -30,7 +30,7 @@ const MAX_EDGES: usize = 4;
 pub struct EdgeAdd {
     /// The IP address of the rented server
     address: Arg<IpAddr>,
-    /// The port there to which this server connects (default: 2481)
+    /// The port on which the rented server waits for this one (default: 2481)
     port: Option<u16>,
     /// Open only this listener there; may be repeated (default: those that listen on all addresses)
     #[serde(default)]
@@ -189,7 +189,7 @@ fn advice(context: &AdminContext, config: &Config, token: &EdgeToken, chosen: &[
     notes
 }
 
-/// Changes an edge in the store, and then in a running server.
+/// Saves the record of an edge, or deletes it with `None`. A running server then connects to the edge, or cuts it off.
 async fn replace(context: &AdminContext, name: IpAddr, record: Option<Edge>) -> Result<(), Problem> {
     let running = context.service::<Edges>().ok();
     let Some(edges) = running.filter(|_| context.cluster.is_none()) else {

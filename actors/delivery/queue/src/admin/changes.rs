@@ -1,5 +1,5 @@
 //! `queue hold`, `release`, `retry`, `reroute`, `bounce` and `delete`. The messages are read and changed in parts: what is done when the
-//! server crashes or the administrator interrupts the command stays done, and repeating the command does the rest.
+//! server crashes or the administrator interrupts the command stays done, and running the command again changes the other messages.
 //!
 //! `reroute` names a domain and not a host, so that the spool needs no record for port, TLS and password. For one case,
 //! give a route to a name that nobody uses, such as `rescue.invalid`.
@@ -152,15 +152,15 @@ impl Action {
             ),
             Self::Release => (
                 format!("release {mail}"),
-                "nothing to release: it is due or being delivered; mail in quarantine must be chosen by its id or as such (`--why quarantined`)",
+                "nothing to release: there is no such mail, or it is due or being delivered; mail in quarantine must be chosen by its id or as such (`--why quarantined`)",
             ),
             Self::Retry => (
                 format!("retry {mail} now"),
-                "nothing to retry: it is due, being delivered, held, or to be sent later; release such mail instead (`queue release`)",
+                "nothing to retry: there is no such mail, or it is due, being delivered, held or to be sent later; release held or scheduled mail instead (`queue release`)",
             ),
             Self::Reroute(to) => (
                 format!("send {mail} by way of {to}"),
-                "nothing to reroute: it stays on this server, goes there already, is from a connected account, or is a notice of this server",
+                "nothing to reroute: there is no such mail, or it stays on this server, goes there already, is from a connected account, or is a notice of this server",
             ),
             Self::Bounce => (
                 format!("return {mail} to the sender"),
