@@ -141,7 +141,11 @@ impl<'t> Imported<'t> {
                 at_most(number(cost)?, MAX_BCRYPT_COST)?;
                 (Self::Crypt(text, Some(BCRYPT_BYTES)), output, 53)
             }
-            ["", id @ ("5" | "6"), options @ .., _, output] if options.len() <= 1 => {
+            ["", id @ ("5" | "6"), options @ .., salt, output] if options.len() <= 1 => {
+                // The verifier would take it for the rounds, which have then not been checked.
+                if salt.starts_with("rounds=") {
+                    return Err(HashError::Malformed);
+                }
                 for option in options {
                     let rounds = option.strip_prefix("rounds=").ok_or(HashError::Malformed)?;
                     at_most(number(rounds)?, MAX_ROUNDS)?;
@@ -317,6 +321,10 @@ fn check_argon2(text: &str) -> Result<(), HashError> {
     let decimal = |name: &str| parsed.params.get_decimal(name).ok_or(HashError::Malformed);
     Cost::new(decimal("m")?, decimal("t")?, decimal("p")?).map_err(|_| HashError::Cost)?;
 
+    // Of a parameter that is repeated, the first was checked here, and the verifier would take the last.
+    if parsed.params.iter().count() != 3 {
+        return Err(HashError::Malformed);
+    }
     if parsed.salt.is_none() || parsed.hash.is_none_or(|output| output.len() < 16) {
         return Err(HashError::Malformed);
     }

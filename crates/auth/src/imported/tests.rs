@@ -101,6 +101,28 @@ fn costs_are_bounded_and_causes_are_named() {
             format!("$argon2id$v=19$m=4194304,t=1,p=1$c2FsdHNhbHQ${}", "A".repeat(43)),
             HashError::Cost,
         ),
+        (
+            format!(
+                "$argon2id$v=19$m=64,t=1,p=1,m=4194304$c2FsdHNhbHQ${}",
+                "A".repeat(43)
+            ),
+            HashError::Malformed,
+        ),
+        (
+            format!(
+                "$argon2i$v=19$m=64,t=1,p=1,t=400000$c2FsdHNhbHQ${}",
+                "A".repeat(43)
+            ),
+            HashError::Malformed,
+        ),
+        (
+            format!("$5$rounds=999999999${}", digits(43)),
+            HashError::Malformed,
+        ),
+        (
+            format!("$6$rounds=999999999${}", digits(86)),
+            HashError::Malformed,
+        ),
         (format!("$6$salt${}", digits(40)), HashError::Malformed),
         (digits(32), HashError::NoScheme),
         (
