@@ -67,8 +67,19 @@ pub(crate) struct Heartbeat {
 pub(crate) struct AddressLimit {
     /// 0 is no limit.
     pub(crate) connections: usize,
-    /// The networks without one.
+    #[serde(default)]
+    pub(crate) network: NetworkLimit,
+    /// The networks without either limit.
     pub(crate) exempt: Vec<String>,
+}
+
+/// How many connections home allows a network, and the prefix lengths of one.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct NetworkLimit {
+    /// 0 is no limit.
+    pub(crate) connections: usize,
+    pub(crate) ipv4_prefix: u32,
+    pub(crate) ipv6_prefix: u32,
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -26,8 +26,8 @@ use crate::{
     relay::relay,
     tls,
     wire::{
-        self, ANSWER_TIME, AddressLimit, Answer, Client, Greeting, HEARTBEAT_INTERVAL, Heartbeat, Report,
-        Request, within,
+        self, ANSWER_TIME, AddressLimit, Answer, Client, Greeting, HEARTBEAT_INTERVAL, Heartbeat,
+        NetworkLimit, Report, Request, within,
     },
 };
 
@@ -161,6 +161,11 @@ async fn send_heartbeats(args: &Args, opener: Opener) -> io::Result<Infallible> 
             ports: listeners::ports(&config, &peer.state.lock().record.listeners),
             address_limit: AddressLimit {
                 connections: config.limits.max_connections_per_address as usize,
+                network: NetworkLimit {
+                    connections: config.limits.max_connections_per_network as usize,
+                    ipv4_prefix: config.limits.ipv4_network,
+                    ipv6_prefix: config.limits.ipv6_network,
+                },
                 exempt: config.limits.allow.iter().map(ToString::to_string).collect(),
             },
         };

@@ -1,18 +1,21 @@
 //! Counts the clients of an edge.
 //!
-//! Home's limit for an address is not enough: it ends with the session, while the edge still has replies for a client that does
-//! not read them.
+//! Home's limits for an address and a network are not enough: they end with the session, while the edge still has replies for a
+//! client that does not read them.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
-    net::{IpAddr, Ipv6Addr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
     sync::Arc,
 };
 
 use config::Network;
 use parking_lot::Mutex;
 
-use crate::{link::MAX_CLIENTS, wire::AddressLimit};
+use crate::{
+    link::MAX_CLIENTS,
+    wire::{AddressLimit, NetworkLimit},
+};
 
 /// Clones share it.
 #[derive(Clone, Default)]
@@ -21,31 +24,67 @@ pub(super) struct Room(Arc<Mutex<Counts>>);
 #[derive(Default)]
 struct Counts {
     all: usize,
-    by_origin: HashMap<IpAddr, usize>,
-    /// 0 is no limit.
+    by_origin: Tally,
+    by_network: Tally,
+    /// Home's limits. 0 is none.
     per_origin: usize,
+    per_network: NetworkLimit,
     exempt: Vec<Network>,
 }
+
+/// Open connections, by the first address of their origin or network.
+#[derive(Default)]
+struct Tally(HashMap<IpAddr, usize>);
 
 /// Counts as a client until it is dropped.
 pub(super) struct Place {
     room: Room,
     origin: IpAddr,
+    network: IpAddr,
 }
 
 /// What one party has: an IPv4 address, or a /64.
 pub(super) fn origin(address: IpAddr) -> IpAddr {
+    first_of_network(address, 32, 64)
+}
+
+fn first_of_network(address: IpAddr, ipv4_prefix: u32, ipv6_prefix: u32) -> IpAddr {
     match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-        address => address,
+        IpAddr::V4(address) => {
+            Ipv4Addr::from_bits(address.to_bits() & !u32::MAX.unbounded_shr(ipv4_prefix)).into()
+        }
+        IpAddr::V6(address) => {
+            Ipv6Addr::from_bits(address.to_bits() & !u128::MAX.unbounded_shr(ipv6_prefix)).into()
+        }
+    }
+}
+
+impl Tally {
+    /// The edge allows twice as many as home, so that a client at the limit still gets home's reply.
+    fn has_room(&self, key: IpAddr, limit_of_home: usize) -> bool {
+        let open = self.0.get(&key).copied().unwrap_or(0);
+        limit_of_home == 0 || open < limit_of_home.saturating_mul(2)
+    }
+
+    fn add(&mut self, key: IpAddr) {
+        *self.0.entry(key).or_default() += 1;
+    }
+
+    fn remove(&mut self, key: IpAddr) {
+        if let Entry::Occupied(mut entry) = self.0.entry(key) {
+            *entry.get_mut() -= 1;
+            if *entry.get() == 0 {
+                entry.remove();
+            }
+        }
     }
 }
 
 impl Room {
-    /// Twice that of home, so that a client at the limit still gets home's reply.
     pub(super) fn set_limit(&self, of_home: &AddressLimit) {
         let mut counts = self.0.lock();
-        counts.per_origin = of_home.connections.saturating_mul(2);
+        counts.per_origin = of_home.connections;
+        counts.per_network = of_home.network;
         counts.exempt = of_home
             .exempt
             .iter()
@@ -59,19 +98,30 @@ impl Room {
 
     /// `None` at a limit.
     pub(super) fn enter(&self, address: IpAddr) -> Option<Place> {
-        let origin = origin(address);
         let mut counts = self.0.lock();
-        let is_limited = counts.per_origin > 0 && !Network::any_contains(&counts.exempt, address);
-        let of_origin = counts.by_origin.get(&origin).copied().unwrap_or(0);
-        if counts.all >= MAX_CLIENTS || (is_limited && of_origin >= counts.per_origin) {
+        let origin = origin(address);
+        let network = first_of_network(
+            address,
+            counts.per_network.ipv4_prefix,
+            counts.per_network.ipv6_prefix,
+        );
+
+        let is_within_limits = counts.by_origin.has_room(origin, counts.per_origin)
+            && counts
+                .by_network
+                .has_room(network, counts.per_network.connections);
+        let is_allowed = is_within_limits || Network::any_contains(&counts.exempt, address);
+        if !is_allowed || counts.all >= MAX_CLIENTS {
             return None;
         }
 
         counts.all += 1;
-        counts.by_origin.insert(origin, of_origin + 1);
+        counts.by_origin.add(origin);
+        counts.by_network.add(network);
         Some(Place {
             room: self.clone(),
             origin,
+            network,
         })
     }
 }
@@ -80,12 +130,8 @@ impl Drop for Place {
     fn drop(&mut self) {
         let mut counts = self.room.0.lock();
         counts.all -= 1;
-        if let Entry::Occupied(mut entry) = counts.by_origin.entry(self.origin) {
-            *entry.get_mut() -= 1;
-            if *entry.get() == 0 {
-                entry.remove();
-            }
-        }
+        counts.by_origin.remove(self.origin);
+        counts.by_network.remove(self.network);
     }
 }
 
@@ -98,6 +144,7 @@ mod tests {
         let room = Room::default();
         room.set_limit(&AddressLimit {
             connections: 1,
+            network: NetworkLimit::default(),
             exempt: vec!["192.0.2.0/24".to_owned()],
         });
         let enter = |address: &str| room.enter(address.parse().unwrap());
@@ -110,6 +157,37 @@ mod tests {
         places.extend(std::iter::from_fn(|| enter("192.0.2.1")));
         assert_eq!(room.clients(), MAX_CLIENTS);
         places.clear();
-        assert!(room.clients() == 0 && room.0.lock().by_origin.is_empty());
+        assert!(room.clients() == 0 && room.0.lock().by_origin.0.is_empty());
+    }
+
+    #[test]
+    fn addresses_of_one_network_share_its_limit() {
+        let room = Room::default();
+        room.set_limit(&AddressLimit {
+            connections: 5,
+            network: NetworkLimit {
+                connections: 1,
+                ipv4_prefix: 24,
+                ipv6_prefix: 48,
+            },
+            exempt: Vec::new(),
+        });
+        let enter = |address: &str| room.enter(address.parse().unwrap());
+
+        let mut places = Vec::from(
+            [
+                "192.0.2.1",
+                "::ffff:192.0.2.2",
+                "2001:db8:0:1::1",
+                "2001:db8:0:2::1",
+            ]
+            .map(|it| enter(it).unwrap()),
+        );
+        assert!(enter("192.0.2.3").is_none() && enter("2001:db8:0:3::1").is_none());
+        assert!(enter("192.0.3.1").is_some() && enter("2001:db8:1::1").is_some());
+
+        places.clear();
+        assert!(enter("192.0.2.3").is_some());
+        assert!(room.0.lock().by_network.0.is_empty());
     }
 }
