@@ -1,17 +1,20 @@
 //! zstd for the content of chunks.
 
-use std::cell::RefCell;
+use parking_lot::Mutex;
+use zstd::{
+    bulk::{Compressor, Decompressor},
+    zstd_safe::ResetDirective,
+};
 
 /// Below this, compression saves less than its handling costs.
 pub(super) const MIN_COMPRESSED_BYTES: usize = 512;
 /// Compression must save at least this part, or reading pays for nothing.
 const MIN_SAVING_PART: usize = 16;
 
-thread_local! {
-    // A compression context is half a megabyte to set up: each thread that writes mail keeps its own.
-    static COMPRESSOR: RefCell<Option<(i32, zstd::bulk::Compressor<'static>)>> = const { RefCell::new(None) };
-    static DECOMPRESSOR: RefCell<Option<zstd::bulk::Decompressor<'static>>> = const { RefCell::new(None) };
-}
+// The contexts that are not in use. One for compression is half a megabyte to set up, so they are kept. Many threads take turns
+// at this work and few do it at once, so threads share them.
+static COMPRESSORS: Mutex<Vec<Compressor<'static>>> = Mutex::new(Vec::new());
+static DECOMPRESSORS: Mutex<Vec<Decompressor<'static>>> = Mutex::new(Vec::new());
 
 /// The compressed bytes, if that saves enough. They are always fewer than the raw ones.
 pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
@@ -19,28 +22,45 @@ pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
         return None;
     }
 
-    COMPRESSOR.with_borrow_mut(|kept| {
-        if kept.as_ref().is_none_or(|(kept_level, _)| *kept_level != level) {
-            *kept = zstd::bulk::Compressor::new(level)
-                .ok()
-                .map(|compressor| (level, compressor));
-        }
-        let (_, compressor) = kept.as_mut()?;
+    let spare = COMPRESSORS.lock().pop();
+    let mut compressor = spare.unwrap_or_default();
+    compressor.set_compression_level(level).ok()?;
 
-        // zstd fails when the buffer is full, and then the result would not have been short enough.
-        let limit = raw.len() - raw.len() / MIN_SAVING_PART;
-        let mut packed = Vec::with_capacity(limit);
-        compressor.compress_to_buffer(raw, &mut packed).ok()?;
-        (packed.len() <= limit).then_some(packed)
-    })
+    // zstd fails when the buffer is full, and then the result would not have been short enough.
+    let limit = raw.len() - raw.len() / MIN_SAVING_PART;
+    let mut packed = Vec::with_capacity(limit);
+    let result = compressor.compress_to_buffer(raw, &mut packed);
+    // After a failure its frame is still open, and it would refuse the next level.
+    compressor.context_mut().reset(ResetDirective::SessionOnly).ok()?;
+    COMPRESSORS.lock().push(compressor);
+
+    (result.is_ok() && packed.len() <= limit).then_some(packed)
 }
 
 /// The raw bytes, unless there would be more than `length`.
 pub(super) fn decompress(packed: &[u8], length: usize) -> Option<Vec<u8>> {
-    DECOMPRESSOR.with_borrow_mut(|kept| {
-        if kept.is_none() {
-            *kept = zstd::bulk::Decompressor::new().ok();
+    let spare = DECOMPRESSORS.lock().pop();
+    let mut decompressor = spare.unwrap_or_default();
+    let raw = decompressor.decompress(packed, length);
+    DECOMPRESSORS.lock().push(decompressor);
+    raw.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_context_works_after_data_that_did_not_compress() {
+        let mut random = vec![0; 64 << 10];
+        blake3::Hasher::new().finalize_xof().fill(&mut random);
+        let text = b"Dear Alice, ".repeat(1000);
+
+        for level in [1, 3, 1, 9] {
+            assert_eq!(compress(&random, level), None);
+            assert_eq!(decompress(&random, text.len()), None);
+            let packed = compress(&text, level).unwrap();
+            assert_eq!(decompress(&packed, text.len()).unwrap(), text);
         }
-        kept.as_mut()?.decompress(packed, length).ok()
-    })
+    }
 }
