@@ -6,6 +6,10 @@ use tokio::time::sleep;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
+/// How long a thread for blocking work waits for more. Each thread has its own partly used pages, and Tokio wakes idle threads in
+/// turn. With its default of 10 s, all threads of a burst stay in use for good, and a busy server takes a tenth more memory.
+pub(crate) const IDLE_THREAD_LIFETIME: Duration = Duration::from_millis(100);
+
 /// Lets mimalloc return unused pages after one second instead of four. A busy server frees several MiB in each second, so the longer
 /// wait raises its peak.
 pub(crate) fn shorten_purge_delay() {

@@ -72,7 +72,10 @@ impl Serve {
             tracing::warn!(target: "angarium", warning, "the configuration has a setting that needs attention");
         }
 
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .thread_keep_alive(crate::allocator::IDLE_THREAD_LIFETIME)
+            .enable_all()
+            .build()?;
         let setup = Setup {
             loaded,
             loader: Arc::new(self.sources.clone()),
