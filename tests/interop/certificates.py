@@ -200,6 +200,7 @@ def a_rate_limit_leaves_the_self_signed_certificate():
     reaches(HOST, "failed")
     assert "rateLimited" in row(HOST)["error"] and days_until(row(HOST)["next_attempt"]) >= 2
     starttls("data/development-certificate.pem")
+    assert [it["tlsa"] for it in admin("certificate list") if it["source"] == "self-signed"] == [None]
     Front.refused.clear()
 
 

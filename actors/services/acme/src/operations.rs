@@ -84,12 +84,15 @@ impl Operation for CertificateList {
 pub async fn certificates(context: &AdminContext) -> Result<Vec<CertificateRow>, Problem> {
     let (now, mut rows) = (context.clock.timestamp(), Vec::new());
     for (certificate, is_own) in inventory::files(context)? {
-        if !is_own || inventory::installed(context, IssuedCertificates::DEFAULT).is_none() {
-            rows.push(CertificateRow::of(
-                &certificate,
-                if is_own { "self-signed" } else { "file" },
-                now,
-            ));
+        if !is_own {
+            rows.push(CertificateRow::of(&certificate, "file", now));
+        } else if inventory::installed(context, IssuedCertificates::DEFAULT).is_none() {
+            let mut row = CertificateRow::of(&certificate, "self-signed", now);
+            // Its key goes with the first order, and a TLSA record for it would then stop mail.
+            if context.config().acme.enabled {
+                row.tlsa = None;
+            }
+            rows.push(row);
         }
     }
     for ManagedName { name, record, .. } in inventory::managed(context).await? {
