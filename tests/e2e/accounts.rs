@@ -296,6 +296,11 @@ async fn passwords_and_identities_apply_at_once() -> Result<()> {
             1,
             "no local domain",
         ),
+        (
+            "identity add alice@example.org *@example.org",
+            2,
+            "write @example.org",
+        ),
         ("identity add alice@example.org x", 2, "neither an address"),
         (
             "identity remove alice@example.org x@example.org",

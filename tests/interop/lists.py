@@ -220,6 +220,8 @@ def bounces_of_three_posts_suspend(server):
 
 def moderators_approve_and_reject(server):
     board = server.create("board@example.org", [FAY], "--policy", "moderated", "--moderators", ANN)
+    assert "check its spelling" in server.lists("set", board, "--moderators", "nobody@example.org")["notes"][0]
+    assert not server.lists("set", board, "--moderators", ANN).get("notes")
     for subject in "<b>good", "bad", "link":
         assert server.receive(EVE, board, text_of(EVE, subject)).startswith("250")
     server.submit(ANN, board, text_of(ANN, "own"))

@@ -248,6 +248,11 @@ impl Operation for IdentityAdd {
             tenant, id, record, ..
         } = find(context, &self.address).await?;
         let (address, identity) = (record.address, self.identity.0);
+        if let Some(domain) = identity.to_string().strip_prefix("*@") {
+            let hint = format!("* is no pattern here: write @{domain} for all addresses of the domain");
+            return Err(Problem::usage(hint).in_field("identity"));
+        }
+
         let snapshot = super::current_snapshot(context).await?;
         if identity
             .domain()

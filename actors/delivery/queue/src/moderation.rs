@@ -28,6 +28,9 @@ use crate::{
 /// What the trail of a post shows as the actor that has decided on it.
 const ACTOR: &str = "/moderation";
 
+/// How the reason of a held post begins.
+pub(crate) const AWAITS_MODERATOR: &str = "it waits for a moderator";
+
 /// The notice to the moderators: its text before and after the held post.
 pub(crate) fn notice(
     config: &Config,

@@ -23,9 +23,8 @@ use store::{
 use super::{KnownList, propose_all};
 use crate::{
     argument, commit,
-    domains::{check_new_alias, check_target, commit_address},
+    domains::{check_new_alias, check_target, commit_address, unknown_targets},
     listing::{AddressSource, Listing},
-    make,
     snapshot::index::AddressKind,
 };
 
@@ -122,6 +121,7 @@ impl Operation for MailingListAdd {
             .undone_by(format!("mailing-list delete {address}"));
         let at = context.clone();
         let work = async move {
+            let mut notes = unknown_targets(&at, &address, after.moderators.clone()).await?;
             let set = SetList {
                 tenant,
                 address: address.clone(),
@@ -129,9 +129,12 @@ impl Operation for MailingListAdd {
                 after,
             };
             commit_address(&at, Command::SetList(Box::new(set)), &address).await?;
-            let note = "members can unsubscribe only by mail: one-click needs web.url, or a public web listener with TLS";
-            let has_links = crate::discovery::web_host(&at.config()).is_some();
-            Ok(Notes::from(Vec::from_iter((!has_links).then(|| note.to_owned()))))
+
+            if crate::discovery::web_host(&at.config()).is_none() {
+                let note = "members can unsubscribe only by mail: one-click needs web.url, or a public web listener with TLS";
+                notes.notes.push(note.to_owned());
+            }
+            Ok(notes)
         };
         change.make(context, work).await
     }
@@ -170,7 +173,14 @@ impl Operation for MailingListSet {
                 "mailing-list set {address} --policy {policy} --name {name}{moderators}"
             ));
         }
-        make(change, context, list.revised(after)).await
+
+        let notes = unknown_targets(context, address, after.moderators.clone()).await?;
+        let (at, command) = (context.clone(), list.revised(after));
+        let work = async move {
+            commit(&at, command).await?;
+            Ok(notes)
+        };
+        change.make(context, work).await
     }
 }
 

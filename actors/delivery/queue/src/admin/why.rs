@@ -249,6 +249,13 @@ fn remedy_for(reason: &Reason) -> (Option<&'static str>, &'static str) {
             "it may be forged; if it is not, give its sender SPF or DKIM",
         );
     }
+    if reason.kind == ReasonKind::Quarantined && reason.text.starts_with(crate::moderation::AWAITS_MODERATOR)
+    {
+        return (
+            Some("inbound.quarantine_retention"),
+            "a moderator decides, or you do with mailing-list approve or reject",
+        );
+    }
     if reason.kind == ReasonKind::Refused && crate::remote::blocks::is_block(&reason.text) {
         return (
             Some("outbound.fallback"),
@@ -272,7 +279,7 @@ const fn remedy(kind: ReasonKind) -> (Option<&'static str>, &'static str) {
         ),
         ReasonKind::Unreachable => (
             None,
-            "none needed if the other server is down; if it happens with many domains, port 25 may be blocked: use a smart host",
+            "none needed if the other server is down; behind an edge, see edge list; if it happens with many domains, port 25 may be blocked: use a smart host",
         ),
         ReasonKind::ConnectionLost => (
             None,

@@ -29,7 +29,7 @@ use store::{
 use super::{AttemptError, AttemptResult, DeliveryAttempt, State};
 use crate::{
     attempt::{Failure, NO_SUCH_ADDRESS, shortened},
-    moderation::notice,
+    moderation::{AWAITS_MODERATOR, notice},
 };
 
 /// A member is suspended when so many different posts have bounced within [`BOUNCE_MEMORY`].
@@ -189,7 +189,7 @@ impl State {
         }
         let mut spooled = self.for_members(attempt, id, list, None);
         spooled.screening.quarantine =
-            hold.map(|why| format!("it waits for a moderator of {}: {why}", list.address));
+            hold.map(|why| format!("{AWAITS_MODERATOR} of {}: {why}", list.address));
         accepts.push(Accept::generated(spooled, writer.seal(), &self.path));
         accepts.extend(self.success_report(attempt).await);
         changes.extend(accepts.into_iter().map(Command::Accept));
