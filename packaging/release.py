@@ -43,6 +43,11 @@ def sha256(content):
     return hashlib.sha256(content).hexdigest()
 
 
+def tracked_files(parent: pathlib.Path) -> list[pathlib.Path]:
+    """Only those that git knows: others may be somebody's private settings."""
+    return [ROOT / name for name in run("git", "ls-files", "-z", "--", parent).split("\0") if name]
+
+
 def build(target_directory, is_static):
     """Compiles the program without the paths and the time of this machine in it."""
     # Builds with different flags would replace each other's files.
@@ -204,7 +209,7 @@ def debian_package(program, version, documents, work):
         **{f"usr/share/doc/angarium/{name}": content for name, content in documents.items()},
         **{f"usr/{path}": content for path, content in manuals(program, "vendor-completions").items()},
     }
-    for unit in (ROOT / "docs/systemd").iterdir():
+    for unit in tracked_files(ROOT / "docs/systemd"):
         files[f"lib/systemd/system/{unit.name}"] = unit.read_bytes().replace(b"/usr/local/bin/", b"/usr/bin/")
     # dpkg-shlibdeps insists on these files.
     (work / "debian").mkdir()
@@ -297,7 +302,7 @@ def image(program, version, documents):
 
 def directory(path):
     """The files below a directory, by their paths from its parent."""
-    return {str(it.relative_to(path.parent)): it.read_bytes() for it in path.rglob("*") if it.is_file()}
+    return {str(it.relative_to(path.parent)): it.read_bytes() for it in tracked_files(path)}
 
 
 def main():
@@ -340,7 +345,7 @@ def main():
                 raise SystemExit("the static program needs shared libraries")
             run(program, "version")
             content = with_system | {"angarium": program.read_bytes(), "sysusers.conf": (PACKAGING / "debian/sysusers.conf").read_bytes()}
-            content |= {unit.name: unit.read_bytes() for unit in (ROOT / "docs/systemd").iterdir()}
+            content |= {unit.name: unit.read_bytes() for unit in tracked_files(ROOT / "docs/systemd")}
             content |= manuals(program, "site-functions")
             name = f"angarium-{version}-{ARCHITECTURE}-static"
             files[f"{name}.tar.gz"] = compress(tar({f"{name}/{path}": it for path, it in content.items()}))

@@ -23,6 +23,7 @@ jobs:
     timeout-minutes: 180
     env:
       ARCHITECTURE: ${{ matrix.architecture }}
+      DEBEMAIL: ${{ vars.DEBEMAIL }}
     steps:
       # Before the checkout, which has no history without git.
       - name: Install the tools

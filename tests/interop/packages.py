@@ -318,6 +318,12 @@ def the_edge_runs_as_a_service(work):
 
         shell("systemctl kill --signal KILL angarium-edge")
         until("the edge is back", lambda: shell("python3 - 2>&1 || true", input=greeting) == "220")
+
+        old = shell("systemctl show --value --property MainPID angarium-edge")
+        assert "angarium setup" not in shell("dpkg --install /mnt/release/angarium_*.deb")
+        assert shell("systemctl show --value --property MainPID angarium-edge") not in (old, "0")
+        until("the upgraded edge", lambda: shell("python3 - 2>&1 || true", input=greeting) == "220")
+
         shell("angarium edge leave; test ! -e /etc/angarium/edge.json; ! systemctl cat angarium-edge; test -z \"$(ss -Hltn sport 2481)\"")
 
 
