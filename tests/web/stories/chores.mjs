@@ -16,8 +16,8 @@ const WITHOUT_FORM = {
   'would give a web session the keys to all mail': ['cluster init', 'cluster join', 'cluster remove', 'cluster token', 'encryption enable', 'encryption extend', 'encryption recover', 'encryption recovery-key', 'encryption rotate'],
   'decides who can read mail on its way, and has no route': ['edge add', 'edge join', 'edge leave', 'edge remove', 'edge serve'],
   'may delete the mail of another server, and has no route': ['bucket clean'],
-  'only diagnoses': ['filter explain', 'filter signals', 'mailbox list', 'top', 'trace', 'trace smtp', 'whatif'],
-  'is a form of the app': ['account openpgp publish', 'account openpgp remove', 'collection refresh', 'event add', 'event change'],
+  'only diagnoses': ['filter explain', 'filter signals', 'mailbox list', 'top', 'trace', 'trace imap', 'trace smtp', 'whatif'],
+  'is a form of the app': ['account openpgp publish', 'collection refresh', 'event add', 'event change'],
 };
 
 /** Uses the forms of the console, and notes which commands they have run and what they have said. */
@@ -78,7 +78,8 @@ async function addresses(admin, server) {
   await admin.use('Add group…', { Address: DESK });
   await admin.use('Change…', { 'A shared calendar': true });
   await admin.open('/aliases');
-  await admin.use('Add alias…', { Alias: 'sales@example.org', 'Goes to': `${ANN}, ${DESK}` });
+  await admin.use('Add alias…', { Alias: 'sales@example.org', 'Goes to': ANN });
+  await admin.use('Change…', { 'Goes to': `${ANN}, ${DESK}` });
 
   await admin.open('/lists');
   await admin.use('Add list…', { Address: TEAM });
