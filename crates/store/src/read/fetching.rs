@@ -2,7 +2,10 @@
 
 use message::id::{AccountId, TenantId};
 
-use super::outbound::saved;
+use super::{
+    directory,
+    outbound::{saved, saved_after},
+};
 use crate::{
     engine::StoreError,
     key::{
@@ -28,10 +31,13 @@ pub fn all_connected_accounts(
     view: &View,
 ) -> Result<Vec<(TenantId, AccountId, ConnectedAccounts)>, StoreError> {
     let mut found = Vec::new();
-    for row in CONNECTED_ACCOUNTS.all(view)? {
-        let (tenant, name, sources) = row?;
-        if let Ok(account) = name.parse() {
-            found.push((tenant, account, sources));
+    // Tenant by tenant, because a scan of the whole table would seek in each partition that has mail.
+    for (tenant, _) in directory::tenants(view)? {
+        for row in saved_after(view, &CONNECTED_ACCOUNTS, tenant, None) {
+            let (name, sources) = row?;
+            if let Ok(account) = name.parse() {
+                found.push((tenant, account, sources));
+            }
         }
     }
     Ok(found)
