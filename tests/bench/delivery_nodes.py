@@ -14,10 +14,9 @@ import statistics
 import sys
 import tempfile
 import time
-import types
 from concurrent.futures import ThreadPoolExecutor
 
-from servers import MeasuredServer, until
+from servers import cpu_ms_of, until
 
 # isort: split
 from database import Postgres
@@ -35,7 +34,7 @@ TARGET = 1.2
 
 
 def cpu_ms(nodes):
-    return [MeasuredServer.cpu_ms(types.SimpleNamespace(pid=node.process.pid)) for node in nodes]
+    return [cpu_ms_of(node.process.pid) for node in nodes]
 
 
 def start(stack, program, accounts):

@@ -94,6 +94,21 @@ def wait_for_port(port, address="127.0.0.1"):
     raise TimeoutError(f"nothing listens on port {port}")
 
 
+def with_children(pid):
+    """Yields the directories in /proc of the process and its children, each with the fields of `stat` after the name."""
+    for path in pathlib.Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            fields = path.read_text().rsplit(")", 1)[1].split()
+            if str(pid) in (path.parent.name, fields[1]):
+                yield path.parent, fields
+
+
+def cpu_ms_of(pid):
+    """The CPU time of the process and its children so far."""
+    ticks = sum(sum(map(int, fields[11:15])) for _, fields in with_children(pid))
+    return ticks * 1000 / os.sysconf("SC_CLK_TCK")
+
+
 class MeasuredServer:
     """Subclasses have `start`, which sets `pid` and `ports`, and `stop`."""
 
@@ -120,17 +135,10 @@ class MeasuredServer:
         os.sync()
 
     def processes(self):
-        """Yields the directories in /proc of the process and its children, each with the fields of `stat` after the name."""
-        for path in pathlib.Path("/proc").glob("[0-9]*/stat"):
-            with contextlib.suppress(OSError):
-                fields = path.read_text().rsplit(")", 1)[1].split()
-                if str(self.pid) in (path.parent.name, fields[1]):
-                    yield path.parent, fields
+        return with_children(self.pid)
 
     def cpu_ms(self):
-        """The CPU time of the process and its children so far."""
-        ticks = sum(sum(map(int, fields[11:15])) for _, fields in self.processes())
-        return ticks * 1000 / os.sysconf("SC_CLK_TCK")
+        return cpu_ms_of(self.pid)
 
     def load(self, mode, listener, options):
         return Load(mode, self.ports[listener], f"{self.load_options} {options}")

@@ -8,12 +8,11 @@ import argparse
 import collections
 import os
 import time
-import types
 from concurrent.futures import ThreadPoolExecutor
 
 from run import measure, table
 from scale import HASH, IMPORTED_AT_ONCE
-from servers import Angarium, MeasuredServer, until
+from servers import Angarium, cpu_ms_of, until
 
 # isort: split
 from database import Postgres
@@ -49,7 +48,7 @@ class Sharded(Angarium):
 
     def database_cpu_ms(self):
         pid = (self.postgres.data / "postmaster.pid").read_text().split()[0]
-        return MeasuredServer.cpu_ms(types.SimpleNamespace(pid=pid))
+        return cpu_ms_of(pid)
 
     def database_bytes(self):
         """Without the log, whose entries are kept for five minutes."""
