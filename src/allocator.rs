@@ -6,8 +6,8 @@ use tokio::time::sleep;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long a thread for blocking work waits for more. Each thread has its own partly used pages, and Tokio wakes idle threads in
-/// turn. With its default of 10 s, all threads of a burst stay in use for good, and a busy server takes a tenth more memory.
+/// The idle timeout of Tokio's blocking threads. Tokio gives work to idle threads in turn, so with its default of 10 s none ever
+/// ends on a busy server. Each holds partly used pages of the allocator, which costs a tenth more memory in all.
 pub(crate) const IDLE_THREAD_LIFETIME: Duration = Duration::from_millis(100);
 
 /// Lets mimalloc return unused pages after one second instead of four. A busy server frees several MiB in each second, so the longer

@@ -88,7 +88,7 @@ pub async fn certificates(context: &AdminContext) -> Result<Vec<CertificateRow>,
             rows.push(CertificateRow::of(&certificate, "file", now));
         } else if inventory::installed(context, IssuedCertificates::DEFAULT).is_none() {
             let mut row = CertificateRow::of(&certificate, "self-signed", now);
-            // Its key goes with the first order, and a TLSA record for it would then stop mail.
+            // The first ACME certificate has another key. A TLSA record for this one would then make DANE fail.
             if context.config().acme.enabled {
                 row.tlsa = None;
             }

@@ -11,8 +11,8 @@ pub(super) const MIN_COMPRESSED_BYTES: usize = 512;
 /// Compression must save at least this part, or reading pays for nothing.
 const MIN_SAVING_PART: usize = 16;
 
-// The contexts that are not in use. One for compression is half a megabyte to set up, so they are kept. Many threads take turns
-// at this work and few do it at once, so threads share them.
+// Pools of idle zstd contexts. A compression context takes half a megabyte, so it is reused. All threads share the pools, because
+// few of them compress at the same time.
 static COMPRESSORS: Mutex<Vec<Compressor<'static>>> = Mutex::new(Vec::new());
 static DECOMPRESSORS: Mutex<Vec<Decompressor<'static>>> = Mutex::new(Vec::new());
 
@@ -30,7 +30,7 @@ pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
     let limit = raw.len() - raw.len() / MIN_SAVING_PART;
     let mut packed = Vec::with_capacity(limit);
     let result = compressor.compress_to_buffer(raw, &mut packed);
-    // After a failure its frame is still open, and it would refuse the next level.
+    // A failed call leaves the zstd frame open, and the next user could then not set the compression level.
     compressor.context_mut().reset(ResetDirective::SessionOnly).ok()?;
     COMPRESSORS.lock().push(compressor);
 

@@ -1,7 +1,7 @@
 //! Counts the clients of an edge.
 //!
-//! Home's limits for an address and a network are not enough: they end with the session, while the edge still has replies for a
-//! client that does not read them.
+//! The edge has connection limits of its own. Home stops counting a client when its session ends, but a client that does not read
+//! its replies keeps its connection to the edge open.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
