@@ -290,3 +290,25 @@ async fn in_a_cluster_a_source_moves_with_the_leader() -> Result<()> {
     assert_eq!(fetched, 41);
     provider.node.stop().await
 }
+
+#[tokio::test]
+async fn today_counts_the_sources_of_all_tenants() -> Result<()> {
+    let provider = Provider::start().await?;
+    let node = provider.connected().await?;
+    node.add_acme("--tier enterprise").await?;
+    node.api("owner --account carol@acme.example --scope mail:write --expires 1d")
+        .await?
+        .post(
+            "/api/v1/accounts/carol@acme.example/connected-accounts",
+            provider.request()?,
+        )
+        .await?
+        .expect(201)?;
+
+    eventually("today has both sources", async || {
+        Ok(node.run("today").await?.to_string().contains("0 of 2 failing"))
+    })
+    .await?;
+    node.stop().await?;
+    provider.node.stop().await
+}
