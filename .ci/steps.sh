@@ -447,7 +447,8 @@ step_shard_nodes() {
 
 step_patroni() {
     use_new_seed
-    need_debian "${TOOLS[@]}" postgresql patroni python3-etcd etcd-server procps:ps
+    need_debian "${TOOLS[@]}" postgresql etcd-server procps:ps
+    need_python patroni
     need_programs
     interop interop/database_patroni.py
 }

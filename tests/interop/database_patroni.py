@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs `ledger` while Patroni moves the primary among three servers, of which one is a synchronous standby.
 
-A node alone and two nodes with `cluster.address` each have a database there. `ledger` is looked for beside the server's program.
+A node alone and two nodes with `cluster.address` each have a database there. `ledger` is looked for beside the server's program,
+and Patroni in $PYTHONPATH.
 """
 
 import argparse
@@ -12,17 +13,20 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 import urllib.request
 
-from database import ACCESS, OWNER, PORT, freeze, send_signal
+from database import ACCESS, PORT, freeze, send_signal
 from database_node import Node
 from server import PASSWORD, SEED, free_port, own_loopback, until
 
 USERS = [f"u{number}@example.org" for number in range(4)]
 API_PORT = 28008
+# PostgreSQL does not run as root, and the user postgres may be unable to reach Patroni's files.
+LAUNCHER = ["unshare", "--map-user=nobody"] if os.geteuid() == 0 else []
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 # The shortest times that Patroni allows. In strict mode, no commit is confirmed without a standby.
 CLUSTER = {"ttl": 20, "loop_wait": 1, "retry_timeout": 9, "synchronous_mode": True, "synchronous_mode_strict": True}
@@ -59,8 +63,6 @@ class Machine(contextlib.AbstractContextManager):
         self.api = f"{host}:{API_PORT}"
         self.directory = pathlib.Path(tempfile.mkdtemp())
         self.data = self.directory / "data"
-        if OWNER:
-            shutil.chown(self.directory, OWNER)
 
         settings = {
             "scope": "mail",
@@ -92,10 +94,11 @@ class Machine(contextlib.AbstractContextManager):
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def start(self):
-        environment = {"PATH": os.environ["PATH"], "HOME": self.directory, "LD_PRELOAD": "libeatmydata.so"}
+        environment = {"HOME": self.directory, "LD_PRELOAD": "libeatmydata.so"}
+        environment |= {name: os.environ[name] for name in ("PATH", "PYTHONPATH")}
         with open(self.directory / "log", "a") as log:
-            command = ["patroni", "patroni.yml"]
-            self.process = subprocess.Popen(command, cwd=self.directory, user=OWNER, env=environment, stdout=log, stderr=log)
+            command = [*LAUNCHER, sys.executable, "-m", "patroni", "patroni.yml"]
+            self.process = subprocess.Popen(command, cwd=self.directory, env=environment, stdout=log, stderr=log)
 
     def freeze(self):
         """Returns the processes."""
