@@ -22,6 +22,10 @@ impl Databases {
         Ok(Some(Self { main, second }))
     }
 
+    pub(crate) const fn has_shards(&self) -> bool {
+        self.second.is_some()
+    }
+
     pub(crate) fn settings(&self) -> Vec<String> {
         let mut settings = vec![format!("store.postgres={}", self.main.url())];
         if let Some(second) = &self.second {

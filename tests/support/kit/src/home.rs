@@ -165,6 +165,11 @@ impl Home {
         self.databases.is_some()
     }
 
+    /// Whether its store has a second shard, so that its server is a node of a cluster.
+    pub(crate) fn has_shards(&self) -> bool {
+        self.databases.as_deref().is_some_and(Databases::has_shards)
+    }
+
     /// The configuration.
     pub fn config(&self) -> anyhow::Result<Config> {
         Ok(self.sources().read()?.config)

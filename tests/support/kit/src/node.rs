@@ -67,7 +67,20 @@ impl Loader for HomeLoader {
 impl Node {
     /// Starts a server with the accounts `alice`, `bob` and `postmaster`, and these settings.
     pub async fn new(settings: &[&str]) -> anyhow::Result<Self> {
-        Self::start(&Home::new(settings).await?).await
+        let node = Self::start(&Home::new(settings).await?).await?;
+        if node.home.has_shards() {
+            node.wait_until_leading().await?;
+        }
+        Ok(node)
+    }
+
+    /// A node alone has the actors of the leader from its start. One with shards starts them when it has taken the lead.
+    async fn wait_until_leading(&self) -> anyhow::Result<()> {
+        let is_up = |path| self.row(path).is_some_and(|row| row.phase == Phase::Up);
+        eventually("the actors of the leader run", async || {
+            Ok(is_up("/store/sweeper") && is_up("/fetcher"))
+        })
+        .await
     }
 
     /// The same with a smart host on this port of loopback for all mail to other servers.
