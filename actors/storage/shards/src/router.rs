@@ -183,14 +183,30 @@ impl Shards {
                     caller.answer(reply);
                 });
             }
+            (Response::Reply(reply @ Err(ProposeError::Rejected(_))), _) if task.tenant().is_none() => {
+                let (this, task) = (self.clone(), Arc::clone(task));
+                self.spawn(async move { caller.answer(this.unless_repeated(&task, reply).await) });
+            }
             (Response::Reply(reply), _) => caller.answer(reply),
             _ => {
                 let (this, task) = (self.clone(), Arc::clone(task));
                 self.spawn(async move {
                     let reply = this.transact(&task, waiting.bytes, &caller.reply).await;
-                    caller.answer(reply);
+                    caller.answer(this.unless_repeated(&task, reply).await);
                 });
             }
+        }
+    }
+
+    /// A command that names no tenant has its outcome in the shard whose records it has changed. Its repetition may not find the way
+    /// there, so a rejection holds only if no shard has an outcome.
+    async fn unless_repeated(&self, task: &Task, reply: Reply) -> Reply {
+        match (task, &reply) {
+            (Task::Propose(proposal), Err(ProposeError::Rejected(_))) if task.tenant().is_none() => {
+                let first = self.ask_all(Arc::new(Task::Outcome(proposal.id))).await?;
+                first.map_or(reply, |outcome| Ok(Some(outcome)))
+            }
+            _ => reply,
         }
     }
 

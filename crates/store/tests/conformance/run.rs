@@ -177,8 +177,9 @@ impl Runner {
             self.records = self.stored_records();
             assert!(
                 self.records == before,
-                "a rejected command changed something: {:?}",
-                proposal.command
+                "a rejected command changed something: {:?}, {:?}",
+                proposal.command,
+                difference(before.as_ref(), self.records.as_ref())
             );
         }
         for change in &self.model.announced {
@@ -201,6 +202,17 @@ impl Runner {
             );
         }
     }
+}
+
+/// The records that are only in the first, and those only in the second.
+fn difference<'r>(
+    first: Option<&'r StoredRecords>,
+    second: Option<&'r StoredRecords>,
+) -> [Vec<&'r (Bytes, Bytes)>; 2] {
+    let [first, second] = [first, second].map(|it| Vec::from_iter(it.into_iter().flatten().flatten()));
+    let only_in =
+        |one: &[_], other: &[_]| Vec::from_iter(one.iter().copied().filter(|row| !other.contains(row)));
+    [only_in(&first, &second), only_in(&second, &first)]
 }
 
 fn transmitted<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
