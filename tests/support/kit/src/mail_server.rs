@@ -1,7 +1,8 @@
 //! Another mail server, which takes all mail except what a test wants refused, or behaves badly.
 
 use std::{
-    net::{Ipv4Addr, SocketAddr},
+    net::{Ipv4Addr, Shutdown, SocketAddr},
+    os::fd::OwnedFd,
     sync::Arc,
 };
 
@@ -62,6 +63,10 @@ impl MailServer {
         // This leaves the port in TIME_WAIT, so for a minute the system does not choose it for another test.
         let _client = TcpStream::connect(address).await?;
         drop(listener.accept().await?);
+
+        // A child that another test has just forked holds a copy of the socket, which would go on listening if this only closed it.
+        let socket = OwnedFd::from(listener.into_std()?);
+        std::net::TcpStream::from(socket).shutdown(Shutdown::Read)?;
         Ok(address.port())
     }
 
