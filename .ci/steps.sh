@@ -442,7 +442,7 @@ step_shard_nodes() {
     need_debian "${TOOLS[@]}" postgresql
     need_clients
     interop 'interop/shards_delivery.py each_node frozen_or_dead deliver_once' interop/shards_directory.py
-    interop 'interop/shards_nodes.py is_down settings one_index follower_lacks taken_back before_a_move two_tenants forgotten silent'
+    interop 'interop/shards_nodes.py is_down settings one_index follower_lacks taken_back before_a_move two_tenants forgotten silent lost_quorum'
 }
 
 step_patroni() {

@@ -479,6 +479,31 @@ def an_absent_standby_of_main_is_named(postgres):
             assert_absent_standby_is_named(site, main, alerts, "main")
 
 
+def assert_lost_quorum_is_listed_by_the_other_node(postgres, *settings):
+    """Only the first node loses the main database. It reports that itself, and the other one leads."""
+    relay = Relay(postgres.address)
+    with Site(postgres, *settings) as site:
+        relayed = f"postgresql://admin@{relay.name}/{site.name}_main"
+        first = site.enter_context(Node(PROGRAM, relayed, *site.settings)).start()
+        second = start_second(site)
+        wait_until_healthy(second, 2)
+
+        relay.target = None
+        postgres.sql(f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '{site.name}_main'")
+        second.logs("this node owns the shard shard=main")
+        found = until("the alert", lambda: [it for name, it in open_alerts(second).items() if name.startswith("quorum:")])
+        assert [it["what"].partition(" (node")[0] for it in found] == ["The database of the shard main is unavailable"], found
+
+        relay.target = postgres.address
+        until("its end", lambda: found[0]["alert"] not in open_alerts(second))
+
+
+def the_lost_quorum_of_another_node_is_listed_with_and_without_receivers(postgres):
+    assert_lost_quorum_is_listed_by_the_other_node(postgres, "alerts.interval=500ms")
+    with Alerts() as alerts:
+        assert_lost_quorum_is_listed_by_the_other_node(postgres, *alerts.settings, "alerts.resolve_after=1s")
+
+
 def nodes_with_other_settings_raise_an_alert(postgres):
     with Alerts() as alerts, Site(postgres, *alerts.settings) as site:
         first = site.node().start()
@@ -590,6 +615,7 @@ CHECKS = [
     every_node_lists_a_full_shard,
     an_absent_standby_of_another_shard_is_named,
     an_absent_standby_of_main_is_named,
+    the_lost_quorum_of_another_node_is_listed_with_and_without_receivers,
     nodes_with_other_settings_raise_an_alert,
     an_account_has_one_index,
     a_search_does_not_need_the_node_with_the_index,

@@ -44,6 +44,8 @@ use super::{
 
 /// The service by which the leader gets the last [`Observation`] of a node.
 const SERVICE: &str = "alert observation";
+/// The service by which `alert list` gets the alert of a node about its quorum.
+const QUORUM_SERVICE: &str = "quorum alert";
 /// How long the checks of a round may take.
 const CHECK_TIME: Duration = Duration::from_secs(60);
 /// How long the store or another node is waited for.
@@ -60,6 +62,11 @@ pub(crate) async fn rounds((checks, context): (RoutineChecks, AdminContext)) {
     context.serve(SERVICE, move |()| {
         std::future::ready(served.results().alerts.observed.clone())
     });
+    let served = checks.clone();
+    context.serve(QUORUM_SERVICE, move |()| {
+        std::future::ready(served.results().alerts.quorum_alerts())
+    });
+
     loop {
         sleep(context.config().alerts.interval).await;
         let config = context.config();
@@ -99,6 +106,11 @@ async fn round(checks: &RoutineChecks, context: &AdminContext, config: &Config) 
     {
         let results = &mut checks.results().alerts;
         results.observed = Some(observed.clone());
+        results.unsent_quorum = AlertLedger::default();
+        if !is_on {
+            let now = context.clock.timestamp();
+            results.unsent_quorum.update(&quorum, config, now);
+        }
         results.is_alive = shared.is_some() && observed.is_complete;
         let is_current = |keeping| keeping == Keeping::File || Some(keeping) == shared;
         results.ledgers.retain(|keeping, _| is_on && is_current(*keeping));

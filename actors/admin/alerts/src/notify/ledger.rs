@@ -56,12 +56,20 @@ pub(crate) struct AlertResults {
     pub(super) observed: Option<Observation>,
     /// Those that this node keeps now.
     pub(super) ledgers: BTreeMap<Keeping, AlertLedger>,
+    /// Without receivers no alerts are kept. This has that of a lost quorum, from the last round.
+    pub(super) unsent_quorum: AlertLedger,
     /// Whether this node has completed the checks as the leader since the last heartbeat.
     pub(super) is_alive: bool,
     pub(crate) heartbeat_error: Option<String>,
 }
 
 impl AlertResults {
+    /// What this node reports itself, and the leader does not know.
+    pub(super) fn quorum_alerts(&self) -> AlertLedger {
+        let kept = self.ledgers.get(&Keeping::File);
+        kept.unwrap_or(&self.unsent_quorum).clone()
+    }
+
     /// The receivers whose last attempt has failed, with the reason.
     pub(crate) fn failures(&self) -> impl Iterator<Item = (&String, &String)> {
         let failures = self.ledgers.values().flat_map(|ledger| &ledger.failures);

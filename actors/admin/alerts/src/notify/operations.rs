@@ -91,7 +91,10 @@ impl Operation for AlertList {
             let saved = super::read(context, Keeping::Store(None)).await?;
             ledgers.insert(Keeping::Store(None), saved);
         }
-        let mut alerts = Vec::from_iter(ledgers.values().flat_map(|ledger| &ledger.alerts).map(|alert| {
+        let mut ledgers = Vec::from_iter(ledgers.into_values());
+        ledgers.extend(Box::pin(other_nodes::quorum_alerts(context)).await);
+
+        let mut alerts = Vec::from_iter(ledgers.iter().flat_map(|ledger| &ledger.alerts).map(|alert| {
             AlertRow {
                 state: match alert.phase {
                     AlertPhase::Recovering(_) => "recovering",
@@ -116,7 +119,7 @@ impl Operation for AlertList {
             name: name.clone(),
             kind: receiver.kind.word(),
             error: ledgers
-                .values()
+                .iter()
                 .find_map(|ledger| Some(ledger.failures.get(name)?.why.clone())),
         });
         let heartbeat = config.alerts.heartbeat.as_ref().map(|_| ReceiverRow {

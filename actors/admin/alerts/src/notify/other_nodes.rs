@@ -7,8 +7,8 @@ use postgres_cluster::SharedNode;
 use runtime::admin::AdminContext;
 
 use super::{
-    SERVICE,
-    ledger::{self, Observation, Symptom},
+    QUORUM_SERVICE, SERVICE,
+    ledger::{self, AlertLedger, Observation, Symptom},
     name_of, on_node,
     rules::{AlertRule, RULES},
     symptom,
@@ -71,6 +71,17 @@ fn add_problem(observed: &mut Observation, mut problem: Symptom, node: Option<&s
         problem.evidence = on_node(&problem.evidence, Some(node));
     }
     observed.problems.push(problem);
+}
+
+/// The alerts that other nodes report themselves, because they have no leader or cannot use the main shard.
+pub(super) async fn quorum_alerts(context: &AdminContext) -> Vec<AlertLedger> {
+    let mut questions = Vec::new();
+    for node in context.others() {
+        questions.push(context.ask::<AlertLedger>(node, QUORUM_SERVICE, &(), COMMAND_WAIT));
+    }
+
+    // A node that does not answer is a problem of its own.
+    join_all(questions).await.into_iter().flatten().collect()
 }
 
 /// Adds the problems that only other nodes have to `today`.
