@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc};
 use directory::Directory;
 use message::{
     dsn::{Diagnosis, EnhancedCode},
-    id::{MessageId, TenantId},
+    id::{AccountId, MessageId, TenantId},
     time::Timestamp,
 };
 use operation_schema::Problem;
@@ -15,6 +15,7 @@ use store::{
     read::{
         directory::account as read_account,
         spool::{self, SpoolView},
+        tenant::plan as read_plan,
     },
     record::{
         reason::{Reason, ReasonKind},
@@ -22,6 +23,7 @@ use store::{
         trail::Settlement,
     },
     store::Store,
+    view::View,
 };
 use supervision::{Context, CrashReport, Subject};
 use telemetry::{
@@ -164,22 +166,32 @@ pub(crate) async fn hold_of_scheduled(
     }
 
     let sender = message.login.filter(|_| message.options.hold.is_some())?;
-    let what = if directory.is_suspended(sender) {
-        "suspended"
-    } else if directory.snapshot().tenant(sender).is_some() {
+    let known_tenant = directory.snapshot().tenant(sender);
+    if known_tenant.is_some() && !directory.is_suspended(sender) {
         return None;
-    } else {
-        // The directory may not know a new account yet. The store does, because it has the message.
-        let read = move |store: &Store| read_account(&store.snapshot(), tenant, sender);
-        match Box::pin(node.try_read(read)).await {
-            Ok(Some(_)) => return None,
-            Ok(None) => "deleted",
-            Err(why) => return Some(Err(Failure::local_error(why))),
-        }
+    }
+
+    // The directory follows the store. It may not know a new account yet, or that the resumption of one has released this message.
+    let tenant = known_tenant.unwrap_or(tenant);
+    let read = move |store: &Store| loss_of_access(&store.snapshot(), tenant, sender);
+    let what = match Box::pin(node.try_read(read)).await {
+        Ok(what) => what?,
+        Err(why) => return Some(Err(Failure::local_error(why))),
     };
+
     let why = format!("it was to be sent later, and its sender was {what} meanwhile");
     let why = Reason::new(ReasonKind::Operator, why);
     Some(Ok(Settlement::Held { why }))
+}
+
+/// Says whether an account is suspended or deleted. Blocks.
+fn loss_of_access(view: &View, tenant: TenantId, id: AccountId) -> Result<Option<&'static str>, Problem> {
+    let Some(account) = read_account(view, tenant, id)? else {
+        return Ok(Some("deleted"));
+    };
+
+    let is_suspended = account.suspended.is_some() || !read_plan(view, tenant)?.status().allows_login();
+    Ok(is_suspended.then_some("suspended"))
 }
 
 pub(crate) fn discarded() -> Settlement {

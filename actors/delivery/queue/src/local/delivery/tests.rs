@@ -6,11 +6,12 @@ use directory::DirectorySnapshot;
 use fixture::{Fixture, bad_disk::BadDisk};
 use message::{
     address::{DomainName, EmailAddress},
+    envelope::Hold,
     id::MessageId,
 };
 use runtime::admin::DEFAULT_TENANT;
 use store::{
-    command::{CreateAccount, CreateDomain, CreateTenant, NewMailbox},
+    command::{CreateAccount, CreateDomain, CreateTenant, NewMailbox, ResumeAccount, SuspendAccount},
     engine::Engine as _,
     key::{self, trail::TrailKey},
     options::{MIN_CHUNK_OCTETS, Options},
@@ -204,6 +205,44 @@ async fn an_unreadable_record_defers_its_recipient_only() {
             assert!(matches!(test.last(message), TrailEvent::Appended { .. }), "{key}");
         }
     }
+}
+
+#[tokio::test]
+async fn scheduled_mail_is_held_only_if_the_store_confirms_the_suspension() {
+    let disk = BadDisk::default();
+    let fixture = Fixture::over(Store::over(disk.clone(), Options::default()).unwrap()).await;
+    let (tenant, account) = (DEFAULT_TENANT, fixture.account);
+    let suspend = Command::SuspendAccount(SuspendAccount {
+        tenant,
+        account,
+        refuses_mail: false,
+    });
+    fixture.store.propose(fixture.proposal(suspend)).await.unwrap();
+
+    // Its directory has no keeper, and so never hears of the resumption.
+    let mut test = Delivery::of(fixture, disk).await;
+    let schedule = |spooled: &mut Spooled| {
+        spooled.arrival.login = Some(account);
+        spooled.options.hold = Some(Hold::For(1));
+    };
+    let text = b"Subject: x\r\n\r\n";
+
+    let message = test.fixture.accept_text(text, schedule).await.message;
+    test.deliver(message, None).await;
+    let last = test.last(message);
+    assert!(
+        matches!(last, TrailEvent::Settled(Settlement::Held { .. })),
+        "{last:?}"
+    );
+
+    let resume = test
+        .fixture
+        .proposal(Command::ResumeAccount(ResumeAccount { tenant, account }));
+    test.fixture.store.propose(resume).await.unwrap();
+    let message = test.fixture.accept_text(text, schedule).await.message;
+    test.deliver(message, None).await;
+    let last = test.last(message);
+    assert!(matches!(last, TrailEvent::Appended { .. }), "{last:?}");
 }
 
 #[tokio::test]
