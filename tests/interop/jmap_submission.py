@@ -161,7 +161,14 @@ def scheduled_mail_waits_while_its_account_is_suspended(it):
         assert not (was_in_time and sent_with("Subject: suspended"))
     finally:
         it.shell("account", "resume", ANN)
-    until("the release", lambda: sent_with("Subject: suspended"), 60)
+
+    def has_left():
+        # A late suspension can find the mail released but not sent. The queue then holds it for an administrator.
+        if not was_in_time and "suspended meanwhile" in str(it.shell("queue", "why")):
+            it.shell("queue", "release", "--domain", "far.test")
+        return sent_with("Subject: suspended")
+
+    until("the release", has_left, 60)
 
 
 def parallel_changes_of_one_client_succeed(it):
