@@ -74,7 +74,7 @@ impl Node {
         Ok(node)
     }
 
-    /// A node alone has the actors of the leader from its start. One with shards starts them when it has taken the lead.
+    /// A single node runs the leader-only actors from its start. A node with shards starts them when it becomes the leader.
     async fn wait_until_leading(&self) -> anyhow::Result<()> {
         let is_up = |path| self.row(path).is_some_and(|row| row.phase == Phase::Up);
         eventually("the actors of the leader run", async || {
