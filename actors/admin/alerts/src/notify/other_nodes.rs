@@ -75,13 +75,7 @@ fn add_problem(observed: &mut Observation, mut problem: Symptom, node: Option<&s
 
 /// The alerts that other nodes report themselves, because they have no leader or cannot use the main shard.
 pub(super) async fn quorum_alerts(context: &AdminContext) -> Vec<AlertLedger> {
-    let mut questions = Vec::new();
-    for node in context.others() {
-        questions.push(context.ask::<AlertLedger>(node, QUORUM_SERVICE, &(), COMMAND_WAIT));
-    }
-
-    // A node that does not answer is a problem of its own.
-    join_all(questions).await.into_iter().flatten().collect()
+    context.ask_others(QUORUM_SERVICE, &(), COMMAND_WAIT).await
 }
 
 /// Adds the problems that only other nodes have to `today`.
