@@ -484,7 +484,7 @@ def assert_lost_quorum_is_listed_by_the_other_node(postgres, *settings):
     relay = Relay(postgres.address)
     with Site(postgres, *settings) as site:
         relayed = f"postgresql://admin@{relay.name}/{site.name}_main"
-        first = site.enter_context(Node(PROGRAM, relayed, *site.settings)).start()
+        site.enter_context(Node(PROGRAM, relayed, *site.settings)).start()
         second = start_second(site)
         wait_until_healthy(second, 2)
 
