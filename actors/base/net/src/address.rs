@@ -25,31 +25,47 @@ pub fn default_sources() -> Vec<IpAddr> {
     sources.collect()
 }
 
+/// The networks of IANA's special-purpose registry for IPv4 (RFC 6890) that are not globally reachable, and multicast. Each has the
+/// length of its prefix.
+const SPECIAL_IPV4: [(Ipv4Addr, u32); 12] = [
+    (Ipv4Addr::UNSPECIFIED, 8),          // "this network", RFC 791
+    (Ipv4Addr::new(10, 0, 0, 0), 8),     // private, RFC 1918
+    (Ipv4Addr::new(100, 64, 0, 0), 10),  // carrier-grade NAT, RFC 6598
+    (Ipv4Addr::new(127, 0, 0, 0), 8),    // loopback, RFC 1122
+    (Ipv4Addr::new(169, 254, 0, 0), 16), // link-local, RFC 3927
+    (Ipv4Addr::new(172, 16, 0, 0), 12),  // private, RFC 1918
+    (Ipv4Addr::new(192, 0, 0, 0), 24), // IETF protocols, RFC 6890; its anycast addresses lead to nearby gateways
+    (Ipv4Addr::new(192, 88, 99, 0), 24), // former relays of 6to4, RFC 7526
+    (Ipv4Addr::new(192, 168, 0, 0), 16), // private, RFC 1918
+    (Ipv4Addr::new(198, 18, 0, 0), 15), // benchmarks, RFC 2544
+    (Ipv4Addr::new(224, 0, 0, 0), 4),  // multicast, RFC 5771
+    (Ipv4Addr::new(240, 0, 0, 0), 4),  // reserved, and broadcast, RFC 1112
+];
+
 /// Whether an address is reached through the Internet. Networks for documentation are: they lead nowhere.
 #[must_use]
 pub fn is_public(address: IpAddr) -> bool {
-    /// Translates to IPv4 (NAT64, RFC 6052 §2.1); the IPv4 address is at its end.
-    const NAT64: [u16; 6] = [0x64, 0xff9b, 0, 0, 0, 0];
     match address.to_canonical() {
-        IpAddr::V4(v4) => {
-            let [first, second, ..] = v4.octets();
-            let is_shared = first == 100 && second & 0xc0 == 64; // RFC 6598
-            // From 224 on: multicast, reserved, broadcast.
-            !(first == 0
-                || first >= 224
-                || is_shared
-                || v4.is_private()
-                || v4.is_loopback()
-                || v4.is_link_local())
+        IpAddr::V4(v4) => is_public_ipv4(v4),
+        IpAddr::V6(v6) => is_public_ipv6(v6),
+    }
+}
+
+fn is_public_ipv4(address: Ipv4Addr) -> bool {
+    !SPECIAL_IPV4
+        .iter()
+        .any(|(network, prefix)| (address.to_bits() ^ network.to_bits()).leading_zeros() >= *prefix)
+}
+
+fn is_public_ipv6(address: Ipv6Addr) -> bool {
+    match address.segments() {
+        // NAT64 (RFC 6052 §2.1) and 6to4 (RFC 3056 §2) lead to the IPv4 address that they contain.
+        [0x64, 0xff9b, 0, 0, 0, 0, high, low] | [0x2002, high, low, ..] => {
+            is_public_ipv4(Ipv4Addr::from_bits((u32::from(high) << 16) | u32::from(low)))
         }
-        IpAddr::V6(v6) => match v6.segments() {
-            [prefix @ .., high, low] if prefix == NAT64 => {
-                let [a, b] = high.to_be_bytes();
-                let [c, d] = low.to_be_bytes();
-                is_public(Ipv4Addr::new(a, b, c, d).into())
-            }
-            // Only 2000::/3 is assigned (RFC 4291 §2.4).
-            [first, ..] => first & 0xe000 == 0x2000,
-        },
+        // 2001::/23 is for IETF protocols (RFC 2928), such as Teredo and benchmarks. None of them has servers for mail or the web.
+        [0x2001, ..0x200, ..] => false,
+        // Only 2000::/3 is assigned (RFC 4291 §2.4).
+        [first, ..] => first & 0xe000 == 0x2000,
     }
 }
