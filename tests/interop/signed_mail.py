@@ -59,6 +59,10 @@ def signed_mail_is_shown_found_and_verified(server):
         assert email["id"] in jmap.call("Email/query", filter={"body": "tuesday"})["ids"]
 
 
+def a_trusted_certificate_that_cannot_issue_others_is_verified_itself(server):
+    assert shown(server, signed("person"))["smimeSignature"]["status"] == "verified"
+
+
 def changed(opaque, change):
     header, body = opaque.split(b"\n\n", 1)
     return header + b"\n\n" + base64.encodebytes(change(base64.b64decode(body)))
@@ -69,6 +73,7 @@ def nothing_else_is_called_verified(server):
     end = clear.split()[-1]
     [faketime] = pathlib.Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
     bound = certificate("bound", "root", "basicConstraints=CA:true", "nameConstraints=permitted;email:other.example")
+    powerless = certificate("powerless", "root", "basicConstraints=CA:true", "keyUsage=digitalSignature,cRLSign")
     for number, (status, entity) in enumerate(
         [
             ("broken", clear.replace(b"Tuesday", b"Sunday")),
@@ -82,6 +87,8 @@ def nothing_else_is_called_verified(server):
             ("untrusted", signed(of_carol("web", "extendedKeyUsage=serverAuth"))),
             ("untrusted", signed(of_carol("agreeing", "keyUsage=keyAgreement"))),
             ("untrusted", signed(of_carol("foreign", issuer=bound), "-certfile bound")),
+            ("untrusted", signed(of_carol("unbacked", issuer=powerless), "-certfile powerless")),
+            ("untrusted", signed(of_carol("friend", issuer="person"))),
             ("expired", signed(of_carol("old", prefix=f"env LD_PRELOAD={faketime} FAKETIME=-1y"))),
             (None, clear.replace(end, end[:-2] + b"\n\nPay me.\n" + end)),
             (None, b"Content-Type: multipart/mixed; boundary=m\n\n--m\n\nPay me.\n--m\n" + clear + b"\n--m--\n"),
@@ -130,7 +137,12 @@ def a_key_is_served_for_its_own_addresses_only(server):
     assert fetch("ann") == 404
 
 
-CHECKS = [signed_mail_is_shown_found_and_verified, nothing_else_is_called_verified, a_key_is_served_for_its_own_addresses_only]
+CHECKS = [
+    signed_mail_is_shown_found_and_verified,
+    a_trusted_certificate_that_cannot_issue_others_is_verified_itself,
+    nothing_else_is_called_verified,
+    a_key_is_served_for_its_own_addresses_only,
+]
 
 
 def main():
@@ -138,10 +150,12 @@ def main():
     with tempfile.TemporaryDirectory() as home, contextlib.ExitStack() as stack:
         os.chdir(home)
         stack.callback(run, "gpgconf --homedir . --kill all")
-        certificate("middle", certificate("root", None, "basicConstraints=CA:true"), "basicConstraints=CA:true")
+        certificate("middle", certificate("root", None, "basicConstraints=CA:true"), "basicConstraints=CA:true", "keyUsage=keyCertSign")
+        of_carol("person", "keyUsage=digitalSignature", issuer=None)
+        pathlib.Path("trusted").write_text(pathlib.Path("root").read_text() + pathlib.Path("person").read_text())
         of_carol("rsa", "extendedKeyUsage=emailProtection", key="rsa:2048")
 
-        server = Server(program, home, [ANN, BOB], f"web.smime_ca_file={home}/root")
+        server = Server(program, home, [ANN, BOB], f"web.smime_ca_file={home}/trusted")
         stack.callback(server.end)
         return run_checks(CHECKS, server)
 

@@ -1,10 +1,10 @@
 //! Verifies a signature, and the certificate of its signer. RFC 5652 §5.6, RFC 8550 §4
 
-use std::time::Duration;
+use std::{borrow::Cow, time::Duration};
 
 use aws_lc_rs::digest::digest;
 use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime, pem::PemObject};
-use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
+use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, Error, KeyUsage, VerifiedPath, anchor_from_trusted_cert};
 use x509_parser::{
     asn1_rs::{Oid, oid},
     certificate::X509Certificate,
@@ -24,7 +24,11 @@ const EMAIL_PROTECTION: &[u8] = &oid!(raw 1.3.6.1.5.5.7.3.4);
 
 /// The roots whose certificates are trusted.
 #[derive(Clone, Debug, Default)]
-pub struct Authorities(Vec<TrustAnchor<'static>>);
+pub struct Authorities {
+    issuers: Vec<TrustAnchor<'static>>,
+    /// Certificates whose key may not sign certificates, such as a person's self-signed one. Each vouches only for itself.
+    individuals: Vec<(CertificateDer<'static>, TrustAnchor<'static>)>,
+}
 
 /// What a signature proves.
 #[derive(Debug)]
@@ -66,8 +70,25 @@ impl Authorities {
         let Ok(anchor) = anchor_from_trusted_cert(certificate) else {
             return false;
         };
-        self.0.push(anchor.to_owned());
+
+        if may_issue(certificate) {
+            self.issuers.push(anchor.to_owned());
+        } else {
+            self.individuals
+                .push((certificate.clone().into_owned(), anchor.to_owned()));
+        }
         true
+    }
+
+    /// The roots at which the chain of a signer's certificate may end.
+    fn anchors_for(&self, signer: &CertificateDer<'_>) -> Cow<'_, [TrustAnchor<'static>]> {
+        let mut anchors = Cow::Borrowed(self.issuers.as_slice());
+        for (certificate, anchor) in &self.individuals {
+            if certificate.as_ref() == signer.as_ref() {
+                anchors.to_mut().push(anchor.clone());
+            }
+        }
+        anchors
     }
 
     /// Adds the certificates of a PEM file, and returns whether it has any.
@@ -106,14 +127,15 @@ fn check(signature: &[u8], content: &[u8], authorities: &Authorities, at: UnixTi
     }
 
     let usage = KeyUsage::required_if_present(EMAIL_PROTECTION);
+    let anchors = authorities.anchors_for(encoded);
     let trust = match signer.verify_for_usage(
         ALL_VERIFICATION_ALGS,
-        &authorities.0,
+        &anchors,
         &chain,
         at,
         usage,
         None,
-        None,
+        Some(&check_issuers),
     ) {
         Ok(_) if may_sign(&certificate) => Trust::Trusted,
         Err(Error::CertExpired { .. } | Error::CertNotValidYet { .. }) => Trust::Expired,
@@ -173,6 +195,29 @@ fn is_intact(data: &SignedData<'_>, signer: &EndEntityCert<'_>, content: &[u8]) 
 fn may_sign(certificate: &X509Certificate<'_>) -> bool {
     match certificate.key_usage() {
         Ok(Some(usage)) => usage.value.digital_signature() || usage.value.non_repudiation(),
+        Ok(None) => true,
+        Err(_) => false,
+    }
+}
+
+/// The library ignores the key usage of authorities. After an error here it tries the other paths.
+fn check_issuers(path: &VerifiedPath<'_>) -> Result<(), Error> {
+    if !path
+        .intermediate_certificates()
+        .all(|issuer| may_issue(&issuer.der()))
+    {
+        return Err(Error::UnknownIssuer);
+    }
+    Ok(())
+}
+
+/// Whether the key of a certificate may sign certificates. RFC 5280 §6.1.4 (n)
+fn may_issue(encoded: &CertificateDer<'_>) -> bool {
+    let Ok((_, certificate)) = parse_x509_certificate(encoded) else {
+        return false;
+    };
+    match certificate.key_usage() {
+        Ok(Some(usage)) => usage.value.key_cert_sign(),
         Ok(None) => true,
         Err(_) => false,
     }
