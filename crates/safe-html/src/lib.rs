@@ -61,6 +61,32 @@ pub fn clean(html: &str) -> CleanHtml {
     }
 }
 
+/// The texts that [`clean`] reads as CSS, before it cleans them: the `style` elements and attributes.
+#[must_use]
+pub fn styles(html: &str) -> Vec<String> {
+    let mut styles = Vec::new();
+    let mut tokens = Tokenizer::new(html);
+    while let Some(Ok(token)) = tokens.next() {
+        let Token::StartTag(tag) = token else {
+            continue;
+        };
+
+        for (name, value) in &tag.attributes {
+            if name.as_slice() == b"style" {
+                styles.push(String::from_utf8_lossy(value).into_owned());
+            }
+        }
+        if elements::has_hidden_content(&tag) {
+            tokens.set_state(State::RawText);
+            let content = raw_text(&mut tokens);
+            if tag.name == b"style" {
+                styles.push(content);
+            }
+        }
+    }
+    styles
+}
+
 /// Reads up to and including the next end tag.
 fn raw_text(tokens: impl Iterator<Item = Result<Token, std::convert::Infallible>>) -> String {
     let content = tokens

@@ -97,7 +97,7 @@ impl Operation for SignatureSet {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let tenant = self.tenant.find(context).await?;
         check_available(context, tenant).await?;
-        template::check(&self.template)?;
+        template::check(&self.template, self.html)?;
 
         let mut edited = Edited::read(context, tenant, &SIGNATURE_TEMPLATES).await?;
         edited.after = SignatureTemplate {
@@ -215,7 +215,7 @@ impl Operation for SignaturePreview {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Signature, Problem> {
         let account = accounts::find(context, &self.address).await?;
-        template::check(&self.template)?;
+        template::check(&self.template, self.html)?;
         let template = SignatureTemplate {
             source: self.template,
             is_html: self.html,

@@ -98,7 +98,7 @@ impl Piece<'_> {
 }
 
 /// Refuses a template with a mistake that would otherwise be under everybody's mail.
-pub(super) fn check(source: &str) -> Result<(), Problem> {
+pub(super) fn check(source: &str, is_html: bool) -> Result<(), Problem> {
     let mut known = vec!["name", "email"];
     known.extend(ProfileField::ALL.iter().map(|field| field.word()));
 
@@ -113,6 +113,14 @@ pub(super) fn check(source: &str) -> Result<(), Problem> {
             "{{{unknown:.40}}} is no placeholder; there are {{{}}}",
             known.join("}, {")
         )
+    } else if is_html
+        && let Some(name) = placeholders_in_styles(source)
+            .first()
+            .and_then(|number| placeholders(source).nth(*number))
+    {
+        format!(
+            "{{{name}}} is in a style, where its value could change the whole signature; move it into the text"
+        )
     } else {
         return Ok(());
     };
@@ -124,17 +132,16 @@ pub(super) fn fill(template: &SignatureTemplate, person: &Person<'_>) -> Signatu
         .source
         .trim_start_matches('\u{feff}')
         .replace("\r\n", "\n");
-    let mut filled = String::new();
-    for piece in kept_pieces(&pieces(&source, template.is_html), person) {
-        push_filled(&mut filled, piece.source, person, template.is_html);
-    }
+    let kept = kept_pieces(&pieces(&source, template.is_html), person);
+    let source = String::from_iter(kept.iter().map(|piece| piece.source));
 
     if template.is_html {
-        let html = safe_html::clean(filled.trim()).html;
+        let html = safe_html::clean(fill_html(&source, person).trim()).html;
         let text = search::html_to_text(&html);
         return Signature { text, html };
     }
 
+    let filled = replace_placeholders(&source, |_, name| person.value(name).to_owned());
     let text = filled.trim_start_matches('\n').trim_end().to_owned();
     let escaped = text
         .replace('&', "&amp;")
@@ -162,25 +169,50 @@ fn placeholders(source: &str) -> impl Iterator<Item = &str> {
         .map(|(name, _)| name)
 }
 
-fn push_filled(filled: &mut String, source: &str, person: &Person<'_>, is_html: bool) {
+/// Replaces each placeholder with what `value` returns for its number and its name.
+fn replace_placeholders(source: &str, value: impl Fn(usize, &str) -> String) -> String {
     let mut sections = source.split('{');
-    filled.push_str(sections.next().unwrap_or_default());
+    let mut filled = sections.next().unwrap_or_default().to_owned();
 
+    let mut number = 0;
     for section in sections {
-        let Some((name, rest)) = placeholder_at(section) else {
+        if let Some((name, rest)) = placeholder_at(section) {
+            filled.push_str(&value(number, name));
+            filled.push_str(rest);
+            number += 1;
+        } else {
             filled.push('{');
             filled.push_str(section);
-            continue;
-        };
-        let value = person.value(name);
-        if is_html {
-            // Character references are text wherever they stand, also in an attribute without quotes or right after a `<`.
-            filled.extend(value.chars().map(|letter| format!("&#{};", u32::from(letter))));
-        } else {
-            filled.push_str(value);
         }
-        filled.push_str(rest);
     }
+    filled
+}
+
+fn fill_html(source: &str, person: &Person<'_>) -> String {
+    // Version 1.1 has stored templates with such placeholders.
+    let in_styles = placeholders_in_styles(source);
+
+    replace_placeholders(source, |number, name| {
+        // A space, because an attribute without quotes and without a value would take the next attribute as its value.
+        let value = if in_styles.contains(&number) {
+            " "
+        } else {
+            person.value(name)
+        };
+        // Character references are text wherever they stand, also in an attribute without quotes or right after a `<`.
+        String::from_iter(value.chars().map(|letter| format!("&#{};", u32::from(letter))))
+    })
+}
+
+/// The numbers of the placeholders in `style` attributes and elements. No escaping keeps a value there from being read as CSS.
+fn placeholders_in_styles(source: &str) -> Vec<usize> {
+    // Between two characters for private use, which have no meaning in HTML.
+    let mark = |number: usize| format!("\u{e000}{number}\u{e001}");
+
+    let marked = replace_placeholders(source, |number, _| mark(number));
+    let css = safe_html::styles(&marked).concat();
+    let numbers = 0..placeholders(source).count();
+    numbers.filter(|number| css.contains(&mark(*number))).collect()
 }
 
 /// Cuts a template into pieces, which together are the whole source.

@@ -65,9 +65,41 @@ fn mistakes_are_refused() {
         "{{name}}",
         &"{name}".repeat(101),
     ] {
-        assert!(check(source).is_err(), "{source}");
+        assert!(check(source, false).is_err(), "{source}");
     }
-    check("<style>b {color: red}</style>{name}").unwrap();
+    check("<style>b {color: red}</style>{name}", true).unwrap();
+}
+
+#[test]
+fn a_placeholder_in_a_style_is_refused_and_never_filled() {
+    for source in [
+        "<b style=\"color: {title}\">{name}</b>",
+        "<b STYLE = '{title}'>{name}</b>",
+        "<b title='a > b, c' style='color:{title}'>{name}</b>",
+        "<b style=color:{title}>{name}</b>",
+        "<b style={title} class={title}>{name}</b>",
+        "<style>b { color: {title} }</style><b>{name}</b>",
+    ] {
+        assert!(
+            check(source, true)
+                .unwrap_err()
+                .message
+                .contains("{title} is in a style"),
+            "{source}"
+        );
+        check(source, false).unwrap();
+
+        let html = filled(source, true, "red; font-size: 90px").html;
+        let css = safe_html::styles(&html).concat();
+        assert!(
+            html.contains("Zoë") && !css.contains("red") && !css.contains("90px"),
+            "{html}"
+        );
+    }
+
+    let source = "<a style='color: red' href='tel:{title}' title='style={title}'>style=\"{title}\"</a>";
+    check(source, true).unwrap();
+    assert_eq!(filled(source, true, "123").html.matches("123").count(), 3);
 }
 
 #[test]
