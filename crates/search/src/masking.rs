@@ -10,11 +10,14 @@ use message::{
     structure::{Encoding, MimePart, PartKind, field_addresses},
 };
 
+use self::MaskingError::{CannotHide, TooLarge};
 use crate::decode;
 
 /// How `@` is written in text, in a URL and in HTML.
 const AT_SIGNS: [&str; 4] = ["@", "%40", "&#64;", "&#x40;"];
 const MAX_TAG_BYTES: usize = 64;
+/// A message without a limit of its own may grow to twice its size, and by this many bytes more.
+const EXTRA_BYTES: usize = 64 << 10;
 
 /// Header fields that may name the author, also as the recipient of a copy.
 const AUTHOR_FIELDS: [&str; 5] = ["From", "Cc", "Sender", "Reply-To", "Disposition-Notification-To"];
@@ -37,6 +40,27 @@ pub struct Masking {
     mask: EmailAddress,
     /// Local parts and domains, in lower case.
     hidden: Vec<(String, String)>,
+}
+
+/// Why a message cannot be sent from a mask.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MaskingError {
+    /// The mask is longer than the addresses that it replaces, and the message would exceed its limit.
+    TooLarge,
+    /// A real address cannot be hidden. The text says why.
+    CannotHide(&'static str),
+}
+
+impl MaskingError {
+    /// The cause, in words for the author.
+    #[must_use]
+    pub const fn reason(self) -> &'static str {
+        match self {
+            Self::TooLarge => "the message becomes too large when the mask replaces your real address",
+            Self::CannotHide(reason) => reason,
+        }
+    }
 }
 
 /// Where an address counts as found.
@@ -85,53 +109,77 @@ impl Masking {
     /// A text without the real addresses.
     #[must_use]
     pub fn text(&self, text: &str) -> String {
-        String::from_utf8_lossy(&self.replace(text.as_bytes(), Match::WholeAddress)).into_owned()
+        let lower_case = text.as_bytes().to_ascii_lowercase();
+        let places = self.find(&lower_case, Match::WholeAddress).collect();
+        String::from_utf8_lossy(&self.replace_at(text.as_bytes(), places)).into_owned()
     }
 
     /// A message or MIME entity without the real addresses. Parts that have none stay as they are.
     ///
     /// # Errors
-    /// Why the addresses cannot be hidden, in words for the author.
+    /// Why the addresses cannot be hidden, in words for the author. A message must not grow to much more than twice its size.
     pub fn message(&self, message: &[u8]) -> Result<Vec<u8>, &'static str> {
+        self.message_within(message, 2 * message.len() + EXTRA_BYTES)
+            .map_err(MaskingError::reason)
+    }
+
+    /// Like [`Masking::message`], with a limit for the size of the result. The author chooses how much a message grows, so the limit
+    /// is also checked before each piece is written.
+    ///
+    /// # Errors
+    /// Fails if the addresses cannot be hidden, or the result would have more than `max_bytes`.
+    pub fn message_within(&self, message: &[u8], max_bytes: usize) -> Result<Vec<u8>, MaskingError> {
         let structure = Structure::of(message);
         if structure.is_truncated {
-            return Err("the message has too many parts or too long a header to be searched");
+            return Err(CannotHide(
+                "the message has too many parts or too long a header to be searched",
+            ));
         }
 
         let mut masked = Vec::with_capacity(message.len());
         let mut copied = 0;
         for part in &structure.parts {
             if PROTECTED_TYPES.contains(&part.media.as_str()) {
-                return Err("the message is signed or encrypted, or has a public key");
+                return Err(CannotHide(
+                    "the message is signed or encrypted, or has a public key",
+                ));
             }
             if decode::file_name(part).is_some_and(|name| self.occurs_in(name.as_bytes())) {
-                return Err("the name of an attachment has your real address");
+                return Err(CannotHide("the name of an attachment has your real address"));
             }
 
-            masked.extend(self.replace(slice(message, copied..part.header_start), Match::WholeAddress));
-            let header = self.header(slice(message, part.header_start..part.body_start))?;
+            let room = max_bytes.checked_sub(masked.len()).ok_or(TooLarge)?;
+            let before = slice(message, copied..part.header_start);
+            masked.extend(self.replace(before, Match::WholeAddress, room)?);
+            let header = self.header(slice(message, part.header_start..part.body_start), room)?;
             if part.kind == PartKind::Leaf {
-                masked.extend(self.leaf(part, &header, slice(message, part.body_start..part.body_end))?);
+                let body = slice(message, part.body_start..part.body_end);
+                masked.extend(self.leaf(part, &header, body, room)?);
                 copied = part.body_end;
             } else {
                 masked.extend(header);
                 copied = part.body_start;
             }
         }
-        masked.extend(self.replace(slice(message, copied..message.len() as u64), Match::WholeAddress));
+
+        let rest = slice(message, copied..message.len() as u64);
+        masked.extend(self.replace(rest, Match::WholeAddress, max_bytes)?);
+        if masked.len() > max_bytes {
+            return Err(TooLarge);
+        }
         Ok(masked)
     }
 
-    fn header(&self, header: &[u8]) -> Result<Vec<u8>, &'static str> {
+    fn header(&self, header: &[u8], room: usize) -> Result<Vec<u8>, MaskingError> {
         let mut masked = Vec::new();
         for field in split_header(header) {
             let name = split_field(field).map(|(name, _)| name).unwrap_or_default();
             if ID_FIELDS.contains(&name.as_slice()) {
-                masked.extend(self.replace(field, Match::Anywhere));
+                masked.extend(self.replace(field, Match::Anywhere, room)?);
             } else if let Some(bare) = self.without_name(&name, field) {
                 masked.extend(bare);
             } else if !KEY_FIELDS.contains(&name.as_slice()) {
-                masked.extend(self.field(field)?);
+                masked.extend(self.field(field, room)?);
             }
         }
         Ok(masked)
@@ -151,8 +199,8 @@ impl Masking {
         }
     }
 
-    fn field(&self, field: &[u8]) -> Result<Vec<u8>, &'static str> {
-        let field = self.replace(field, Match::WholeAddress);
+    fn field(&self, field: &[u8], room: usize) -> Result<Vec<u8>, MaskingError> {
+        let field = self.replace(field, Match::WholeAddress, room)?;
         if !self.occurs_in(decode::header_value(&field).as_bytes()) {
             return Ok(field);
         }
@@ -174,18 +222,28 @@ impl Masking {
 
         let field = pieces.join(" ") + "\r\n";
         if self.occurs_in(decode::header_value(field.as_bytes()).as_bytes()) {
-            return Err("a header field has your real address");
+            return Err(CannotHide("a header field has your real address"));
         }
         Ok(field.into_bytes())
     }
 
     /// A part with its header.
-    fn leaf(&self, part: &MimePart, header: &[u8], body: &[u8]) -> Result<Vec<u8>, &'static str> {
+    fn leaf(
+        &self,
+        part: &MimePart,
+        header: &[u8],
+        body: &[u8],
+        room: usize,
+    ) -> Result<Vec<u8>, MaskingError> {
         let media = part.media.as_str();
         let mut content = decode::body(&part.encoding, body);
         if !media.starts_with("text/") && !media.starts_with("message/") && media != "application/ics" {
-            if !self.find(&content, Match::Anywhere).is_empty() {
-                return Err("an attachment has your real address");
+            if self
+                .find(&content.to_ascii_lowercase(), Match::Anywhere)
+                .next()
+                .is_some()
+            {
+                return Err(CannotHide("an attachment has your real address"));
             }
             return Ok([header, body].concat());
         }
@@ -197,10 +255,10 @@ impl Masking {
         if has_folds {
             content = unfolded(&content);
         }
-        let masked = self.replace(&content, Match::WholeAddress);
+        let masked = self.replace(&content, Match::WholeAddress, room)?;
         // In a character set such as UTF-16, the address has other bytes.
         if self.occurs_in(decode::characters(part, &masked, false).text.as_bytes()) {
-            return Err("an attachment has your real address");
+            return Err(CannotHide("an attachment has your real address"));
         }
         if masked == content {
             return Ok([header, body].concat());
@@ -221,39 +279,48 @@ impl Masking {
     }
 
     fn occurs_in(&self, text: &[u8]) -> bool {
-        !self.find(text, Match::WholeAddress).is_empty()
+        let lower_case = text.to_ascii_lowercase();
+        self.find(&lower_case, Match::WholeAddress).next().is_some()
     }
 
-    fn replace(&self, text: &[u8], rule: Match) -> Vec<u8> {
+    /// A text with the mask for each real address. Fails early if the masks alone would need more than `room` bytes, so the result
+    /// is at most that much longer than the text.
+    fn replace(&self, text: &[u8], rule: Match, room: usize) -> Result<Vec<u8>, MaskingError> {
+        let max_places = room / self.mask.to_string().len();
+        let places = Vec::from_iter(self.find(&text.to_ascii_lowercase(), rule).take(max_places + 1));
+        if places.len() > max_places {
+            return Err(TooLarge);
+        }
+        Ok(self.replace_at(text, places))
+    }
+
+    fn replace_at(&self, text: &[u8], mut places: Vec<Range<usize>>) -> Vec<u8> {
+        places.sort_unstable_by_key(|place| place.start);
+        let mask = self.mask.to_string();
+
         let mut replaced = Vec::with_capacity(text.len());
         let mut copied = 0;
-        for found in self.find(text, rule) {
-            if let Some(before) = text.get(copied..found.start) {
+        for place in places {
+            if let Some(before) = text.get(copied..place.start) {
                 replaced.extend_from_slice(before);
-                replaced.extend(self.mask.to_string().bytes());
-                copied = found.end;
+                replaced.extend_from_slice(mask.as_bytes());
+                copied = place.end;
             }
         }
         replaced.extend_from_slice(text.split_at(copied).1);
         replaced
     }
 
-    /// The places of real addresses, in order.
-    fn find(&self, text: &[u8], rule: Match) -> Vec<Range<usize>> {
-        let text = text.to_ascii_lowercase();
-        let mut found = Vec::new();
-        for (local, domain) in &self.hidden {
-            for start in memmem::find_iter(&text, local.as_bytes()) {
+    /// The places of real addresses in a text that is in lower case, in no particular order.
+    fn find(&self, text: &[u8], rule: Match) -> impl Iterator<Item = Range<usize>> {
+        self.hidden.iter().flat_map(move |(local, domain)| {
+            memmem::find_iter(text, local.as_bytes()).filter_map(move |start| {
                 let (before, rest) = text.split_at(start);
-                if let Some(after) = after_domain(rest.split_at(local.len()).1, domain)
-                    && (rule == Match::Anywhere || is_whole(before, after))
-                {
-                    found.push(start..text.len() - after.len());
-                }
-            }
-        }
-        found.sort_unstable_by_key(|range| range.start);
-        found
+                let after = after_domain(rest.split_at(local.len()).1, domain)?;
+                let is_match = rule == Match::Anywhere || is_whole(before, after);
+                is_match.then_some(start..text.len() - after.len())
+            })
+        })
     }
 }
 
@@ -308,7 +375,7 @@ fn slice(message: &[u8], range: Range<u64>) -> &[u8] {
 
 #[cfg(test)]
 mod tests {
-    use super::{EmailAddress, Masking};
+    use super::{EmailAddress, Masking, TooLarge};
 
     fn masking() -> Masking {
         let real = EmailAddress::parse_utf8("ann@example.org").unwrap();
@@ -320,6 +387,30 @@ mod tests {
         let others = "joann@example.org mary.ann@example.org ann@example.organic";
         assert_eq!(masking().text(others), others);
         assert_eq!(masking().text("(Ann+x@Example.org)."), "(m@example.org).");
+    }
+
+    #[test]
+    fn a_message_cannot_grow_beyond_its_limit() {
+        let real = EmailAddress::parse_utf8("a@b.example").unwrap();
+        let mask = EmailAddress::parse_utf8("a.long.name.of.a.shop.k7m2x9q4@mail.example.org").unwrap();
+        let masking = Masking::new(mask).hiding(&[real]);
+        let addresses = "a@b.example\r\n".repeat(10_000);
+        let multipart = "Content-Type: multipart/mixed; boundary=b\r\n\r\n";
+
+        for message in [
+            format!("\r\n{addresses}"),
+            format!("Content-Transfer-Encoding: quoted-printable\r\n\r\n{addresses}"),
+            format!("{multipart}{addresses}--b\r\n\r\n--b--\r\n"),
+            format!("{multipart}--b\r\n\r\n--b--\r\n{addresses}"),
+            format!("{multipart}--b\r\n\r\n{addresses}--b\r\n\r\n{addresses}--b--\r\n"),
+        ] {
+            let message = message.as_bytes();
+            let masked = masking.message_within(message, usize::MAX).unwrap();
+            assert_eq!(masking.message_within(message, masked.len()).unwrap(), masked);
+            assert_eq!(masking.message_within(message, masked.len() - 1), Err(TooLarge));
+            assert_eq!(masking.message_within(message, message.len()), Err(TooLarge));
+            assert_eq!(masking.message(message), Err(TooLarge.reason()));
+        }
     }
 
     #[test]

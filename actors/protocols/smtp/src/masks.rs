@@ -8,6 +8,7 @@ use dkim::MessageSigner;
 use message::{AccountId, EmailAddress, ReversePath, submission::Claims};
 use operation_schema::Problem;
 use scanners::ScanContent;
+use search::masking::MaskingError;
 use smtp::{SmtpReply, reply::table};
 use store::{
     blob::PendingBlob,
@@ -115,13 +116,13 @@ impl SmtpSession {
             .directory()
             .masking(&mask.address, &[account, owner])
             .hiding(&hidden);
-        let masked = node.read_for(account, move |_| masking.message(&text)).await;
-        let masked = masked.or(Err(table::LOCAL_ERROR))?.map_err(|reason| {
-            SmtpReply::new(
-                "554 5.6.0",
-                &format!("Cannot send from the masked address: {reason}"),
-            )
-        })?;
+        // The fields that this server has added may have brought the message above the limit already. Then it must not grow.
+        let limit = usize::try_from(self.state.server.settings().max_message_size).unwrap_or(usize::MAX);
+        let max_bytes = limit.max(text.len());
+        let masked = node
+            .read_for(account, move |_| masking.message_within(&text, max_bytes))
+            .await;
+        let masked = masked.or(Err(table::LOCAL_ERROR))?.map_err(cannot_mask)?;
 
         if let Some(signer) = signer {
             *signer = MessageSigner::new();
@@ -254,6 +255,17 @@ pub(super) fn mask_envelope(spooled: &mut Spooled, mask: EmailAddress) {
             recipient.route = Route::Remote(domain.clone());
         }
     }
+}
+
+fn cannot_mask(error: MaskingError) -> SmtpReply {
+    let codes = match error {
+        MaskingError::TooLarge => "552 5.3.4",
+        _ => "554 5.6.0",
+    };
+    SmtpReply::new(
+        codes,
+        &format!("Cannot send from the masked address: {}", error.reason()),
+    )
 }
 
 pub(super) fn lookup_failed(error: Problem) -> SmtpReply {
