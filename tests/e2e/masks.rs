@@ -59,6 +59,45 @@ async fn a_block_beats_the_catch_all_and_nobody_else_gets_the_address() -> Resul
 }
 
 #[tokio::test]
+async fn masking_cannot_grow_a_message_beyond_the_size_limit() -> Result<()> {
+    let node = Node::new(&["smtp.max_message_size=100KiB"]).await?;
+    let mask = add(&node, "alice@example.org").await?;
+    let mut alice = node.submission("alice@example.org", PASSWORD).await?;
+
+    // Both messages are below the limit as they are submitted.
+    for (lines, reply) in [(5000, "552 5.3.4 Cannot send from the masked"), (2000, "250")] {
+        let text = "alice@example.org\r\n".repeat(lines);
+        alice.begin(&mask, &["bob@example.org"]).await?;
+        alice.ask(&format!("From: {mask}\r\n\r\n{text}."), reply).await?;
+    }
+    node.has("bob", 1).await?;
+    node.stop().await
+}
+
+#[tokio::test]
+async fn a_secured_account_is_told_of_its_blocked_masks() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let blocked = add(&node, "alice@example.org").await?;
+    let open = add(&node, "alice@example.org").await?;
+    node.run(&format!("mask block alice@example.org {blocked}"))
+        .await?;
+
+    for line in [
+        "account exposure alice@example.org",
+        "account secure alice@example.org",
+    ] {
+        crate::has(
+            node.run(line).await?,
+            &[
+                &format!("mail is refused for {blocked}\""),
+                &format!("1 in use; the newest is {open}"),
+            ],
+        );
+    }
+    node.stop().await
+}
+
+#[tokio::test]
 async fn masks_follow_their_account_until_it_is_erased() -> Result<()> {
     let node = Node::new(&[]).await?;
     let mask = add(&node, "alice@example.org").await?;
