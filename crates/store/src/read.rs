@@ -10,6 +10,7 @@ pub mod bulk;
 pub mod claims;
 pub mod collection;
 pub mod condition;
+pub mod device;
 pub mod directory;
 pub mod expunged;
 pub mod fetching;

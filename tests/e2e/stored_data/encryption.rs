@@ -8,7 +8,7 @@ use store::{
     key::{
         SYSTEM_TENANT,
         acme::{ACME_ACCOUNTS, ACME_CERTIFICATES},
-        collection::PUSH_KEYS,
+        collection::{DEVICES, PUSH_KEYS},
     },
     read::{
         directory::{DirectoryRecord, everything},
@@ -21,6 +21,9 @@ use super::*;
 use crate::encryption::{UNCOMPRESSED, found, letter, stolen};
 
 const DONE: &str = r#""old_data":"encrypted""#;
+
+/// The status 129 as a string in WBXML.
+const DEVICE_IS_BLOCKED: &str = "\u{3}129\0";
 
 /// The keys of second factors, webhooks, ACME, Web Push and DKIM.
 fn keys(stored: &Stored) -> Result<Vec<Vec<u8>>> {
@@ -56,8 +59,8 @@ fn keys(stored: &Stored) -> Result<Vec<Vec<u8>>> {
     Ok(keys)
 }
 
-/// Stores words in a message, its preview, the search index, a calendar and an address book, and returns them.
-async fn plant(stored: &Stored, word: &str) -> Result<[Vec<u8>; 4]> {
+/// Stores words in a message, its preview, the search index, a calendar, an address book and the id of a phone, and returns them.
+async fn plant(stored: &Stored, word: &str) -> Result<[Vec<u8>; 5]> {
     stored
         .run(&format!("event add {ALICE} {word}EVENT 2030-04-01T10:00"))
         .await?;
@@ -66,6 +69,11 @@ async fn plant(stored: &Stored, word: &str) -> Result<[Vec<u8>; 4]> {
         .await?;
     stored
         .receive("postmaster@example.org", &format!("{word}SUBJECT"))
+        .await?;
+
+    connect_phone(stored, &format!("{word}DEVICE")).await?;
+    stored
+        .will_show(&format!("device list {ALICE}"), &format!("{word}DEVICE"))
         .await?;
 
     let mut imap = stored.imap("alice").await?;
@@ -82,7 +90,20 @@ async fn plant(stored: &Stored, word: &str) -> Result<[Vec<u8>; 4]> {
     has(reply.text(), &["COUNT 1"]);
     assert!(block.exists(), "a search deletes a block that it cannot read");
 
-    Ok(["SUBJECT", "BODY", "EVENT", "CONTACT"].map(|kind| format!("{word}{kind}").into()))
+    Ok(["SUBJECT", "BODY", "EVENT", "CONTACT", "DEVICE"].map(|kind| format!("{word}{kind}").into()))
+}
+
+/// Returns the answer to a phone's request, in WBXML.
+async fn connect_phone(stored: &Stored, id: &str) -> Result<String> {
+    let phone = stored
+        .web()?
+        .basic(ALICE, PASSWORD)
+        .header("content-type", "application/vnd.ms-sync.wbxml")
+        .header("ms-asprotocolversion", "16.1");
+    let path =
+        format!("/Microsoft-Server-ActiveSync?Cmd=FolderSync&User={ALICE}&DeviceId={id}&DeviceType=Test");
+    let request = HEXLOWER.decode(stored.fact("/phone/FolderSync").as_bytes())?;
+    Ok(phone.send("POST", &path, request).await?.text())
 }
 
 /// Waits for the first block of Alice's index.
@@ -109,6 +130,37 @@ async fn stolen_backup(stored: &Stored, name: &str) -> Result<Vec<u8>> {
     let copy = stored.home.path().join(name);
     store::backup::restore(&backups, None, &copy, |_| Continue(()))?;
     Ok([stolen(&backups)?, stolen(&copy)?].concat())
+}
+
+#[tokio::test]
+async fn the_devices_of_an_earlier_version_lose_their_ids_in_keys_but_not_their_blocks() -> Result<()> {
+    let stored = Stored::plain(4, Source::Store).await?;
+    let records = || {
+        let view = stored.server.store.snapshot();
+        saved_after(&view, &DEVICES, DEFAULT_TENANT, None).collect::<Result<Vec<_>, _>>()
+    };
+    eventually("no key has the id of its device", async || {
+        Ok(records()?.iter().all(|(name, device)| !name.contains(&device.id)))
+    })
+    .await?;
+
+    has(connect_phone(&stored, "blocked").await?, &[DEVICE_IS_BLOCKED]);
+    let mut devices = Vec::from_iter(
+        records()?
+            .into_iter()
+            .map(|(_, it)| (it.id, it.blocked, it.wipe.is_some())),
+    );
+    devices.sort();
+    let expected = [
+        ("blocked", true, false),
+        ("lost", true, true),
+        ("phone", false, false),
+    ];
+    assert_eq!(
+        devices,
+        expected.map(|(id, blocked, wipe)| (id.to_owned(), blocked, wipe))
+    );
+    stored.stop().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

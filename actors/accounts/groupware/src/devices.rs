@@ -1,17 +1,21 @@
 //! The ActiveSync clients of an account.
 
+use operation_schema::Problem;
 use store::{
     command::{Command, Save, WakeAccount},
     key::collection::DEVICES,
-    read::outbound::{saved, saved_after},
+    read::device::{HIDDEN_NAMES_FORMAT_LEVEL, clear_name, devices, hidden_name},
     record::collection::Device,
 };
 
 use crate::{
     error::{GroupwareError, Result},
     reader::is_name,
-    user::User,
+    user::{User, retry},
 };
+
+/// The [fact](Device::facts) with the fingerprint of a device's app password. A name can be given to another password later.
+pub const APP_PASSWORD_FACT: &str = "app-password";
 
 /// How many devices an account may have.
 const MAX_DEVICES: usize = 30;
@@ -21,23 +25,13 @@ const MAX_ATTEMPTS: usize = 20;
 impl User {
     /// The user's devices, by id.
     pub async fn devices(&self) -> Result<Vec<Device>> {
-        let (tenant, prefix) = (self.tenant, self.device_name(""));
-        self.read(move |reader| {
-            let rows = saved_after(reader.view, &DEVICES, tenant, Some(&prefix));
-            let own = rows.take_while(|row| row.as_ref().map_or(true, |(name, _)| name.starts_with(&prefix)));
-            own.map(|row| Ok(row?.1)).collect()
-        })
-        .await
+        let stored = self.stored_devices().await?;
+        Ok(stored.into_iter().map(|(_, device)| device).collect())
     }
 
     /// The device with an id.
     pub async fn device(&self, id: &str) -> Result<Option<Device>> {
-        if !is_name(id) {
-            return Ok(None);
-        }
-        let (tenant, name) = (self.tenant, self.device_name(id));
-        self.read(move |reader| Ok(saved(reader.view, &DEVICES, tenant, &name)?))
-            .await
+        Ok(self.stored_device(id).await?.map(|(_, device)| device))
     }
 
     /// Changes a device, which is created if it is unknown. `change` is called again if another request was faster.
@@ -50,10 +44,18 @@ impl User {
             return Err(GroupwareError::BadName);
         }
         for _ in 0..MAX_ATTEMPTS {
-            let old = self.device(id).await?;
-            let mut new = old.clone().unwrap_or_else(|| self.new_device(id));
+            let stored = self.stored_device(id).await?;
+            let mut new = match &stored {
+                Some((_, old)) => old.clone(),
+                None => self.new_device(id),
+            };
             change(&mut new);
-            match self.keep_device(old.as_ref(), &new).await {
+
+            let kept = match &stored {
+                Some((name, old)) => self.replace_device(name, old, &new).await,
+                None => self.add_device(&new).await,
+            };
+            match kept {
                 Err(GroupwareError::Raced) => {}
                 kept => return kept.map(|()| new),
             }
@@ -63,11 +65,15 @@ impl User {
 
     /// Forgets a device. If it connects again, it is a new one.
     pub async fn remove_device(&self, id: &str) -> Result<()> {
-        self.device(id).await?.ok_or(GroupwareError::NotFound)?;
-        let delete = Save::delete(&DEVICES, self.tenant, &self.device_name(id));
-        self.commit(vec![Command::Save(delete), self.wake()])
-            .await
-            .map(drop)
+        // The sweeper may rename the record meanwhile.
+        retry(|| async {
+            let (name, device) = self.stored_device(id).await?.ok_or(GroupwareError::NotFound)?;
+            let delete = Save::delete(&DEVICES, self.tenant, &name).replacing(Some(&device))?;
+            self.commit(vec![Command::Save(delete), self.wake()])
+                .await
+                .map(drop)
+        })
+        .await
     }
 
     fn new_device(&self, id: &str) -> Device {
@@ -81,28 +87,79 @@ impl User {
         }
     }
 
-    async fn keep_device(&self, old: Option<&Device>, new: &Device) -> Result<()> {
-        let save = Save::new(&DEVICES, self.tenant, &self.device_name(&new.id), new)?;
-        let mut commands = vec![Command::Save(save.replacing(old)?)];
-        match old {
-            Some(old) if old == new => return Ok(()),
-            Some(old) if (old.blocked, old.wipe) == (new.blocked, new.wipe) => {}
-            Some(_) => commands.push(self.wake()),
-            None => commands.extend(self.room_for_device().await?.into_iter().chain([self.wake()])),
+    /// The user's devices, each with the name of its record.
+    async fn stored_devices(&self) -> Result<Vec<(String, Device)>> {
+        let (tenant, account) = (self.tenant, self.account);
+        self.read(move |reader| Ok(devices(reader.view, tenant, account)?))
+            .await
+    }
+
+    async fn stored_device(&self, id: &str) -> Result<Option<(String, Device)>> {
+        let stored = self.stored_devices().await?;
+        Ok(stored.into_iter().find(|(_, device)| device.id == id))
+    }
+
+    async fn replace_device(&self, name: &str, old: &Device, new: &Device) -> Result<()> {
+        if old == new {
+            return Ok(());
+        }
+
+        let save = Save::new(&DEVICES, self.tenant, name, new)?.replacing(Some(old))?;
+        let mut commands = vec![Command::Save(save)];
+        if (old.blocked, old.wipe) != (new.blocked, new.wipe) {
+            commands.push(self.wake());
         }
         self.commit(commands).await.map(drop)
     }
 
+    async fn add_device(&self, device: &Device) -> Result<()> {
+        let (name, other_name) = self.names_of_new_device(&device.id).await?;
+
+        // While the format level rises, another node may add the same device under the other name.
+        let save = Save::new(&DEVICES, self.tenant, &name, device)?.replacing(None::<&Device>)?;
+        let is_only_record = Save::unchanged(&DEVICES, self.tenant, &other_name, None)?;
+
+        let mut commands = vec![Command::Save(save), Command::Save(is_only_record)];
+        commands.extend(self.room_for_device().await?);
+        commands.push(self.wake());
+        self.commit(commands).await.map(drop)
+    }
+
+    /// The name for the record of a new device, and the name that it would have at the other format level.
+    async fn names_of_new_device(&self, id: &str) -> Result<(String, String)> {
+        let node = self.groupware.node.clone();
+        let account = self.account;
+        let id = id.to_owned();
+
+        // Not through a reader, which sees only its tenant: the secret and the format level belong to the server.
+        let read = self
+            .groupware
+            .node
+            .read(move |store| -> Result<(String, String)> {
+                let clear = clear_name(account, &id);
+                let hidden =
+                    hidden_name(&store.of_tenant(None).snapshot(), account, &id)?.ok_or_else(|| {
+                        Problem::unavailable("the store has no secret for the names of devices yet")
+                    })?;
+                if node.has_format_level(HIDDEN_NAMES_FORMAT_LEVEL)? {
+                    Ok((hidden, clear))
+                } else {
+                    Ok((clear, hidden))
+                }
+            });
+        read.await?
+    }
+
     /// Commands that forget the devices that were used least recently: Outlook has a new id at each start.
     async fn room_for_device(&self) -> Result<Vec<Command>> {
-        let mut devices = self.devices().await?;
+        let mut devices = self.stored_devices().await?;
         let surplus = (devices.len() + 1).saturating_sub(MAX_DEVICES);
-        devices.retain(|device| !device.blocked && device.wipe.is_none());
-        devices.sort_by_key(|device| device.last_use);
+        devices.retain(|(_, device)| !device.blocked && device.wipe.is_none());
+        devices.sort_by_key(|(_, device)| device.last_use);
         let too_many =
             || GroupwareError::TooLarge(format!("the account has {MAX_DEVICES} blocked or wiped devices"));
-        let forget = |device: &Device| {
-            let delete = Save::delete(&DEVICES, self.tenant, &self.device_name(&device.id));
+        let forget = |(name, device): &(String, Device)| {
+            let delete = Save::delete(&DEVICES, self.tenant, name);
             Ok(Command::Save(delete.replacing(Some(device))?))
         };
         devices
@@ -111,10 +168,6 @@ impl User {
             .iter()
             .map(forget)
             .collect()
-    }
-
-    fn device_name(&self, id: &str) -> String {
-        format!("{}/{id}", self.account)
     }
 
     const fn wake(&self) -> Command {

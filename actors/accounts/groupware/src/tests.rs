@@ -303,6 +303,28 @@ async fn the_owners_quota_limits_growth_only() {
 }
 
 #[tokio::test]
+async fn a_device_under_its_clear_name_is_found_changed_and_removed() {
+    use store::{command::Save, key::collection::DEVICES, read::device::clear_name};
+
+    let Users { alice, fixture, .. } = Users::new().await;
+    let old = Device {
+        id: "lost".to_owned(),
+        blocked: true,
+        ..Device::default()
+    };
+    let save = Save::new(&DEVICES, DEFAULT_TENANT, &clear_name(alice.account, "lost"), &old);
+    fixture.propose(Command::Save(save.unwrap())).await.unwrap();
+
+    let changed = alice.change_device("lost", |it| it.name = "Phone".to_owned());
+    let changed = changed.await.unwrap();
+    assert!(changed.blocked);
+    assert_eq!(alice.devices().await.unwrap(), [changed]);
+
+    alice.remove_device("lost").await.unwrap();
+    assert_eq!(alice.devices().await.unwrap(), []);
+}
+
+#[tokio::test]
 async fn new_devices_do_not_push_out_a_blocked_one() {
     let Users { alice, bob, .. } = Users::new().await;
     alice.change_device("lost", |it| it.blocked = true).await.unwrap();

@@ -4,6 +4,7 @@
 //! Supervised by `/store` (permanent). Its death loses nothing: what is to be removed follows from the store. Each step removes a
 //! bounded number of records with one command, and can be repeated.
 
+mod devices;
 mod expiring;
 mod expunged;
 mod quarantine;
@@ -40,6 +41,7 @@ use store::{
     read::{
         ReadError, audit,
         collection::removed_before,
+        device::HIDDEN_NAMES_FORMAT_LEVEL,
         directory::{self, lapsed_before},
         job::{next_reap, results_before},
         mailbox,
@@ -132,6 +134,8 @@ enum Expired {
     Quarantine,
     /// Records of a table, by its position in [`EXPIRING`].
     Table(usize),
+    /// The ids of ActiveSync devices in the keys of older records.
+    DeviceIds,
     Bans,
     Audit,
 }
@@ -217,10 +221,14 @@ impl State {
         }
 
         let (now, tick) = (self.node.clock.timestamp(), self.node.clock.tick());
+        let node = self.node.clone();
         let read = self.node.read(move |store| {
             // The tenants of a shard that is down wait for a later round.
             let begun = if is_new {
-                round.begin(&store.snapshot().skip_unavailable())
+                let view = store.snapshot().skip_unavailable();
+                round
+                    .begin(&view)
+                    .and_then(|()| round.plan_renaming(&node, &view))
             } else {
                 Ok(())
             };
@@ -298,6 +306,16 @@ impl Round {
         Ok(())
     }
 
+    /// Plans to hide the ids of devices, unless an older node would then lose its devices. Blocks.
+    fn plan_renaming(&mut self, node: &Node, snapshot: &View) -> Result<(), StoreError> {
+        if node.has_format_level(HIDDEN_NAMES_FORMAT_LEVEL)? {
+            for (tenant, _) in directory::tenants(snapshot)? {
+                self.searches.push_back(Search::new(tenant, Expired::DeviceIds));
+            }
+        }
+        Ok(())
+    }
+
     /// Lets the other searches go on after the command of the first one has failed.
     fn postpone(&mut self, why: &ProposeError) {
         match why {
@@ -342,6 +360,7 @@ impl Round {
                         | Expired::KnownThreads
                         | Expired::ThreadMerges
                         | Expired::Excess(_)
+                        | Expired::DeviceIds
                 );
             // While the clock may be wrong, nothing is removed for its age.
             let is_untrusted = is_for_age && !self.retention.is_trusted(now, tick, snapshot);
@@ -392,6 +411,7 @@ fn step(snapshot: &View, config: &Config, search: &Search, now: Timestamp) -> Re
         Expired::Excess(account) => return Ok((expunged::excess(snapshot, tenant, account)?, None)),
         Expired::KnownThreads => return threads::of_next_account(snapshot, search, &KNOWN_THREADS, now),
         Expired::ThreadMerges => return threads::of_next_account(snapshot, search, &THREAD_MERGES, now),
+        Expired::DeviceIds => return devices::hide_next_id(snapshot, search),
         Expired::Mailboxes => return in_mailboxes(snapshot, config, search, now),
         Expired::Archive => return retention::in_archive(snapshot, search, now),
         Expired::Quarantine => {

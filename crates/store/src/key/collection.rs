@@ -33,7 +33,7 @@ tables! {
     REMOVED_ITEMS: Table<(MailboxId, ModSeq), RemovedItem> = (Summary, b'r');
     /// Locks, by the id of their collection.
     LOCKS: Table<String, FileLocks> = (Mailbox, b'L');
-    /// ActiveSync clients, by the id of their account, `/` and their own id.
+    /// ActiveSync clients, by the id of their account, `/` and a keyed hash of their own id, or in older records that id.
     DEVICES: Table<String, Device> = (Mailbox, b'V');
     /// Rooms and resources, by the id of their account.
     RESOURCES: Table<String, Bookable> = (Mailbox, b'B');

@@ -1,0 +1,52 @@
+//! The ActiveSync devices of accounts.
+//!
+//! Encryption does not cover keys, and the id of a device may be its serial number. So the record of a device is named by a keyed
+//! hash of the id. Version 1.1 used the id itself, and such records stay until the sweeper renames them. A device is therefore
+//! found by the id in its record, among the few of its account, and never by the name of that record.
+
+use message::id::{AccountId, TenantId};
+
+use super::{ReadError, directory::decoy_key, outbound::saved_after};
+use crate::{engine::StoreError, key::collection::DEVICES, record::collection::Device, view::View};
+
+/// The format level from which all nodes find a device under its [`hidden_name`]. An older node would take it for a new device,
+/// which is neither blocked nor to be wiped.
+pub const HIDDEN_NAMES_FORMAT_LEVEL: u32 = 10;
+
+/// The devices of an account by id, each with the name of its record.
+pub fn devices(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<Vec<(String, Device)>, StoreError> {
+    let prefix = clear_name(account, "");
+    let mut devices = Vec::new();
+    for row in saved_after(view, &DEVICES, tenant, Some(&prefix)) {
+        let (name, device) = row?;
+        if !name.starts_with(&prefix) {
+            break;
+        }
+        devices.push((name, device));
+    }
+
+    devices.sort_by(|(_, one), (_, other)| one.id.cmp(&other.id));
+    Ok(devices)
+}
+
+/// The name of a device's record in version 1.1.
+#[must_use]
+pub fn clear_name(account: AccountId, id: &str) -> String {
+    format!("{account}/{id}")
+}
+
+/// The name of a device's record that does not tell its id, nor that two accounts use the same device. `None` if the store has no
+/// secret yet, which it gets at its first start.
+pub fn hidden_name(view: &View, account: AccountId, id: &str) -> Result<Option<String>, ReadError> {
+    let Some(secret) = decoy_key(view)? else {
+        return Ok(None);
+    };
+
+    let key = blake3::derive_key("angarium names of devices 1", &secret.key);
+    let hash = blake3::keyed_hash(&key, clear_name(account, id).as_bytes());
+    Ok(Some(format!("{account}/{}", hash.to_hex())))
+}
