@@ -19,13 +19,13 @@ CAROL, DAVE = "carol@near.example", "dave@far.example"
 STRANGER = "127.0.0.99"
 
 
-def report(site, header, recipient, source, to="alice", action="failed", status="5.1.1", helo="stranger.example", top=None):
+def report(site, header, recipient, source, to="alice", action="failed", status="5.1.1", helo="stranger.example", top=None, why="gone"):
     """Sends a delivery status notification, and waits until it is delivered."""
     top = top or f"From: mailer-daemon@{helo}"
     text = (
         f"{top}\nSubject: Returned\nContent-Type: multipart/report; report-type=delivery-status; boundary=b\n\n"
         "--b\nContent-Type: message/delivery-status\n\nReporting-MTA: dns; relay.example\n\n"
-        f"Final-Recipient: rfc822; {recipient}\nAction: {action}\nStatus: {status}\nDiagnostic-Code: smtp; 550 {status} gone\n\n"
+        f"Final-Recipient: rfc822; {recipient}\nAction: {action}\nStatus: {status}\nDiagnostic-Code: smtp; 550 {status} {why}\n\n"
         f"--b\nContent-Type: text/rfc822-headers\n\n{header}\n--b--\n"
     )
     with smtplib.SMTP("127.0.0.1", site.ports["mx"], helo, source_address=(source, 0)) as client:
@@ -108,6 +108,15 @@ def only_a_known_server_suppresses_and_only_a_dead_address(site):
         message, header = sent(site, DAVE, subject)
         report(site, header, DAVE, source, status=status)
         assert (site.run(f"trail {message}")["state"], suppressed(site)) == ("bounced", [])
+
+
+def a_late_bounce_does_not_bring_an_invitation_into_the_trail(site):
+    code = "0123456789abcdef" * 4
+    message, header = sent(site, DAVE, "invitation")
+    report(site, header, DAVE, site.mx.host, why=f"bad link https://mail.example.org/account#invitation={code[:32]}\n {code[32:]}")
+
+    shown = str([site.run(f"trace {message}"), site.run("suppression list")])
+    assert suppressed(site) == [DAVE] and "5.1.1 (text not shown" in shown and code[:16] not in shown, shown
 
 
 def the_queue_id_stands_in_for_a_removed_received_field(site):
@@ -223,6 +232,7 @@ CHECKS = [
     a_late_bounce_changes_the_trail_the_status_the_events_and_the_suppressions,
     a_forged_bounce_changes_nothing,
     only_a_known_server_suppresses_and_only_a_dead_address,
+    a_late_bounce_does_not_bring_an_invitation_into_the_trail,
     the_queue_id_stands_in_for_a_removed_received_field,
     the_bounce_of_forwarded_mail_counts_on_its_way_back,
     a_link_to_a_recovery_address_cannot_be_rerouted,

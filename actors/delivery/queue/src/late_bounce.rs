@@ -34,7 +34,10 @@ use self::{
     proof::{Bounce, Findings, ProvenFailure, SentMessage},
     report::FailureReport,
 };
-use crate::attempt::shortened;
+use crate::{
+    attempt::shortened,
+    secret_links::{NOT_SHOWN, quotes_link},
+};
 
 /// Chunks that are read of a bounce. Its status and the returned header come first.
 const MAX_CHUNKS: u32 = 2;
@@ -125,9 +128,13 @@ async fn record(
     failure: &ProvenFailure,
 ) -> Result<(), Problem> {
     let tenant = bounce.tenant;
+    let mut reply = failure.reply.clone();
+    if quotes_link(&reply) {
+        reply = format!("{} {NOT_SHOWN}", failure.status);
+    }
     let text = format!(
-        "after it was handed over, {} replied: {:.700}; reported to the sender by message {}",
-        failure.reporter, failure.reply, bounce.id
+        "after it was handed over, {} replied: {reply:.700}; reported to the sender by message {}",
+        failure.reporter, bounce.id
     );
     let reason = Reason::new(ReasonKind::Refused, shortened(text));
     if failure.may_suppress && is_for_good(failure.status) {

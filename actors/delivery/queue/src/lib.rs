@@ -7,7 +7,9 @@
 //! | [`scheduler`] | starts a remote queue for each domain with due mail |
 //! | [`remote`] | the queue of one domain or webhook, its deliveries, and the connection pool |
 //! | `schedule`, `attempt`, `bounce` | for both queues: retry times, failures and crashes, DSNs |
+//! | [`scheduled`] | whether mail that was to be sent later may still leave |
 //! | `late_bounce` | failures that another server reports after it has taken a message |
+//! | `secret_links` | keeps links that other servers quote out of trails, logs and events |
 //! | [`moderation`] | posts that wait for a moderator of a mailing list |
 //! | [`reports`] | daily TLS and DMARC reports |
 //! | [`admin`] | `queue list`, `queue why`, `trace` and other operations |
@@ -22,7 +24,9 @@ pub mod moderation;
 pub mod remote;
 pub mod reports;
 mod schedule;
+pub mod scheduled;
 pub mod scheduler;
+mod secret_links;
 
 #[doc(hidden)]
 pub use self::compat::{events, webhooks};

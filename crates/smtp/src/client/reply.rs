@@ -39,6 +39,15 @@ impl ServerReply {
         self.lines.split('\n')
     }
 
+    /// A reply with the same code and another text, which is sanitised like that of a server.
+    #[must_use]
+    pub fn with_text(&self, text: &str) -> Self {
+        Self {
+            code: self.code,
+            lines: text.replace(is_unfit, "?").into(),
+        }
+    }
+
     /// The enhanced code at the beginning of a line, if it agrees with the reply code.
     pub fn enhanced_code(&self) -> Option<EnhancedCode> {
         let mut codes = self

@@ -34,6 +34,7 @@ use super::{
     replies::is_throttled,
     target::{Target, Unreachable},
 };
+use crate::secret_links::remove_quotations;
 
 /// Octets that are read at once. Replies are short.
 const READ_SIZE: usize = 4096;
@@ -65,6 +66,8 @@ pub(crate) struct Connection {
     pub(super) has_throttled: bool,
     /// Whether it has ended at RCPT or DATA, which may be the server's answer to one address.
     pub(super) has_failed_after_mail: bool,
+    /// Whether it has carried a message with a [secret link](crate::secret_links). Then it carries no further message.
+    pub(super) has_secret_link: bool,
 }
 
 /// Messages with equal keys can use the same connection.
@@ -218,6 +221,7 @@ impl Connection {
             failure: None,
             has_throttled: false,
             has_failed_after_mail: false,
+            has_secret_link: false,
         };
         if let Some(mechanism) = mechanism {
             connection.client.log_in_only_with(mechanism);
@@ -287,12 +291,16 @@ impl Connection {
     ) -> Vec<RecipientResult> {
         self.messages += 1;
         self.has_begun = false;
+        // From the envelope on: the server may remember the link from an earlier attempt.
+        self.has_secret_link |= text.has_secret_link;
+        let next = next.filter(|_| !self.has_secret_link);
+
         loop {
             match self.event().await {
                 ClientEvent::SendText => self.send_text(text, next, permit).await,
                 ClientEvent::Finished(results) => {
                     while !self.has_begun
-                        && let Some(event) = self.client.poll()
+                        && let Some(event) = self.poll()
                     {
                         self.note_failure(&event);
                     }
@@ -384,7 +392,7 @@ impl Connection {
     async fn event(&mut self) -> ClientEvent {
         loop {
             self.flush().await;
-            if let Some(event) = self.client.poll() {
+            if let Some(event) = self.poll() {
                 return event;
             }
             if self.client.has_ended() {
@@ -392,6 +400,13 @@ impl Connection {
             }
             self.receive(self.limit()).await;
         }
+    }
+
+    /// The next event, if there is one. Every reply of the server passes here before it is judged or recorded.
+    fn poll(&mut self) -> Option<ClientEvent> {
+        let mut event = self.client.poll()?;
+        remove_quotations(&mut event, self.has_secret_link);
+        Some(event)
     }
 
     fn limit(&self) -> Instant {
@@ -479,6 +494,7 @@ pub(super) struct MessageText<'m> {
     /// The first chunk, which is read only once.
     pub(super) first: &'m OnceLock<Bytes>,
     pub(super) conversion: Option<ConversionTarget>,
+    pub(super) has_secret_link: bool,
 }
 
 impl MessageText<'_> {

@@ -268,6 +268,11 @@ impl ConnectionPool {
     }
 }
 
+/// Whether a connection must carry no further message, even if the server would take one.
+const fn is_used_up(connection: &Connection) -> bool {
+    connection.messages >= MAX_MESSAGES || connection.has_secret_link
+}
+
 impl Lease {
     /// Keeps the connection for others, if it can be used again.
     pub(super) async fn end(self) {
@@ -278,7 +283,7 @@ impl Lease {
         if !connection.is_open() {
             return;
         }
-        if connection.messages >= MAX_MESSAGES {
+        if is_used_up(&connection) {
             return connection.quit().await;
         }
         permit.site.keep_idle(*connection);
@@ -286,7 +291,7 @@ impl Lease {
 
     /// Whether it can carry another message.
     pub(super) fn is_usable(&self) -> bool {
-        self.connection.has_begun || (self.connection.is_open() && self.connection.messages < MAX_MESSAGES)
+        self.connection.has_begun || (self.connection.is_open() && !is_used_up(&self.connection))
     }
 
     /// Whether it can carry two more messages.

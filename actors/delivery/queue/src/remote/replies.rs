@@ -92,6 +92,12 @@ const KNOWN: &[(Phases, &str, &str, Meaning)] = &[
     (All, "554 ", "is not authorized to perform", Wait),
 ];
 
+/// With one of these a refusal concerns the sender. Many servers keep such a refusal back until RCPT.
+const ABOUT_SENDER: [&str; 2] = ["sender address", "sender verif"];
+
+/// Words that decide nothing, but tell an administrator the usual causes of a refusal.
+const USUAL_CAUSES: [&str; 5] = ["greylisted", "user unknown", "mailbox full", "over quota", "spam"];
+
 /// Judges a refusal. `is_for_one` tells that a reply to DATA or to the message concerns a single recipient.
 pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -> Judgement {
     let text = plain_text(reply);
@@ -117,8 +123,7 @@ pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -
 
     // A recipient must not be blamed for the sender, or for another recipient.
     if is_for_good(judgement.status) {
-        // Many servers keep their refusal of the sender back until RCPT.
-        if !FromRecipient.include(phase) || text.contains("sender address") || text.contains("sender verif") {
+        if !FromRecipient.include(phase) || ABOUT_SENDER.iter().any(|words| text.contains(words)) {
             judgement.status = EnhancedCode::new(5, 1, 7);
         } else if phase != ClientPhase::Recipient && !is_for_one {
             judgement.status = EnhancedCode::new(5, 0, 0);
@@ -135,12 +140,41 @@ pub(super) fn is_throttled(phase: ClientPhase, reply: &ServerReply) -> bool {
 /// Whether a refusal may be due to earlier messages on its connection: the server has lost track of the transaction, or takes
 /// only so many messages in a session.
 pub(super) fn may_concern_connection(phase: ClientPhase, reply: &ServerReply) -> bool {
-    let text = plain_text(reply);
+    phase == ClientPhase::Mail || reply.code == 503 || is_session_limit(&plain_text(reply))
+}
+
+fn is_session_limit(text: &str) -> bool {
     let is_limit = ["too many", "limit", "maximum"]
         .iter()
-        .any(|word| text.contains(word))
-        && (text.contains("session") || text.contains("connection"));
-    phase == ClientPhase::Mail || reply.code == 503 || is_limit
+        .any(|word| text.contains(word));
+    is_limit && (text.contains("session") || text.contains("connection"))
+}
+
+/// Phrases that can stand for the text of a refusal: with its codes, they are judged like the whole reply.
+pub(crate) fn known_words(reply: &ServerReply) -> Vec<&'static str> {
+    if reply.is_positive() {
+        return Vec::new();
+    }
+    let text = plain_text(reply);
+
+    let mut found = Vec::new();
+    for (_, beginning, words, _) in KNOWN {
+        if !words.is_empty() && text.starts_with(beginning) && text.contains(words) {
+            found.push(*words);
+        }
+    }
+    for words in ABOUT_SENDER.into_iter().chain(USUAL_CAUSES) {
+        if text.contains(words) {
+            found.push(words);
+        }
+    }
+    if is_session_limit(&text) {
+        found.push("session limit");
+    }
+    if super::blocks::is_block(&reply.to_string()) {
+        found.push("banned sending IP");
+    }
+    found
 }
 
 /// What a reply means by the standards.

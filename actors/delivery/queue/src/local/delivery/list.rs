@@ -30,6 +30,7 @@ use super::{AttemptError, AttemptResult, DeliveryAttempt, State};
 use crate::{
     attempt::{Failure, NO_SUCH_ADDRESS, shortened},
     moderation::{AWAITS_MODERATOR, notice},
+    secret_links::MODERATOR_LINK,
 };
 
 /// A member is suspended when so many different posts have bounced within [`BOUNCE_MEMORY`].
@@ -264,6 +265,11 @@ impl State {
             .list_signer(list)?
             .token(TokenPurpose::Moderate(held.id()), 0, 0);
         let link = list.link(&attempt.config, &format!("{token}/{held}"));
+        spooled.arrival.verdicts = vec![format!("report-on={held}")];
+        if link.is_some() {
+            spooled.arrival.verdicts.push(MODERATOR_LINK.to_owned());
+        }
+
         let (before, after) = notice(&attempt.config, list, (id, at), (held, why), link);
         let mut signer = AuthorSigner::new(node, &self.args.directory, Some(&list.address)).await?;
         let written = self.rewrite(attempt, id.id().into(), before.as_bytes(), 0, |it| {
@@ -273,7 +279,6 @@ impl State {
         signer.feed(after.as_bytes());
         writer.push(after.as_bytes()).await?;
         spooled.signatures = signer.finish(at)?.unwrap_or_default();
-        spooled.arrival.verdicts = vec![format!("report-on={held}")];
         Ok(Some(Accept::generated(spooled, writer.seal(), &self.path)))
     }
 

@@ -26,7 +26,7 @@ use store::{
 use supervision::ActorError;
 
 use super::{Delivery, Outcome, detours::may_use_fallback};
-use crate::{attempt::Failure, remote::routing, schedule::must_wait};
+use crate::{attempt::Failure, remote::routing, schedule::must_wait, secret_links::has_secret_link};
 
 /// Recipients of one transaction. RFC 5321 §4.5.3.1.8 asks servers to take 100, but Amazon SES refuses a message with more than 50.
 const MAX_TRANSACTION: usize = 50;
@@ -42,6 +42,8 @@ pub(super) struct DueMail {
     /// The sender whose route it takes.
     pub(super) route_sender: ReversePath,
     pub(super) may_use_fallback: bool,
+    /// Whether the replies of other servers are recorded without their text.
+    pub(super) has_secret_link: bool,
     pub(super) blob: BlobRef,
     /// The first chunk of the text, once it was read.
     pub(super) text: OnceLock<Bytes>,
@@ -195,6 +197,8 @@ impl DueMail {
             return_path: routing::return_path(&message, &route),
             route_sender: ReversePath::Null,
             may_use_fallback: false,
+            has_secret_link: !matches!(route, Route::Webhook(_))
+                && has_secret_link(view, tenant, id, &message),
             blob,
             text: text.map_or_else(OnceLock::new, OnceLock::from),
             seven_bit: OnceLock::new(),

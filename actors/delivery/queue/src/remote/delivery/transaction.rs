@@ -235,6 +235,7 @@ impl Delivery {
             blob: &mail.blob,
             fields: mail.fields.lock().clone(),
             first: &mail.text,
+            has_secret_link: mail.has_secret_link,
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use config::{Feature, WebhookUrl};
 use directory::DirectorySnapshot;
+use memchr::memmem;
 use message::{
     dsn::EnhancedCode,
     field::{split_field, split_header},
@@ -24,8 +25,9 @@ use store::{
     record::{
         event::{Event, EventData},
         reason::{Reason, ReasonKind},
+        recovery::LINK_PROTOCOL,
         spool::{RecipientNumber, Route},
-        trail::Settlement,
+        trail::{Settlement, TrailEvent},
         webhook::{Webhook, WebhookAttempt, WebhookRoute},
     },
     store::Store,
@@ -37,6 +39,7 @@ use super::{Delivery, DueMail, Outcome};
 use crate::{
     attempt::{Failure, shortened},
     schedule::{LONGEST_RETRY, with_jitter},
+    secret_links::quotes_link,
 };
 
 /// Octets of the body of a request.
@@ -54,10 +57,13 @@ fn has_recovery_link(
     tenant: message::TenantId,
     id: message::MessageId,
 ) -> Result<bool, Problem> {
-    use store::record::{recovery::LINK_PROTOCOL, trail::TrailEvent};
-
     let event = store::read::trail::accepted(&store.snapshot(), tenant, id)?.map(|step| step.event);
     Ok(matches!(event, Some(TrailEvent::Accepted { arrival, .. }) if arrival.protocol == LINK_PROTOCOL))
+}
+
+/// Whether a message has the Message-ID of one with a recovery link, as a bounce or an automatic reply does that may quote the link.
+fn names_recovery_mail(beginning: &[u8]) -> bool {
+    memmem::find(beginning, format!("<{LINK_PROTOCOL}.").as_bytes()).is_some()
 }
 
 impl Delivery {
@@ -201,8 +207,11 @@ impl Delivery {
                 let mut beginning = store.blob_chunk(tenant, blob, 0)?;
                 beginning.truncate(PREVIEW_SOURCE_OCTETS as usize);
                 facts.subject = Some(subject(&beginning));
-                if has_text && !has_recovery_link(store, tenant, facts.message)? {
-                    facts.text = Some(first_words(&beginning, MAX_TEXT));
+                if has_text
+                    && !has_recovery_link(store, tenant, facts.message)?
+                    && !names_recovery_mail(&beginning)
+                {
+                    facts.text = Some(first_words(&beginning, MAX_TEXT)).filter(|text| !quotes_link(text));
                 }
             }
             Ok(event)

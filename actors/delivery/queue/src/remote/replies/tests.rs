@@ -1,6 +1,7 @@
 use smtp::client::ReplyReader;
 
 use super::*;
+use crate::{remote::blocks::is_block, secret_links::without_text};
 
 /// The phase, what follows, and the reply, whose lines are separated by `|`. SHARED is the end of a message to several recipients.
 const REPLIES: &str = "
@@ -14,6 +15,7 @@ RCPT wait 552 Too many recipients
 RCPT wait 552 5.5.3 Too many recipients
 RCPT bounce 552 5.3.4 Message size exceeds fixed limit
 RCPT bounce 550 5.7.1 no
+RCPT bounce 550 Too many messages in this session
 RCPT bounce 550 5.1.1 <a@example.org>: Sender address rejected: User unknown
 RCPT suppress 550 5.1.1 <b@example.net>: Recipient address rejected: User unknown
 END throttle 451 4.7.1 too much
@@ -90,8 +92,9 @@ fn replies_are_judged_by_their_phase_codes_and_text() {
         };
         let reply = reply.replace('|', "\r\n") + "\r\n";
         let (_, reply) = ReplyReader::default().receive(reply.as_bytes()).unwrap();
+        let reply = reply.unwrap();
 
-        let judgement = judge(phase, &reply.unwrap(), name == "END");
+        let judgement = judge(phase, &reply, name == "END");
         let found = match (judgement.status.class, judgement.is_throttled) {
             (4, true) => "throttle",
             (4, false) => "wait",
@@ -100,5 +103,19 @@ fn replies_are_judged_by_their_phase_codes_and_text() {
             _ => panic!("{line}: {judgement:?}"),
         };
         assert_eq!(found, expected, "{line}");
+
+        // A reply to mail with a secret link loses its text, but not its meaning.
+        let short = without_text(&reply);
+        assert_eq!(judge(phase, &short, name == "END"), judgement, "{line}");
+        assert_eq!(
+            is_block(&short.to_string()),
+            is_block(&reply.to_string()),
+            "{line}"
+        );
+        assert_eq!(
+            may_concern_connection(phase, &short),
+            may_concern_connection(phase, &reply),
+            "{line}"
+        );
     }
 }
