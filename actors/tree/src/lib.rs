@@ -268,7 +268,8 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
     let checks = RoutineChecks::default();
     let groupware = listeners::groupware(parts, &shared);
     let push = permanent::<dav_server::PushSender>("dav_push", (groupware.clone(), pool.clone()));
-    let outbox_timer = permanent::<jmap_submission::OutboxTimer>("outbox_timer", parts.node.clone());
+    let timer_args = (parts.node.clone(), groupware.directory.clone());
+    let outbox_timer = permanent::<jmap_submission::SubmissionTimer>("outbox_timer", timer_args);
     let mail = listeners::mail_service(parts, &shared);
     let protocols = WebProtocols::new(parts, &shared, &mail, &groupware, &pool, event_streams.clone());
     let services = protocols

@@ -2,28 +2,21 @@
 
 use std::{fmt, sync::Arc};
 
-use directory::Directory;
 use message::{
     dsn::{Diagnosis, EnhancedCode},
-    id::{AccountId, MessageId, TenantId},
+    id::{MessageId, TenantId},
     time::Timestamp,
 };
 use operation_schema::Problem;
 use runtime::node::Node;
 use store::{
     command::Settle,
-    read::{
-        directory::account as read_account,
-        spool::{self, SpoolView},
-        tenant::plan as read_plan,
-    },
+    read::spool::{self, SpoolView},
     record::{
         reason::{Reason, ReasonKind},
-        spool::{MAX_FACT_OCTETS, RecipientNumber, SpoolMessage},
+        spool::{MAX_FACT_OCTETS, RecipientNumber},
         trail::Settlement,
     },
-    store::Store,
-    view::View,
 };
 use supervision::{Context, CrashReport, Subject};
 use telemetry::{
@@ -150,48 +143,6 @@ impl Crashes {
             why: Reason::new(ReasonKind::Crashed, shortened(why)),
         }
     }
-}
-
-/// Holds mail that was to be sent later if its sender is suspended or deleted now. Whoever had the password may have scheduled it, so
-/// it does not leave by itself when the account is resumed.
-pub(crate) async fn hold_of_scheduled(
-    node: &Node,
-    directory: &Directory,
-    tenant: TenantId,
-    message: &SpoolMessage,
-) -> Option<Result<Settlement, Failure>> {
-    // Each attempt begins here, and its later steps also ask the directory about the sender.
-    if let Err(error) = directory.look_up_account(tenant, message.login?).await {
-        return Some(Err(Failure::local_error(error)));
-    }
-
-    let sender = message.login.filter(|_| message.options.hold.is_some())?;
-    let known_tenant = directory.snapshot().tenant(sender);
-    if known_tenant.is_some() && !directory.is_suspended(sender) {
-        return None;
-    }
-
-    // The directory follows the store. It may not know a new account yet, or that the resumption of one has released this message.
-    let tenant = known_tenant.unwrap_or(tenant);
-    let read = move |store: &Store| loss_of_access(&store.snapshot(), tenant, sender);
-    let what = match Box::pin(node.try_read(read)).await {
-        Ok(what) => what?,
-        Err(why) => return Some(Err(Failure::local_error(why))),
-    };
-
-    let why = format!("it was to be sent later, and its sender was {what} meanwhile");
-    let why = Reason::new(ReasonKind::Operator, why);
-    Some(Ok(Settlement::Held { why }))
-}
-
-/// Says whether an account is suspended or deleted. Blocks.
-fn loss_of_access(view: &View, tenant: TenantId, id: AccountId) -> Result<Option<&'static str>, Problem> {
-    let Some(account) = read_account(view, tenant, id)? else {
-        return Ok(Some("deleted"));
-    };
-
-    let is_suspended = account.suspended.is_some() || !read_plan(view, tenant)?.status().allows_login();
-    Ok(is_suspended.then_some("suspended"))
 }
 
 pub(crate) fn discarded() -> Settlement {

@@ -3,10 +3,15 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use directory::{DirectorySnapshot, Routes, WOULD_VOUCH, has_unproven_author};
+use directory::{
+    DirectorySnapshot, Routes, WOULD_VOUCH,
+    credentials::{CredentialSource, made, provenance},
+    has_unproven_author,
+};
 use dkim::MessageSigner;
 use message::{
-    BodyKind, CommandId, DomainName, EmailAddress, MessageId, ReversePath, Timestamp, envelope::Notify,
+    AccountId, BodyKind, CommandId, DomainName, EmailAddress, MessageId, ReversePath, Timestamp,
+    envelope::Notify,
 };
 use operation_schema::Problem;
 use sender_checks::Findings;
@@ -71,6 +76,13 @@ impl SmtpSession {
             Checked::Passed(checked) => *checked,
             Checked::Refused(reply) => return Ok(reply),
         };
+        let maker_record = match spooled.arrival.login.filter(|_| spooled.options.hold.is_some()) {
+            Some(sender) => match Box::pin(self.record_maker(sender, &spooled)).await {
+                Ok(record) => record,
+                Err(reply) => return Ok(reply),
+            },
+            None => None,
+        };
         let mut extra = extra_commands.map(|make| make(&mut spooled));
         let holds = if spooled.arrival.login.is_some() {
             match Box::pin(self.hold_new_recipients(&mut spooled, &actor)).await {
@@ -85,10 +97,11 @@ impl SmtpSession {
                 &actor,
             )
         };
-        if !holds.is_empty() || !mask_records.is_empty() {
+        if !holds.is_empty() || !mask_records.is_empty() || maker_record.is_some() {
             let (_, commands) = extra.get_or_insert_with(|| (self.parts.node.ids.id(), Vec::new()));
             commands.extend(holds);
             commands.extend(mask_records);
+            commands.extend(maker_record);
         }
 
         let message = spooled.message;
@@ -130,6 +143,26 @@ impl SmtpSession {
         }
         tracing::error!(target: "angarium::smtp", %message, %why, "a message was not accepted");
         Ok(table::LOCAL_ERROR)
+    }
+
+    /// The command that records which credential has scheduled a message. A relay presents none.
+    async fn record_maker(&self, sender: AccountId, spooled: &Spooled) -> Result<Option<Command>, SmtpReply> {
+        let credential = if self.parts.local_user.is_some() {
+            Some(self.directory().credential_of(sender, CredentialSource::Local))
+        } else {
+            let direct = self.direct_credential.as_deref().cloned();
+            direct.or_else(|| self.connection.credential())
+        };
+        let Some(credential) = credential else {
+            return Ok(None);
+        };
+
+        let name = made::scheduled_mail(sender, spooled.message);
+        let record = provenance::record(&self.parts.node, spooled.tenant, &name, credential, None).await;
+        record.map_err(|error| {
+            tracing::error!(target: "angarium::smtp", message = %spooled.message, %error, "cannot record who has scheduled a message");
+            table::LOCAL_ERROR
+        })
     }
 
     /// Ends the text of the message and checks it. Nothing is accepted yet.

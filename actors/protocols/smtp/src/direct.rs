@@ -10,6 +10,7 @@ use auth::Login;
 use bytes::Bytes;
 use config::{Config, Protocol};
 use connection::{ConnectionState, Session};
+use directory::credentials::CredentialRef;
 use message::{EmailAddress, MessageId, ReversePath};
 use smtp::reply::table;
 use store::command::Spooled;
@@ -144,12 +145,27 @@ impl DirectMail {
     /// # Errors
     /// The outer one is an error of this server.
     pub async fn send_with(
+        self,
+        parts: Parts,
+        settings: &Settings,
+        extra_commands: Option<ExtraCommands>,
+    ) -> Result<Result<MessageId, Refused>, ActorError> {
+        self.send_by(None, parts, settings, extra_commands).await
+    }
+
+    /// The same for a client with a credential. A message that is to be sent later leaves only if that credential still holds.
+    ///
+    /// # Errors
+    /// The outer one is an error of this server.
+    pub async fn send_by(
         mut self,
+        credential: Option<CredentialRef>,
         parts: Parts,
         settings: &Settings,
         extra_commands: Option<ExtraCommands>,
     ) -> Result<Result<MessageId, Refused>, ActorError> {
         let mut session = self.start(parts);
+        session.direct_credential = credential.map(Box::new);
         if let Err(refused) = self.transfer(&mut session, settings).await {
             return Ok(Err(refused));
         }

@@ -55,9 +55,10 @@ use tokio::{
 };
 
 use crate::{
-    attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded, hold_of_scheduled},
+    attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded},
     late_bounce, local,
     schedule::must_wait,
+    scheduled::{self, AttemptedMail},
 };
 
 pub use invitation::CalendarLocks;
@@ -343,7 +344,13 @@ impl State {
         let args = &self.args;
         let message = &attempt.spool.message;
 
-        if let Some(hold) = hold_of_scheduled(&args.node, &args.directory, args.tenant, message).await {
+        let attempted = AttemptedMail {
+            tenant: args.tenant,
+            id: attempt.recipient.message,
+            message,
+            recipients: vec![attempt.recipient.number],
+        };
+        if let Some(hold) = scheduled::hold(&args.node, &args.directory, attempted).await {
             return Ok(self.settle(attempt, hold?, None));
         }
         if attempt.crashes.count >= MAX_CRASHES {

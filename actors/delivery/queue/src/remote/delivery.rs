@@ -46,8 +46,9 @@ use super::{
     target::{NextHop, RouteFacts, Unreachable},
 };
 use crate::{
-    attempt::{Crashes, Failure, discarded, hold_of_scheduled},
+    attempt::{Crashes, Failure, discarded},
     late_bounce,
+    scheduled::{self, AttemptedMail},
 };
 
 /// A message on which deliveries have crashed so often is held for an administrator.
@@ -223,6 +224,15 @@ impl Delivery {
         Ok(summary)
     }
 
+    fn attempted<'m>(&self, mail: &'m DueMail) -> AttemptedMail<'m> {
+        AttemptedMail {
+            tenant: self.tenant,
+            id: mail.id,
+            message: &mail.message,
+            recipients: mail.recipients.iter().map(|(number, _)| *number).collect(),
+        }
+    }
+
     /// Tries to deliver a message. The envelope of `next` may be pipelined behind it.
     async fn attempt(&self, mail: &DueMail, next: Option<&DueMail>, progress: &mut Progress) -> Attempted {
         let started = Instant::now();
@@ -238,8 +248,7 @@ impl Delivery {
                 () = self.draining_for(WEBHOOK_GRACE) => return Attempted::Stopped,
             }
         } else if !matches!(mail.recipients.first(), Some((_, it)) if matches!(it.route, Route::Archive(_)))
-            && let Some(hold) =
-                hold_of_scheduled(&self.node, &self.directory, self.tenant, &mail.message).await
+            && let Some(hold) = scheduled::hold(&self.node, &self.directory, self.attempted(mail)).await
         {
             mail.for_all(hold)
         } else if let Some(pause) = &self.pause {

@@ -163,7 +163,7 @@ fn sent_mailbox(view: &View, tenant: TenantId, group: AccountId) -> Result<Mailb
 }
 
 /// Where an account has an email. The timer has no index of emails, so this reads the ends of the mailboxes, Sent first.
-fn find_recent(
+pub(crate) fn find_recent(
     view: &View,
     tenant: TenantId,
     account: AccountId,

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use ::directory::Directory;
 use message::{
     AccountId, MailboxId, TenantId, Timestamp,
     id::Id,
@@ -34,7 +35,10 @@ use store::{
 use supervision::{Actor, ActorError, Context, boxed, catching};
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::team_copy;
+use crate::{
+    returning::{Verdict, return_if_stopped},
+    team_copy,
+};
 
 /// How long a submission is kept after it was sent.
 const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
@@ -48,30 +52,56 @@ const PARALLEL: usize = 64;
 type TenantAccount = (TenantId, AccountId);
 
 /// The actor. Its only message says why its task has ended.
-pub struct OutboxTimer;
+pub struct SubmissionTimer;
 
-impl Actor for OutboxTimer {
+impl Actor for SubmissionTimer {
     const CLASS: &'static str = "outbox_timer";
     type Msg = String;
-    type Args = Node;
+    type Args = (Node, Directory);
     type State = JoinSet<()>;
 
-    async fn pre_start(ctx: &Context<String>, node: Node) -> Result<JoinSet<()>, ActorError> {
-        let (mut task, actor, changes) = (JoinSet::new(), ctx.address(), node.store.changes());
-        task.spawn(boxed(async move {
-            if let Err(why) = catching(pin!(Agenda::default().run(node, changes)))
-                .await
-                .flatten()
-            {
-                let _ = actor.cast(why);
-            }
-        }));
-        Ok(task)
+    async fn pre_start(
+        ctx: &Context<String>,
+        (node, directory): Self::Args,
+    ) -> Result<JoinSet<()>, ActorError> {
+        Ok(start(ctx, node, Some(directory)))
     }
 
     async fn handle(_: &Context<String>, why: String, _: &mut JoinSet<()>) -> Result<(), ActorError> {
         Err(ActorError::because(why))
     }
+}
+
+/// A [`SubmissionTimer`] without a directory. It returns no mail to Drafts, so the queue holds all that must not leave.
+pub struct OutboxTimer;
+
+impl Actor for OutboxTimer {
+    const CLASS: &'static str = SubmissionTimer::CLASS;
+    type Msg = String;
+    type Args = Node;
+    type State = JoinSet<()>;
+
+    async fn pre_start(ctx: &Context<String>, node: Node) -> Result<JoinSet<()>, ActorError> {
+        Ok(start(ctx, node, None))
+    }
+
+    async fn handle(_: &Context<String>, why: String, _: &mut JoinSet<()>) -> Result<(), ActorError> {
+        Err(ActorError::because(why))
+    }
+}
+
+fn start(ctx: &Context<String>, node: Node, directory: Option<Directory>) -> JoinSet<()> {
+    let actor = ctx.address();
+    let changes = node.store.changes();
+
+    let mut task = JoinSet::new();
+    task.spawn(boxed(async move {
+        let running = pin!(Agenda::default().run(node, directory, changes));
+        if let Err(why) = catching(running).await.flatten() {
+            let _ = actor.cast(why);
+        }
+    }));
+    task
 }
 
 /// What an account waits for.
@@ -104,7 +134,12 @@ struct Agenda {
 }
 
 impl Agenda {
-    async fn run(mut self, node: Node, mut changes: Changes) -> Result<(), String> {
+    async fn run(
+        mut self,
+        node: Node,
+        directory: Option<Directory>,
+        mut changes: Changes,
+    ) -> Result<(), String> {
         let (mut tasks, mut has_missed) = (JoinSet::new(), true);
         loop {
             if has_missed {
@@ -130,7 +165,7 @@ impl Agenda {
             for owner in Vec::from_iter(next.copied()) {
                 self.ready.remove(&owner);
                 self.running.insert(owner);
-                tasks.spawn(boxed(advance(node.clone(), owner)));
+                tasks.spawn(boxed(advance(node.clone(), directory.clone(), owner)));
             }
             let wait = self
                 .by_time
@@ -182,7 +217,11 @@ impl Agenda {
 }
 
 /// Does what is due for an account. Each change makes it ready again.
-async fn advance(node: Node, owner @ (tenant, account): TenantAccount) -> (TenantAccount, Awaited) {
+async fn advance(
+    node: Node,
+    directory: Option<Directory>,
+    owner @ (tenant, account): TenantAccount,
+) -> (TenantAccount, Awaited) {
     let now = node.clock.timestamp();
     let planned = node
         .try_read(move |store| plan(&store.snapshot(), owner, now))
@@ -198,6 +237,21 @@ async fn advance(node: Node, owner @ (tenant, account): TenantAccount) -> (Tenan
         })))
     };
     for change in changes {
+        if let (OutboxChange::Release(message, _), Some(directory)) = (&change, &directory) {
+            match return_if_stopped(&node, directory, owner, *message).await {
+                Ok(Verdict::Release) => {}
+                Ok(Verdict::Returned) => {
+                    team_copy::update(&node, tenant, account, *message).await;
+                    continue;
+                }
+                Err(error) => {
+                    tracing::warn!(target: "angarium::queue", %account, %message, %error, "cannot check scheduled mail; trying again");
+                    has_failed = true;
+                    continue;
+                }
+            }
+        }
+
         let answer = match (propose(change.clone()).await, &change) {
             // The mailbox cannot take the email, but the message must still be sent.
             (Err(ProposeError::Rejected(_)), OutboxChange::Release(message, Some(_))) => {

@@ -336,8 +336,12 @@ async fn submit(
         (own.admin().ids.id(), commands.collect())
     });
     let parts = (call.context().mail.submission)(call.config());
+    let settings = call.admin().running()?.settings();
+    let credential = call
+        .credential()
+        .ok_or_else(|| Problem::unauthorized("the login has ended"))?;
     if let Err(refused) = mail
-        .send_with(parts, &call.admin().running()?.settings(), Some(extra_commands))
+        .send_by(Some(credential), parts, &settings, Some(extra_commands))
         .await?
     {
         // The same request may have won on another node.

@@ -1,0 +1,71 @@
+//! The names of the [provenance](super::provenance) records of scheduled mail and of public links.
+//!
+//! Both end in many ways, some of them inside commands of the store. So nothing removes their records directly: the sweeper asks
+//! [`is_orphan`]. The name of a link's record depends on the link's secret, so a record that is left never applies to a later link.
+
+use message::{AccountId, MessageId, TenantId, mailbox::Uid};
+use store::{
+    key::mailbox::MailboxKey,
+    read::{collection, spool},
+    view::View,
+};
+
+use super::{Fingerprint, provenance::provenance_name};
+
+const SCHEDULED_MAIL: &str = "mail";
+const COLLECTION_LINK: &str = "collection-link";
+const FILE_LINK: &str = "file-link";
+
+/// For a message in the spool that its sender wants to be sent later.
+#[must_use]
+pub fn scheduled_mail(sender: AccountId, message: MessageId) -> String {
+    provenance_name(sender, SCHEDULED_MAIL, message)
+}
+
+/// For the public link of a collection.
+#[must_use]
+pub fn collection_link(key: MailboxKey, secret: &[u8]) -> String {
+    let id = format!("{}/{}", key.mailbox, Fingerprint::of(secret));
+    provenance_name(key.account, COLLECTION_LINK, id)
+}
+
+/// For the public link of a file. `property` is the stored property with the secret.
+#[must_use]
+pub fn file_link(key: MailboxKey, file: Uid, property: &str) -> String {
+    let fingerprint = Fingerprint::of(property.as_bytes());
+    let id = format!("{}/{}/{fingerprint}", key.mailbox, file.get());
+    provenance_name(key.account, FILE_LINK, id)
+}
+
+/// Whether a record has one of these names, and its mail or link is certainly gone. Blocks.
+#[must_use]
+pub fn is_orphan(view: &View, tenant: TenantId, name: &str) -> bool {
+    thing_exists(view, tenant, name) == Some(false)
+}
+
+/// `None` if the name is of another kind, or the store cannot be read.
+fn thing_exists(view: &View, tenant: TenantId, name: &str) -> Option<bool> {
+    let key = |owner: &str, id: &str| Some(MailboxKey::new(tenant, owner.parse().ok()?, id.parse().ok()?));
+
+    match Vec::from_iter(name.split('/'))[..] {
+        [_, SCHEDULED_MAIL, message] => {
+            let spooled = spool::message(view, tenant, message.parse().ok()?).ok()?;
+            Some(spooled.is_some())
+        }
+        [owner, COLLECTION_LINK, id, _] => {
+            let key = key(owner, id)?;
+            let secret = collection::collection(view, key)
+                .ok()?
+                .and_then(|(row, _)| row.link);
+            Some(secret.is_some_and(|secret| collection_link(key, &secret) == name))
+        }
+        [owner, FILE_LINK, id, file, _] => {
+            let key = key(owner, id)?;
+            let file = Uid::new(file.parse().ok()?);
+            let item = collection::item(view, key, file).ok()?;
+            let mut properties = item.iter().flat_map(|item| item.properties.values());
+            Some(properties.any(|property| file_link(key, file, property) == name))
+        }
+        _ => None,
+    }
+}
