@@ -6,17 +6,21 @@ import { refresh } from '../shared/live';
 import { saveAs } from '../shared/parts';
 import { toast } from '../shared/toast';
 
+/** Imports and downloads stop with their token, and an import may take 12 hours. */
+export const LONG_TRANSFER = '12h';
+
 /** The token has the role of the user, because that of a suspended account would be refused. */
 interface Grant {
   name: string;
   scope: string[];
+  expires?: string;
 }
 
 /** Requests an address below `API`, and deletes the token again. `tenant` is the path below which the token is made. */
 async function withToken(address: string, options: RequestInit, grant: Grant, tenant = ''): Promise<Blob> {
   const { id, token } = await request<Required<Answer<'token_add'>>>('POST', `${tenant}/tokens`, {
-    ...grant,
     expires: '1h',
+    ...grant,
   });
 
   try {
@@ -41,11 +45,12 @@ export async function changeWithToken<K extends Operation = 'undo'>(
   method: string,
   address: string,
   values: object = {},
+  expires = '1h',
 ): Promise<Required<Answer<K>>> {
   const { reason, ...body } = values as { reason?: string };
 
   // What can forward mail needs all three scopes.
-  const grant = { name: 'console', scope: ['mail:read', 'mail:write', 'mail:send'] };
+  const grant = { name: 'console', scope: ['mail:read', 'mail:write', 'mail:send'], expires };
   const content = await withToken(withQuery(address, { reason }), { method, body: JSON.stringify(body) }, grant);
 
   const answer = JSON.parse(await content.text()) as Changed;
@@ -55,6 +60,7 @@ export async function changeWithToken<K extends Operation = 'undo'>(
 
 export async function exportAccount({ account, reason }: Texts, tenant = ''): Promise<void> {
   const address = withQuery(path`/accounts/${account}/export.zip`, { reason });
-  const archive = await withToken(address, {}, { name: 'export', scope: ['mail:read', 'accounts:read'] }, tenant);
+  const grant = { name: 'export', scope: ['mail:read', 'accounts:read'], expires: LONG_TRANSFER };
+  const archive = await withToken(address, {}, grant, tenant);
   saveAs(archive, `${account}.zip`);
 }

@@ -5,7 +5,7 @@ import { ask } from '../../shared/dialog';
 import type { Field, Texts } from '../../shared/form';
 import { capital, plural } from '../../shared/format';
 import { Section } from '../../shared/parts';
-import { changeWithToken, readWithToken } from '../mail-access';
+import { changeWithToken, LONG_TRANSFER, readWithToken } from '../mail-access';
 import { evenIfPartial, showCopied, showReport } from '../report';
 import { type Account, pathOf } from './account';
 
@@ -131,7 +131,7 @@ function importForms(at: string): ActionProps[] {
 
   async function importCollections(values: Texts): Promise<void> {
     const { imported, refused, reasons, notes } = await evenIfPartial(
-      changeWithToken<'collection_import_dav'>('POST', `${at}/dav-import`, values),
+      changeWithToken<'collection_import_dav'>('POST', `${at}/dav-import`, values, LONG_TRANSFER),
     );
     showReport(`${plural(imported, 'item')} imported, ${refused} refused`, [...reasons, ...notes]);
   }
@@ -141,7 +141,7 @@ function importForms(at: string): ActionProps[] {
       label: 'Import mail',
       text,
       fields: [{ name: 'host', label: 'IMAP server', attributes: { placeholder: 'imap.example.net' } }, ...LOGIN],
-      run: (values) => showCopied(changeWithToken<'mail_import'>('POST', `${at}/imap-import`, values)),
+      run: (values) => showCopied(changeWithToken<'mail_import'>('POST', `${at}/imap-import`, values, LONG_TRANSFER)),
     },
     {
       label: 'Import calendars and contacts',

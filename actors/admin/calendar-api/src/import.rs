@@ -10,6 +10,7 @@ use std::{fs::File, io::Read as _};
 
 use bytes::Bytes;
 use contact_csv::DateOrder;
+use directory::credentials::{Purpose, long_requests::RequestCredential};
 use futures_util::future::BoxFuture;
 use message::EmailAddress;
 use operation_schema::{Exit, Problem, Spec, command::FILE};
@@ -81,7 +82,7 @@ async fn lock(context: &AdminContext, account: &OpenAccount) -> Result<impl Send
 }
 
 impl ItemImporter {
-    /// Runs an import until it ends or the client goes away.
+    /// Runs an import until it ends, the client goes away, or its credential ends.
     pub(crate) async fn run(
         context: &AdminContext,
         call: &Call,
@@ -91,10 +92,16 @@ impl ItemImporter {
         let lock = lock(context, &account).await?;
         let mut importer = Self::new(account, ImportReport::default());
         importer.output = Some(call.output.clone());
+        let credential = RequestCredential::of_caller(context, &call.caller, Purpose::Deferred)?;
 
         let work = async move {
             let _lock = lock;
-            match (import(&mut importer).await, importer.report.imported()) {
+            let result = tokio::select! {
+                biased;
+                error = RequestCredential::until_ended(credential) => Err(error),
+                result = import(&mut importer) => result,
+            };
+            match (result, importer.report.imported()) {
                 (Ok(()), _) => Ok(importer.report),
                 (Err(why), 0) => Err(why),
                 (Err(why), count) => Err(Problem::failed(format!(

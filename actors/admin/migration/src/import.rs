@@ -11,7 +11,10 @@ mod stored;
 
 use std::fmt::Display;
 
-use directory::accounts::{FoundAccount, find};
+use directory::{
+    accounts::{FoundAccount, find},
+    credentials::{Purpose, long_requests::RequestCredential},
+};
 use imap::LineRepair;
 use message::{EmailAddress, id::AccountId};
 use operation_schema::{Problem, Spec};
@@ -44,7 +47,7 @@ pub(crate) const fn spec(name: &'static str) -> Spec {
     Spec::permanent(name, "the user must delete the messages")
 }
 
-/// Runs an import until it ends or the client goes away. A dry run does not open the source.
+/// Runs an import until it ends, the client goes away, or its credential ends. A dry run does not open the source.
 pub(crate) async fn run(
     context: &AdminContext,
     call: &Call,
@@ -96,6 +99,7 @@ where
     let node = context.node.clone();
     let output = call.output.clone();
     let is_dry_run = call.is_dry_run;
+    let credential = RequestCredential::of_caller(context, &call.caller, Purpose::Deferred)?;
 
     Ok(move || {
         let _lock = lock;
@@ -104,6 +108,7 @@ where
             let result = tokio::select! {
                 biased;
                 () = output.closed() => Err(Problem::failed("interrupted")),
+                error = RequestCredential::until_ended(credential) => Err(error),
                 result = import(&mut importer) => result,
             };
             let committed = importer.commit().await;

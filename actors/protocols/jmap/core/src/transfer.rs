@@ -2,6 +2,7 @@
 
 use std::io;
 
+use directory::credentials::{Purpose, long_requests::RequestCredential};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_listener::{
     http::{self, Request, Response},
@@ -14,7 +15,7 @@ use operation_schema::{Problem, Scope};
 use percent_encoding::percent_decode_str;
 use runtime::admin::Download;
 use serde_json::json;
-use store::blob::BlobError;
+use store::{blob::BlobError, record::directory::Protocol};
 
 use crate::{
     api::{refuse, too_many},
@@ -128,10 +129,20 @@ pub(crate) async fn download(
         Ok((blob.exact_size(), blob.next_chunk()?, blob))
     });
     let (size, first, blob) = opened.await?;
+    let credential = call
+        .credential()
+        .ok_or_else(|| Problem::unauthorized("the login has ended"))?;
+    let credential = RequestCredential::new(
+        call.admin().service()?,
+        call.admin().clock,
+        credential,
+        Purpose::Live(Protocol::Jmap),
+    );
     let rest = stream::try_unfold(blob, move |blob| {
         let call = call.clone();
         async move { call.next_chunk(blob).await }
     });
+    let content = stream::iter(first.map(Ok)).chain(rest.map_err(|why| io::Error::other(why.message)));
     let media = request
         .query()
         .find(|(name, _)| name == "type")
@@ -141,9 +152,7 @@ pub(crate) async fn download(
             .filter(|it| is_harmless(it))
             .unwrap_or_else(|| OCTET_STREAM.to_owned()),
         file_name: segments.next().filter(|name| !name.is_empty()),
-        content: stream::iter(first.map(Ok))
-            .chain(rest.map_err(|why| io::Error::other(why.message)))
-            .boxed(),
+        content: credential.guard(content.boxed()),
     });
     if let Some(size) = size {
         http::set(&mut response, CONTENT_LENGTH, &size.to_string());
