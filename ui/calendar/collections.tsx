@@ -4,6 +4,7 @@ import { API, path } from '../shared/api';
 import type { Fields } from '../shared/form';
 import { t } from '../shared/language';
 import { Copyable, Item, loaded, Panel } from '../shared/parts';
+import { PausedLink } from '../shared/paused-link';
 import { select } from '../shared/route';
 import { ofUser } from '../shared/session';
 import { importFile, importServer } from './import';
@@ -124,6 +125,7 @@ function CollectionSection({ kind, collection }: { kind: Kind; collection: Colle
         </ul>
       )}
       {link && <Copyable text={link} what={t('link')} />}
+      {collection.link_paused && <PausedLink resume={() => change('PUT', `${at}/link`)} />}
       <div class="buttons">
         {isOwn && (
           <Action

@@ -4,6 +4,7 @@ import { ask } from '../shared/dialog';
 import { withoutControls } from '../shared/format';
 import { t } from '../shared/language';
 import { Copyable, saveAs } from '../shared/parts';
+import { PausedLink } from '../shared/paused-link';
 import { focusOn } from '../shared/redraw';
 import { toast } from '../shared/toast';
 import {
@@ -19,6 +20,7 @@ import {
   publish,
   read,
   remove,
+  resumeLink,
   unpublish,
 } from './dav';
 import { endingOf, storableName, titleOf } from './names';
@@ -183,12 +185,19 @@ function showLink(entry: Entry, link: string): void {
     toast({ text: t('The link no longer works.') });
   }
 
+  async function resume(): Promise<void> {
+    await resumeLink(entry);
+    filesChanged();
+    showLink({ ...entry, isLinkPaused: false }, link);
+  }
+
   ask({
     title: t('Public link to “{name}”', about([entry])),
     text: t('Anyone who has this link can download the file, until it is moved, renamed or replaced.'),
     body: (
       <div class="file-link">
         <Copyable text={link} what={t('link')} />
+        {entry.isLinkPaused && <PausedLink resume={resume} />}
         <Action kind="bare danger" label={t('Remove link')} run={() => end().then(() => ask(null))} />
       </div>
     ),

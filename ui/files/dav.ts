@@ -22,6 +22,8 @@ export interface Entry {
   etag: string;
   /** The secret of its public link, if it has one. */
   secret: string;
+  /** Whether that link waits for a confirmation. */
+  isLinkPaused: boolean;
 }
 
 export const home = (): Path => [user.address ?? ''];
@@ -126,6 +128,7 @@ function entryOf(folder: Path, response: Element): Entry {
     modified: Date.parse(text(response, 'getlastmodified')) || 0,
     etag: text(response, 'getetag'),
     secret: text(response, 'link', OURS),
+    isLinkPaused: Boolean(text(response, 'link-paused', OURS)),
   };
 }
 
@@ -134,7 +137,7 @@ export async function list(folder: Path): Promise<Entry[]> {
   const responses = await propfind(
     folder,
     1,
-    `<resourcetype/><getcontentlength/><getcontenttype/><getlastmodified/><getetag/><link xmlns="${OURS}"/>`,
+    `<resourcetype/><getcontentlength/><getcontenttype/><getlastmodified/><getetag/><link xmlns="${OURS}"/><link-paused xmlns="${OURS}"/>`,
   );
   return responses.slice(1).map((response) => entryOf(folder, response));
 }
@@ -220,5 +223,7 @@ export async function publish(path: Path): Promise<string> {
   await patchLink(path, 'set', secret);
   return publicLink({ path, secret });
 }
+
+export const resumeLink = ({ path, secret }: Entry): Promise<void> => patchLink(path, 'set', secret);
 
 export const unpublish = (path: Path): Promise<void> => patchLink(path, 'remove');

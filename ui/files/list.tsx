@@ -82,6 +82,7 @@ function Row({ entry, mayWrite, isSearch, selection, toggle, preview }: RowProps
         </small>
       </span>
       {entry.secret && <Icon name="link" label={t('Has a public link')} />}
+      {entry.isLinkPaused && <small class="muted">{t('Link paused')}</small>}
     </>
   );
 

@@ -1,6 +1,7 @@
 //! Creating, changing, sharing and deleting collections.
 
 use data_encoding::BASE64URL_NOPAD;
+use directory::credentials::made;
 use message::id::{AccountId, MailboxId};
 use store::{
     command::{ChangeCollection, CollectionChange, Command, CreateCollection},
@@ -40,16 +41,17 @@ impl Groupware {
         let mut guest = self.guest_of(owner)?;
         let key = MailboxKey::new(guest.tenant, owner, id);
         guest.link = Some(key);
-        let collection = guest.read(move |reader| {
+        let directory = self.directory.snapshot();
+        let found = guest.read(move |reader| {
             let link = stored::collection(reader.view, key)?.and_then(|(row, _)| row.link);
             // Hashes are compared in constant time.
-            match link.is_some_and(|link| blake3::hash(&link) == blake3::hash(&secret)) {
-                true => reader.open(key),
-                false => Err(GroupwareError::NotFound),
+            if link.is_none_or(|link| blake3::hash(&link) != blake3::hash(&secret)) {
+                return Err(GroupwareError::NotFound);
             }
+            Ok((reader.open(key)?, reader.collection_link(&directory, key)?))
         });
-        let collection = collection.await?;
-        Ok((guest, collection))
+        let (collection, link) = found.await?;
+        Ok((guest.following(link)?, collection))
     }
 
     /// A guest who may read nothing yet. A suspended account has none.
@@ -176,12 +178,36 @@ impl User {
 
     /// Makes a new public link and returns its token, or removes the link. An earlier one ends in both cases.
     pub async fn publish(&self, collection: &Collection, is_public: bool) -> Result<Option<String>> {
-        let (key, secret) = (
-            collection.require(AccessLevel::Owner)?,
-            is_public.then(rand::random),
-        );
-        self.change(key, CollectionChange::Link(secret)).await?;
+        let key = collection.require(AccessLevel::Owner)?;
+        let secret: Option<[u8; 16]> = is_public.then(rand::random);
+
+        let mut commands = vec![Command::ChangeCollection(ChangeCollection {
+            collection: key,
+            change: CollectionChange::Link(secret),
+        })];
+        if let Some(secret) = secret {
+            commands.extend(self.record_maker(&made::collection_link(key, &secret)).await?);
+        }
+        self.commit(commands).await?;
         Ok(secret.map(|secret| link_token(key, &secret)))
+    }
+
+    /// Makes the user's credential the maker of the public link, which ends a pause. Returns the token of the link.
+    pub async fn confirm_link(&self, collection: &Collection) -> Result<String> {
+        let key = collection.require(AccessLevel::Owner)?;
+        let row = self
+            .read(move |reader| Ok(stored::collection(reader.view, key)?))
+            .await?;
+        let secret = row
+            .and_then(|(row, _)| row.link)
+            .ok_or(GroupwareError::NotFound)?;
+
+        let record = self.record_maker(&made::collection_link(key, &secret)).await?;
+        let record = record.ok_or(GroupwareError::Forbidden(
+            "who confirms the link cannot be recorded",
+        ))?;
+        self.commit(vec![record]).await?;
+        Ok(link_token(key, &secret))
     }
 
     async fn change(&self, collection: MailboxKey, change: CollectionChange) -> Result<()> {

@@ -43,6 +43,7 @@ impl Groupware {
 
         // Hashes are compared in constant time.
         let given = blake3::hash(secret.as_bytes());
+        let directory = self.directory.snapshot();
         let found = guest.read(move |reader| {
             let files = reader.open(key)?;
             let file = reader.item(&files, &path)?.filter(|item| !item.is_folder);
@@ -52,10 +53,11 @@ impl Groupware {
             if secret.is_none_or(|secret| blake3::hash(secret.as_bytes()) != given) {
                 return Err(GroupwareError::NotFound);
             }
-            Ok((files, file))
+            let link = reader.file_link(&directory, key, &file)?;
+            Ok((files, file, link))
         });
-        let (files, file) = found.await?;
-        Ok((guest, files, file))
+        let (files, file, link) = found.await?;
+        Ok((guest.following(link)?, files, file))
     }
 }
 

@@ -97,7 +97,7 @@ impl User {
             quota_left,
         };
         limit.check(length.unwrap_or(0))?;
-        let (content, upload) = self.upload(body, &limit).await?;
+        let (content, upload) = self.upload(self.guard(body), &limit).await?;
         let mut file = Item::new(TOP, "", content);
         media_type.clone_into(&mut file.media_type);
         let outcome = retry(|| async {
@@ -206,7 +206,7 @@ impl User {
                 piece.map_err(io::Error::other)?.map_err(io::Error::other)
             }
         });
-        Ok(pieces.boxed())
+        Ok(self.guard(pieces.boxed()))
     }
 }
 

@@ -9,6 +9,7 @@ mod error;
 mod file_links;
 mod files;
 pub mod invitations;
+mod link_makers;
 mod locks;
 mod moving;
 pub mod outgoing;
@@ -30,9 +31,11 @@ pub use store::record::collection::{
 };
 
 pub use self::{
+    devices::APP_PASSWORD_FACT,
     error::{GroupwareError, Result},
     file_links::{FILE_LINK, files_with_links},
     files::{MODIFIED, last_modified},
+    link_makers::{LinkPause, PublicLink},
     reader::{
         COLOR, Collection, DESCRIPTION, DISPLAY_NAME, PropertyChanges, Reader, TIME_ZONE, TRANSPARENT,
         WRITER, busy_type,

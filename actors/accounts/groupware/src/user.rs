@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
-use directory::Directory;
+use directory::{
+    Directory,
+    credentials::{CredentialRef, long_requests::RequestCredential},
+};
 use limits::Limits;
 use message::id::{AccountId, TenantId};
-use runtime::{condition::Condition, node::Node};
+use runtime::{admin::ByteStream, condition::Condition, node::Node};
 use store::{
     apply::Outcome,
     command::{Batch, Command},
@@ -53,6 +56,7 @@ impl Groupware {
             tenant: tenant.ok_or(GroupwareError::NotFound)?,
             account,
             link: None,
+            credential: None,
             condition: None,
         })
     }
@@ -69,6 +73,8 @@ pub struct User {
     pub account: AccountId,
     /// The collection that a guest may read.
     pub(crate) link: Option<MailboxKey>,
+    /// What the user has presented; for a guest, the maker of the link.
+    pub(crate) credential: Option<Arc<RequestCredential>>,
     condition: Option<Arc<Condition>>,
 }
 
@@ -77,6 +83,21 @@ impl User {
     #[must_use]
     pub fn with_condition(self, condition: Option<Arc<Condition>>) -> Self {
         Self { condition, ..self }
+    }
+
+    /// The credential from [`Self::with_credential`].
+    #[must_use]
+    pub fn credential(&self) -> Option<&CredentialRef> {
+        self.credential.as_deref().map(RequestCredential::credential)
+    }
+
+    /// The same bytes, until the user's credential ends.
+    #[must_use]
+    pub fn guard(&self, pieces: ByteStream) -> ByteStream {
+        match self.credential.as_deref() {
+            Some(credential) => credential.clone().guard(pieces),
+            None => pieces,
+        }
     }
 
     /// Reads one snapshot, on the account's share of the thread pool.

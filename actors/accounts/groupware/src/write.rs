@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use calendar::{CalendarError, Component, MAX_OBJECT_SIZE, itip};
+use directory::credentials::made;
 use message::mailbox::Uid;
 use store::{
     apply::Outcome,
@@ -13,6 +14,7 @@ use store::{
 
 use crate::{
     error::{GroupwareError, Result},
+    file_links::FILE_LINK,
     invitations::SUPERSEDED,
     reader::{BUSY_TYPES, Collection, PRIVATE_TO, PropertyChanges, Reader, WRITER},
     scheduling::{MailDraft, Mailing, PLANNER},
@@ -215,14 +217,36 @@ impl User {
         retry(|| async {
             let (target, mut item) = self.existing(collection, path, &options).await?;
             change_properties(&mut item.properties, &changes);
-            self.commit_put(&target, target.put(item)).await.map(drop)
+
+            // Setting a link makes or confirms it.
+            let mut maker = None;
+            if changes.iter().any(|(name, _)| name == FILE_LINK)
+                && let Some(link) = item.properties.get(FILE_LINK)
+            {
+                maker = self
+                    .record_maker(&made::file_link(collection.key, item.id, link))
+                    .await?;
+            }
+            self.commit_put_with(&target, target.put(item), maker)
+                .await
+                .map(drop)
         })
         .await
     }
 
     /// Stores an item, unless the locks have changed.
     pub(crate) async fn commit_put(&self, target: &WriteTarget, put: PutItem) -> Result<Outcome> {
+        self.commit_put_with(target, put, None).await
+    }
+
+    async fn commit_put_with(
+        &self,
+        target: &WriteTarget,
+        put: PutItem,
+        also: Option<Command>,
+    ) -> Result<Outcome> {
         let mut commands = vec![Command::PutItem(Box::new(put))];
+        commands.extend(also);
         commands.extend(target.locks.unchanged()?);
         self.commit(commands).await
     }

@@ -1,8 +1,10 @@
 //! Operations on calendars, task lists and address books as a whole. Their names are private, and not in receipts.
 
+use std::collections::HashMap;
+
 use directory::discovery::web_host;
 use groupware::{AccessLevel, COLOR, Collection, CollectionKind, DISPLAY_NAME, GroupwareError};
-use message::{EmailAddress, Timestamp};
+use message::{EmailAddress, MailboxId, Timestamp};
 use operation_schema::{Problem, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
@@ -83,6 +85,8 @@ pub struct ListedCollection {
     colour: Option<String>,
     /// Where everybody can read it.
     link: Option<String>,
+    /// Why the link does not work. Publishing again resumes it.
+    link_paused: Option<String>,
     /// Whether its items can be changed.
     writable: bool,
     /// The URL of the feed that it mirrors.
@@ -101,6 +105,27 @@ struct ShareRow {
     access: &'static str,
 }
 
+/// Why the public links of an account are paused, by collection.
+async fn link_pauses(account: &OpenAccount) -> Result<HashMap<MailboxId, String>, Problem> {
+    let published = account.collections.iter().filter(|it| it.link.is_some());
+    let published = Vec::from_iter(published.map(|it| it.key));
+    let directory = account.user.groupware.directory.snapshot();
+
+    let read = account.user.read(move |reader| {
+        let mut pauses = HashMap::new();
+        for key in published {
+            if let Some(pause) = reader
+                .collection_link(&directory, key)?
+                .and_then(|link| link.pause)
+            {
+                pauses.insert(key.mailbox, pause.to_string());
+            }
+        }
+        Ok(pauses)
+    });
+    read.await.map_err(GroupwareError::problem)
+}
+
 /// List the calendars, task lists and address books of an account, also those that are shared with it
 #[derive(Deserialize, JsonSchema)]
 pub struct ListCollections {
@@ -117,6 +142,7 @@ impl Operation for ListCollections {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let account = OpenAccount::find(context, call, &self.address).await?;
+        let pauses = link_pauses(&account).await?;
         let row = |it: &Collection| {
             let is_own = it.access == AccessLevel::Owner;
             let shares = it.shares.iter().filter(|_| is_own);
@@ -135,6 +161,7 @@ impl Operation for ListCollections {
                 default: is_own && it.is_default(),
                 colour: it.property(COLOR).and_then(colour_in).map(str::to_lowercase),
                 link: it.link.as_deref().map(|token| link_url(context, token)),
+                link_paused: pauses.get(&it.id()).cloned(),
                 writable: it.is_writable(),
                 feed: subscription.as_ref().map(|it| it.source.url().to_owned()),
                 updated: subscription

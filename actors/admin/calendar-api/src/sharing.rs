@@ -1,5 +1,6 @@
 //! Who else can use a collection: accounts of the tenant, and everybody who has its link.
 
+use directory::credentials::Purpose;
 use groupware::{AccessLevel, Collection, CollectionKind, GroupwareError, User};
 use message::EmailAddress;
 use operation_schema::{Problem, Scope, Spec};
@@ -85,7 +86,7 @@ pub struct PublishedLink {
     link: Option<String>,
 }
 
-/// Make a link by which everybody can read a calendar; an earlier link ends
+/// Make a link by which everybody can read a calendar; an earlier link ends, unless it is paused: then it works again
 #[derive(Deserialize, JsonSchema)]
 pub struct CollectionPublish {
     #[serde(flatten)]
@@ -103,17 +104,38 @@ impl Operation for CollectionPublish {
                 Problem::usage("only calendars and task lists can be published").in_field("collection")
             );
         }
-        let (change, own) = (
-            call.change(format!("publish {}", self.target.describe(&collection))),
-            context.clone(),
-        );
+
+        let directory = user.groupware.directory.snapshot();
+        let credential = directory.credential_of_caller(&call.caller);
+        let credential =
+            credential.ok_or_else(|| Problem::unauthorized("the credential is no longer valid"))?;
+        let user = user.with_credential(credential, Purpose::Deferred);
+
+        let key = collection.key;
+        let earlier = user
+            .read(move |reader| reader.collection_link(&directory, key))
+            .await;
+        let is_paused = earlier
+            .map_err(GroupwareError::problem)?
+            .is_some_and(|link| link.pause.is_some());
+        let verb = if is_paused {
+            "resume the paused link to"
+        } else {
+            "publish"
+        };
+        let change = call.change(format!("{verb} {}", self.target.describe(&collection)));
+
+        let own = context.clone();
         let publish = async move {
-            let token = user
-                .publish(&collection, true)
-                .await
-                .map_err(GroupwareError::problem)?;
+            let token = if is_paused {
+                user.confirm_link(&collection).await.map(Some)
+            } else {
+                user.publish(&collection, true).await
+            };
             Ok(PublishedLink {
-                link: token.map(|token| link_url(&own, &token)),
+                link: token
+                    .map_err(GroupwareError::problem)?
+                    .map(|token| link_url(&own, &token)),
             })
         };
         change.make(context, publish).await

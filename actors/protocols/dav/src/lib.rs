@@ -105,10 +105,14 @@ async fn route(groupware: &Groupware, site: &Site, request: Request) -> Result<R
         let (guest, calendar) = groupware.by_link(link.trim_end_matches(".ics")).await?;
         return get::calendar(&DavSession::new(site, guest), &request, &calendar, true).await;
     }
-    let user = match login::account(site, &request).await {
-        Ok(account) => groupware.user(account)?,
+    let credential = match login::credential(site, &request).await {
+        Ok(credential) => credential,
         Err(refusal) => return Ok(refusal),
     };
+    let account = credential.account.ok_or_else(DavError::not_found)?;
+    let user = groupware
+        .user(account)?
+        .with_credential(credential, login::PURPOSE);
     if let Some(registration) = path
         .strip_prefix(push::REGISTRATIONS)
         .filter(|_| request.head.method == "DELETE")

@@ -1,5 +1,6 @@
 //! Who sends a request: a client with a password, or, for files only, the app with its session.
 
+use directory::credentials::{CredentialRef, Purpose};
 use http_listener::{
     Site,
     http::{self, Request, Response},
@@ -10,10 +11,13 @@ use message::AccountId;
 use operation_schema::Problem;
 use store::record::directory::Protocol;
 
-/// The account, or the response that refuses the request.
-pub(crate) async fn account(site: &Site, request: &Request) -> Result<AccountId, Response> {
+/// What a credential must stay good for while a transfer runs, and while a push subscription exists.
+pub(crate) const PURPOSE: Purpose = Purpose::Live(Protocol::Dav);
+
+/// The credential of an account, or the response that refuses the request.
+pub(crate) async fn credential(site: &Site, request: &Request) -> Result<CredentialRef, Response> {
     if !is_from_app(request) {
-        return login::basic(site, request, Protocol::Dav).await;
+        return login::basic_credential(site, request, Protocol::Dav).await;
     }
     // Without a challenge, for which the browser would show its dialog.
     of_session(site, request).await.map_err(|why| http::problem(&why))
@@ -26,7 +30,7 @@ fn is_from_app(request: &Request) -> bool {
         && (login::has_session_cookie(request) || request.header("sec-fetch-site") == Some("same-origin"))
 }
 
-async fn of_session(site: &Site, request: &Request) -> Result<AccountId, Problem> {
+async fn of_session(site: &Site, request: &Request) -> Result<CredentialRef, Problem> {
     login::ready(site).await?;
     let credential = login::authenticate(site, request)?;
 
@@ -38,5 +42,6 @@ async fn of_session(site: &Site, request: &Request) -> Result<AccountId, Problem
     let account = credential.caller.account.map(|(_, account)| account);
     account
         .filter(is_owner)
+        .and_then(|_| directory.credential_of_caller(&credential.caller))
         .ok_or_else(|| Problem::not_allowed("files need the session of an account"))
 }

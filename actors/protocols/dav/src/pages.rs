@@ -91,6 +91,7 @@ pub(crate) async fn respond(
     if rest.is_none() {
         return Ok(http::whole(StatusCode::OK, media_type, first));
     }
+    let user = session.user.clone();
     let rest = stream::try_unfold((session.clone(), rest), async |(session, rest)| {
         let Some(rest) = rest else { return Ok(None) };
         match next(&session, String::new(), rest).await {
@@ -104,7 +105,7 @@ pub(crate) async fn respond(
     });
     Ok(http::streamed(
         media_type,
-        stream::iter([Ok(first)]).chain(rest).boxed(),
+        user.guard(stream::iter([Ok(first)]).chain(rest).boxed()),
     ))
 }
 

@@ -9,6 +9,7 @@ use dav::{
     push::{PUSH, PushRegistration},
     xml::Xml,
 };
+use directory::credentials::provenance::{self, provenance_name};
 use groupware::{AccessLevel, User, retry};
 use http_listener::{
     http::{self, Response},
@@ -47,10 +48,17 @@ pub(crate) fn topic(collection: MailboxId) -> String {
     digest(collection.as_bytes())
 }
 
-/// Changes the subscriptions to a collection, and drops those that have expired.
+/// The name of the record with the credential that has made a subscription. The record expires with the subscription.
+fn maker_name(collection: MailboxId, subscription: &PushSubscription) -> String {
+    let id = format!("{collection}/{}", digest(subscription.url.as_bytes()));
+    provenance_name(subscription.account, "dav-push", id)
+}
+
+/// Changes the subscriptions to a collection, and drops those that have expired. `maker` records who has made a new one.
 async fn update(
     user: &User,
     collection: MailboxId,
+    maker: Option<Command>,
     change: impl Fn(&mut Vec<PushSubscription>) -> Result<()>,
 ) -> Result<()> {
     let (node, name) = (&user.groupware.node, collection.to_string());
@@ -58,12 +66,19 @@ async fn update(
         let old = node.read_saved(PUSH_SUBSCRIPTIONS, user.tenant, &name).await?;
         let mut new = old.clone().unwrap_or_default().0;
         new.retain(|it| it.expires > node.clock.timestamp());
+        let mut dropped = new.clone();
         if let Err(refusal) = change(&mut new) {
             return Ok(Err(refusal));
         }
+
+        dropped.retain(|it| !new.contains(it));
+        let forget = |it| provenance::removal(user.tenant, &maker_name(collection, it));
+        let mut commands = Vec::from_iter(dropped.iter().map(forget));
+        commands.extend(maker.clone());
+
         let save = Save::new(&PUSH_SUBSCRIPTIONS, user.tenant, &name, &PushSubscriptions(new))?;
-        user.commit(vec![Command::Save(save.replacing(old.as_ref())?)])
-            .await?;
+        commands.push(Command::Save(save.replacing(old.as_ref())?));
+        user.commit(commands).await?;
         Ok(Ok(()))
     })
     .await?
@@ -95,7 +110,23 @@ pub(crate) async fn subscribe(mut call: DavCall) -> Result<Response> {
             .then_some(())
             .ok_or_else(|| refused("push-not-available"))
     };
-    update(&call.session.user, collection, add).await?;
+
+    let user = &call.session.user;
+    let credential = user
+        .credential()
+        .ok_or_else(|| refused("push-not-available"))?
+        .clone();
+    let name = maker_name(collection, &new);
+    let maker = provenance::record(
+        &user.groupware.node,
+        user.tenant,
+        &name,
+        credential,
+        Some(new.expires),
+    )
+    .await?;
+    update(user, collection, maker, add).await?;
+
     // DAVx5 does not resolve a relative URL.
     let scheme = if call.request.is_secure { "https" } else { "http" };
     let (authority, id) = (
@@ -144,6 +175,7 @@ pub(crate) async fn unsubscribe(user: &User, path: &str) -> Result<Response> {
     update(
         user,
         collection.parse().map_err(|_| DavError::not_found())?,
+        None,
         remove,
     )
     .await?;

@@ -1,10 +1,11 @@
 //! Who else sees the folders of an account, and what hides mail from its owner.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use directory::{accounts::FoundAccount, argument};
 use groupware::{
-    CollectionKind, DISPLAY_NAME, files_with_links, subscription::RefreshFeeds, timer::CollectionJob,
+    CollectionKind, DISPLAY_NAME, GroupwareError, PublicLink, files_with_links, subscription::RefreshFeeds,
+    timer::CollectionJob,
 };
 use managesieve_server::{forwarding, search_rules};
 use operation_schema::Problem;
@@ -86,15 +87,48 @@ pub(super) fn own_links(search: &mut Search<'_>) -> Result<(), Problem> {
     for (key, row) in own_collections(search)? {
         let command = format!("collection unpublish {} {}", search.address, key.mailbox);
         if row.kind == CollectionKind::Files {
-            let files = files_with_links(search.view, key)?.len();
-            if files > 0 {
-                search.by_hand("public links", format!("to {files} of its files"), command);
+            for (state, files) in file_links(search, key)? {
+                search.by_hand(
+                    "public links",
+                    format!("to {files} of its files; {state}"),
+                    &command,
+                );
             }
-        } else if row.link.is_some() {
-            search.by_hand("public link", "to a calendar or an address book", command);
+        } else if let Some(link) = search
+            .groupware
+            .collection_link(search.snapshot, key)
+            .map_err(GroupwareError::problem)?
+        {
+            let what = format!("to a calendar or an address book; {}", link_state(search, &link));
+            search.by_hand("public link", what, command);
         }
     }
     Ok(())
+}
+
+/// How many files of a collection have a link, for each [state](link_state).
+fn file_links(search: &Search<'_>, key: MailboxKey) -> Result<BTreeMap<String, usize>, Problem> {
+    let mut counts = BTreeMap::new();
+    for id in files_with_links(search.view, key)? {
+        let Some(file) = collection::item(search.view, key, id)? else {
+            continue;
+        };
+        let link = search.groupware.file_link(search.snapshot, key, &file);
+        if let Some(link) = link.map_err(GroupwareError::problem)? {
+            *counts.entry(link_state(search, &link)).or_default() += 1;
+        }
+    }
+    Ok(counts)
+}
+
+/// Says whether a link is paused, or what `account secure` does to it. Even a paused link waits for its owner's decision.
+fn link_state(search: &Search<'_>, link: &PublicLink) -> String {
+    let maker = link.maker.as_ref().and_then(|maker| maker.account);
+    match link.pause {
+        Some(pause) => format!("paused, because {pause}"),
+        None if maker == Some(search.account.id) => "paused once the account is secured".to_owned(),
+        None => "not paused by securing the account".to_owned(),
+    }
 }
 
 /// Whoever serves a feed can put events with links into the calendar.
@@ -109,7 +143,7 @@ pub(super) fn feeds(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Where it can have set links or granted rights. Nothing records who has done that.
+/// Where it can have set links or granted rights. Nothing records who has granted a right.
 pub(super) fn of_others(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
     let snapshot = search.snapshot;
@@ -135,13 +169,14 @@ pub(super) fn of_others(search: &mut Search<'_>) -> Result<(), Problem> {
         if let Some((row, _)) = collection::collection(search.view, key)?
             && row.kind == CollectionKind::Files
             && let Some(owner) = snapshot.address(owner)
-            && !files_with_links(search.view, key)?.is_empty()
         {
-            search.by_hand(
-                "public links of others",
-                format!("to files that {owner} shares with it"),
-                format!("collection unpublish {} {collection}", argument(owner)),
-            );
+            for state in file_links(search, key)?.into_keys() {
+                search.by_hand(
+                    "public links of others",
+                    format!("to files that {owner} shares with it; {state}"),
+                    format!("collection unpublish {} {collection}", argument(owner)),
+                );
+            }
         }
     }
     Ok(())

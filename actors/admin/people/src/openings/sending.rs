@@ -1,16 +1,20 @@
 //! Ways in which an account sends something without its owner's doing.
 
-use directory::{accounts::FoundAccount, argument};
+use directory::{accounts::FoundAccount, argument, credentials::made};
 use managesieve_server::forwarding;
 use message::mailbox::SpecialUse;
 use operation_schema::Problem;
 use serde_json::{Map, Value};
 use store::{
     command::{ChangeScripts, Command, Save, ScriptChange},
-    key::{collection::PUSH_SUBSCRIPTIONS, jmap::JMAP_SUBSCRIPTIONS, outbox::SENDER_IDENTITIES},
+    key::{
+        collection::PUSH_SUBSCRIPTIONS, credential::PROVENANCES, jmap::JMAP_SUBSCRIPTIONS,
+        outbox::SENDER_IDENTITIES,
+    },
     read::{
         mailbox,
         outbound::{saved, saved_after},
+        outbox::outbox,
         script,
     },
     record::outbox::SenderIdentities,
@@ -29,8 +33,25 @@ pub(super) fn queued_mail(search: &mut Search<'_>) -> Result<(), Problem> {
 }
 
 pub(super) fn scheduled_mail(search: &mut Search<'_>) -> Result<(), Problem> {
-    for entry in mailbox::mailboxes(search.view, search.account.tenant, search.account.id)? {
-        let messages = entry.state.usage.messages;
+    let &FoundAccount { tenant, id, .. } = search.account;
+
+    // Mail whose credential is recorded stops with that credential.
+    let mut stopped = 0;
+    for submission in outbox(search.view, tenant, id)?.submissions {
+        let name = made::scheduled_mail(id, submission.message);
+        if submission.scheduled.is_some() && saved(search.view, &PROVENANCES, tenant, &name)?.is_some() {
+            stopped += 1;
+        }
+    }
+    if stopped > 0 {
+        search.ended(
+            "scheduled mail",
+            format!("{stopped} messages, which return to Drafts at their time"),
+        );
+    }
+
+    for entry in mailbox::mailboxes(search.view, tenant, id)? {
+        let messages = entry.state.usage.messages.saturating_sub(stopped);
         if entry.mailbox.special_use == Some(SpecialUse::Scheduled) && messages > 0 {
             let command = format!(
                 "mail list {} --mailbox {}",

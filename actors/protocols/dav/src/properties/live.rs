@@ -149,6 +149,7 @@ pub(super) static LIVE: &[LiveProperty] = &[
     computed(CARDDAV, "supported-collation-set", |it| elements(it.address_book().map(|_| collations(CARDDAV)))),
     computed(CARDDAV, "max-resource-size", |it| text(it.address_book().map(|_| MAX_OBJECT_SIZE))),
     stored(CARDDAV, "addressbook-description", DESCRIPTION, |it| text(it.address_book().and(it.stored(DESCRIPTION)))),
+    computed("urn:angarium", "link-paused", |it| text(it.link_pause()?)),
     // WebDAV Push
     computed(PUSH, "transports", |it| elements(it.resource.synchronized().and(it.vapid_key).map(|key| [transport(key)]))),
     computed(PUSH, "topic", |it| text(it.resource.synchronized().map(|it| push::topic(it.id())))),

@@ -7,7 +7,9 @@ use dav::{
     report::DataForm,
     xml::{CALDAV, CALENDARSERVER, CARDDAV, DAV, Xml, XmlNode, element, href},
 };
-use groupware::{AccessLevel, Collection, CollectionKind, DISPLAY_NAME, GroupwareError, Properties};
+use groupware::{
+    AccessLevel, Collection, CollectionKind, DISPLAY_NAME, GroupwareError, LinkPause, Properties,
+};
 use message::{AccountId, Timestamp};
 use store::{key::collection::RESOURCES, read::outbound::saved, record::collection::BookableKind};
 
@@ -49,6 +51,16 @@ fn proxy_name(level: AccessLevel) -> &'static str {
 }
 
 impl PropertySubject<'_> {
+    /// Why the public link of a file does not work.
+    pub(super) fn link_pause(&self) -> Result<Option<LinkPause>> {
+        let (Some(files), Some(file)) = (self.resource.files(), self.resource.document()) else {
+            return Ok(None);
+        };
+        let DavReader { session, store } = self.reader;
+        let link = store.file_link(&session.directory, files.key, file)?;
+        Ok(link.and_then(|link| link.pause))
+    }
+
     pub(super) const fn session(&self) -> &DavSession {
         self.reader.session
     }

@@ -13,6 +13,7 @@ use std::{
 };
 
 use config::Config;
+use directory::credentials::provenance;
 use futures_util::{StreamExt as _, stream};
 use groupware::{AccessLevel, Collection, Groupware, User};
 use http_listener::push::{PushMessage, PushOutcome, REQUEST_TIME, VapidKey, vapid_key};
@@ -27,9 +28,10 @@ use store::{
 use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, boxed, catching};
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{topic, update};
+use super::{maker_name, topic, update};
 use crate::{
     error::{Result, XML},
+    login,
     resource::sync_token,
 };
 
@@ -199,7 +201,7 @@ async fn notify_subscribers(
     Ok(())
 }
 
-/// Sends one message. A subscription is removed if its URL refuses it.
+/// Sends one message, unless the credential of the subscription has ended. A subscription is removed if its URL refuses it.
 async fn send_push(
     owner: &User,
     pool: &ConnectionPool,
@@ -208,6 +210,17 @@ async fn send_push(
     vapid: &VapidKey,
     subscription: &PushSubscription,
 ) -> Result<()> {
+    let Groupware { node, directory, .. } = &owner.groupware;
+    let maker = provenance::read(node, owner.tenant, &maker_name(collection.id(), subscription)).await?;
+    if let Some(maker) = maker
+        && directory
+            .snapshot()
+            .check_credential(&maker, login::PURPOSE, node.clock.timestamp())
+            .is_err()
+    {
+        return Ok(());
+    }
+
     let topic = topic(collection.id());
     let message = PushMessage {
         url: &subscription.url,
@@ -216,12 +229,12 @@ async fn send_push(
         content_type: XML,
         text: &dav::push::message(&topic, &sync_token(collection, collection.sync_point())).document(),
     };
-    if message.send(&owner.groupware.node, pool, config, vapid).await != PushOutcome::Refused {
+    if message.send(node, pool, config, vapid).await != PushOutcome::Refused {
         return Ok(());
     }
     let remove = |all: &mut Vec<PushSubscription>| {
         all.retain(|it| it != subscription);
         Ok(())
     };
-    update(owner, collection.id(), remove).await
+    update(owner, collection.id(), None, remove).await
 }

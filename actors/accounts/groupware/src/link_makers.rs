@@ -1,0 +1,148 @@
+//! Who has made a public link. A link works only while that credential holds. Afterwards it is paused, until somebody who may
+//! publish confirms it. A link whose maker is not recorded is never paused.
+
+use std::fmt;
+
+use directory::{
+    DirectorySnapshot,
+    credentials::{CredentialRef, Ended, Purpose, long_requests::RequestCredential, made, provenance},
+};
+use operation_schema::Problem;
+use store::{
+    command::Command,
+    key::{credential::PROVENANCES, mailbox::MailboxKey},
+    read::{collection as stored, outbound::saved},
+    record::collection::{AccessLevel, Item},
+};
+
+use crate::{
+    error::{GroupwareError, Result},
+    file_links::FILE_LINK,
+    reader::Reader,
+    user::User,
+};
+
+/// The state of a public link.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct PublicLink {
+    /// The credential that has made or last confirmed it, if that is recorded.
+    pub maker: Option<CredentialRef>,
+    /// Why it does not work.
+    pub pause: Option<LinkPause>,
+}
+
+/// Why a public link is paused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LinkPause {
+    /// The credential of its maker has ended.
+    Credential(Ended),
+    /// A colleague has made it, who may no longer write to these files.
+    ShareEnded,
+}
+
+impl fmt::Display for LinkPause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Credential(ended) => ended.fmt(f),
+            Self::ShareEnded => f.write_str("the files are no longer shared with its maker"),
+        }
+    }
+}
+
+impl Reader<'_> {
+    /// The public link of a collection, if it has one. The caller checks that the user may know this.
+    pub fn collection_link(
+        &self,
+        directory: &DirectorySnapshot,
+        key: MailboxKey,
+    ) -> Result<Option<PublicLink>> {
+        let Some(secret) = stored::collection(self.view, key)?.and_then(|(row, _)| row.link) else {
+            return Ok(None);
+        };
+        self.public_link(directory, key, &made::collection_link(key, &secret))
+            .map(Some)
+    }
+
+    /// The public link of a file, if it has one.
+    pub fn file_link(
+        &self,
+        directory: &DirectorySnapshot,
+        key: MailboxKey,
+        file: &Item,
+    ) -> Result<Option<PublicLink>> {
+        let Some(property) = file.properties.get(FILE_LINK) else {
+            return Ok(None);
+        };
+        let mut link = self.public_link(directory, key, &made::file_link(key, file.id, property))?;
+
+        if link.pause.is_none()
+            && let Some(maker) = link.maker.as_ref().and_then(|maker| maker.account)
+            && maker != key.account
+        {
+            let as_maker = Reader::new(self.store, self.view, self.tenant, maker, self.now);
+            match as_maker.open(key) {
+                Ok(files) if files.access >= AccessLevel::Write => {}
+                Ok(_) | Err(GroupwareError::NotFound) => link.pause = Some(LinkPause::ShareEnded),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Some(link))
+    }
+
+    fn public_link(&self, directory: &DirectorySnapshot, key: MailboxKey, name: &str) -> Result<PublicLink> {
+        let Some(record) = saved(self.view, &PROVENANCES, key.tenant, name)? else {
+            return Ok(PublicLink {
+                maker: None,
+                pause: None,
+            });
+        };
+
+        let maker = record.credential;
+        let pause = match directory.check_credential(&maker, Purpose::Deferred, self.now) {
+            Ok(()) => None,
+            // No link of a suspended owner works, and none needs a confirmation afterwards.
+            Err(Ended::AccountSuspended) if maker.account == Some(key.account) => None,
+            Err(ended @ Ended::NotLoaded) => return Err(Problem::unavailable(ended.to_string()).into()),
+            Err(ended) => Some(LinkPause::Credential(ended)),
+        };
+        Ok(PublicLink {
+            maker: Some(maker),
+            pause,
+        })
+    }
+}
+
+impl User {
+    /// The command that records the user's credential as the maker of a link. `None` if there is no credential, or a node is older.
+    pub(crate) async fn record_maker(&self, name: &str) -> Result<Option<Command>> {
+        let Some(credential) = self.credential() else {
+            return Ok(None);
+        };
+        let node = &self.groupware.node;
+        Ok(provenance::record(node, self.tenant, name, credential.clone(), None).await?)
+    }
+
+    /// Lets this guest follow a link, for as long as the credential of its maker holds. A paused link looks like a wrong one.
+    pub(crate) fn following(self, link: Option<PublicLink>) -> Result<Self> {
+        let Some(PublicLink { maker, pause: None }) = link else {
+            return Err(GroupwareError::NotFound);
+        };
+        Ok(match maker {
+            Some(maker) => self.with_credential(maker, Purpose::Deferred),
+            None => self,
+        })
+    }
+
+    /// The same user, as the holder of a credential. It becomes the maker of the user's links, and files stop flowing when it is no
+    /// longer good for `purpose`.
+    #[must_use]
+    pub fn with_credential(mut self, credential: CredentialRef, purpose: Purpose) -> Self {
+        let groupware = &self.groupware;
+        let credential =
+            RequestCredential::new(&groupware.directory, groupware.node.clock, credential, purpose);
+        self.credential = Some(credential.into());
+        self
+    }
+}

@@ -1,0 +1,17 @@
+// A public link that does not work until its owner confirms it.
+import { Action } from './action';
+import { t } from './language';
+import { Notice } from './parts';
+
+export function PausedLink({ resume }: { resume: () => Promise<unknown> }) {
+  return (
+    <>
+      <Notice level="warning">
+        {t(
+          'This link is paused, because the access with which it was made has ended. Resume it only if you recognize it.',
+        )}
+      </Notice>
+      <Action label={t('Resume link')} run={resume} />
+    </>
+  );
+}
