@@ -1,7 +1,10 @@
 //! The phones and programs that use an account over ActiveSync.
 
-use directory::accounts::{FoundAccount, find};
-use groupware::{Device, Groupware, GroupwareError, User, Wipe};
+use directory::{
+    accounts::{FoundAccount, find},
+    credentials::Fingerprint,
+};
+use groupware::{APP_PASSWORD_FACT, Device, Groupware, GroupwareError, User, Wipe};
 use message::EmailAddress;
 use operation_schema::{Problem, Spec, Time, words::quoted};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
@@ -33,7 +36,7 @@ pub struct DeviceRow {
     user_agent: String,
     /// Its IP address at about its last use.
     peer: String,
-    /// The name of the app password that it uses.
+    /// The name of the app password that it uses, unless that was removed.
     app_password: Option<String>,
     first_use: Time,
 }
@@ -75,10 +78,25 @@ impl Operation for DeviceList {
     type Answer = Vec<DeviceRow>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let user = user(context, &find(context, &self.address).await?)?;
-        let devices = user.devices().await.map_err(GroupwareError::problem)?;
+        let account = find(context, &self.address).await?;
+        let devices = user(context, &account)?.devices().await;
+
+        let mut devices = devices.map_err(GroupwareError::problem)?;
+        for device in &mut devices {
+            device.app_password = app_password_of(device, &account);
+        }
         Ok(devices.into_iter().map(DeviceRow::from).collect())
     }
+}
+
+/// The name of the app password of a device, if the account still has that password. Older records know only the name.
+fn app_password_of(device: &Device, account: &FoundAccount) -> Option<String> {
+    let name = device.app_password.as_ref()?;
+    let known = account.record.app_passwords.iter().find(|it| it.name == *name)?;
+
+    let recorded = device.facts.get(APP_PASSWORD_FACT);
+    let is_same = recorded.is_none_or(|recorded| *recorded == Fingerprint::of(&known.hash).to_string());
+    is_same.then(|| name.clone())
 }
 
 fn user(context: &AdminContext, account: &FoundAccount) -> Result<User, Problem> {
@@ -175,19 +193,10 @@ impl Operation for DeviceWipe {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let account = find(context, &self.address).await?;
         let (user, now) = (user(context, &account)?, context.clock.timestamp());
-        let Device {
-            id,
-            version,
-            app_password,
-            ..
-        } = device(&user, &self.device).await?;
-        let FoundAccount {
-            tenant, id: owner, ..
-        } = account;
-        let record =
-            context.read(move |store| store::read::directory::account(&store.snapshot(), tenant, owner));
-        let known = record.await?.map(|it| it.app_passwords).unwrap_or_default();
-        let app_password = app_password.filter(|name| known.iter().any(|it| it.name == *name));
+        let device = device(&user, &self.device).await?;
+        let app_password = app_password_of(&device, &account);
+        let Device { id, version, .. } = device;
+
         let change = call.change(format!("wipe the data of {} from the device {id}", *self.address));
         let at = context.clone();
         let wipe = async move {

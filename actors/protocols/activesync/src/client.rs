@@ -3,7 +3,8 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use activesync::{Version, query::CommandQuery};
-use groupware::{Device, GroupwareError, Reader, User};
+use directory::credentials::{CredentialRef, CredentialSource, Purpose};
+use groupware::{APP_PASSWORD_FACT, Device, GroupwareError, Reader, User};
 use http_listener::{Site, http::Request};
 use mail_api::MailAccount;
 use message::{AccountId, CommandId, EmailAddress, Id, NodeId, TenantId, Timestamp};
@@ -13,6 +14,7 @@ use store::{
     apply::Outcome,
     command::{Command, Proposal},
     propose::Answer,
+    record::directory::Protocol,
 };
 
 use crate::{ActiveSyncContext, memory::ActiveSyncService};
@@ -32,6 +34,7 @@ pub(crate) struct Client {
     pub(crate) user: User,
     pub(crate) tenant: TenantId,
     pub(crate) account: AccountId,
+    pub(crate) credential: CredentialRef,
     pub(crate) address: EmailAddress,
     pub(crate) version: Version,
     pub(crate) peer: IpAddr,
@@ -44,7 +47,7 @@ impl Client {
         context: &ActiveSyncContext,
         site: &Site,
         request: &Request,
-        account: AccountId,
+        (account, credential): (AccountId, CredentialRef),
         query: &CommandQuery,
         version: Version,
     ) -> Result<Self, Problem> {
@@ -60,6 +63,12 @@ impl Client {
             device.kind.clone_from(&query.device_type);
             device.version = version.to_string();
             device.app_password.clone_from(&app_password);
+            match &credential.source {
+                CredentialSource::AppPassword(fingerprint) => device
+                    .facts
+                    .insert(APP_PASSWORD_FACT.to_owned(), fingerprint.to_string()),
+                _ => device.facts.remove(APP_PASSWORD_FACT),
+            };
         };
         let device = user
             .change_device(&query.device, describe)
@@ -72,11 +81,21 @@ impl Client {
             tenant: user.tenant,
             user,
             account,
+            credential,
             address: address.ok_or_else(|| Problem::not_found("the account was deleted"))?,
             version,
             peer,
             device: Arc::new(device),
         })
+    }
+
+    /// Whether the credential of the request would still pass a login.
+    pub(crate) fn has_valid_credential(&self) -> bool {
+        let directory = self.site.logins.directory.snapshot();
+        let purpose = Purpose::Live(Protocol::ActiveSync);
+        directory
+            .check_credential(&self.credential, purpose, self.node.clock.timestamp())
+            .is_ok()
     }
 
     /// Runs work that may block, on the account's share of the thread pool.

@@ -137,10 +137,14 @@ async fn begin(
     site: &Site,
     mut request: Request,
 ) -> Result<Result<(Box<Client>, WaitingRequest), Response>, Problem> {
-    let account = match http_listener::login::basic(site, &request, Protocol::ActiveSync).await {
-        Ok(account) => account,
+    let credential = match http_listener::login::basic_credential(site, &request, Protocol::ActiveSync).await
+    {
+        Ok(credential) => credential,
         Err(response) => return Ok(Err(response)),
     };
+    let account = credential
+        .account
+        .ok_or_else(|| Problem::unauthorized("log in"))?;
     match request.head.method {
         Method::POST => {}
         Method::OPTIONS => return Ok(Err(with_offer(http::empty(StatusCode::OK)))),
@@ -161,7 +165,8 @@ async fn begin(
         return Ok(Err(with_offer(http::problem(&why))));
     };
     let turn = context.service.turn(account).await?;
-    let mut client = Box::new(Client::new(context, site, &request, account, &query, version).await?);
+    let mut client =
+        Box::new(Client::new(context, site, &request, (account, credential), &query, version).await?);
     let policy_key = query
         .policy_key
         .or_else(|| request.header("x-ms-policykey")?.parse().ok());
@@ -313,6 +318,13 @@ fn of_sync(answer: SyncAnswer) -> CommandResult {
 /// The response to a request that has waited.
 async fn finish(client: &Client, sync: Option<SyncRequest>, end: WaitEnd) -> Result<Response, Problem> {
     let turn = client.service().turn(client.account).await?;
+    // The device learns nothing more, and its next request is refused.
+    let end = if client.has_valid_credential() {
+        end
+    } else {
+        WaitEnd::Nothing
+    };
+
     let result = match (sync, end) {
         (None, end) => CommandResult::Whole(Some(wait::ping_answer(end))),
         (Some(request), WaitEnd::Changed(_)) => of_sync(sync::run(client, request, &[]).await?),

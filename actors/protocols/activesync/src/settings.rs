@@ -49,9 +49,12 @@ pub(crate) async fn describe_device(client: &Client, set: &Element) -> Result<()
     let describe = |device: &mut Device| {
         device.name = fact(set.text_of(tags::FriendlyName).unwrap_or_default());
         let facts = [("model", tags::Model), ("os", tags::OS)].into_iter();
-        device.facts = facts
-            .filter_map(|(name, tag)| Some((name.to_owned(), fact(set.text_of(tag)?))))
-            .collect();
+        device
+            .facts
+            .retain(|name, _| name == groupware::APP_PASSWORD_FACT);
+        device
+            .facts
+            .extend(facts.filter_map(|(name, tag)| Some((name.to_owned(), fact(set.text_of(tag)?)))));
     };
     client.change_device(describe).await
 }

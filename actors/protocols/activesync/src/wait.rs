@@ -6,6 +6,7 @@ use activesync::{Element, SyncState, tags::ping};
 use groupware::{Device, GroupwareError, Reader};
 use message::MailboxId;
 use operation_schema::Problem;
+use store::record::directory::Protocol;
 use telemetry::ACTIVESYNC_PINGS_WAITING;
 use tokio::{
     sync::{Notify, oneshot},
@@ -89,7 +90,8 @@ impl Wake for WakeSignal {
     }
 }
 
-/// Waits until the device has a reason to synchronise. This ends the request of the device that has waited so far.
+/// Waits until the device has a reason to synchronise, or its credential has ended.
+/// This ends the request of the device that has waited so far.
 pub(crate) async fn until_changed(
     client: &Client,
     ids: &[MailboxId],
@@ -109,16 +111,9 @@ pub(crate) async fn until_changed(
             .chain([client.account.id()])
             .collect(),
     );
-    let credentials = || {
-        client
-            .site
-            .logins
-            .directory
-            .snapshot()
-            .login(&client.address.lookup_key())
-            .map(|(_, it)| it)
-    };
-    let first = credentials();
+    let directory = &client.site.logins.directory;
+    let ended = directory.end_of(client.credential.clone(), Protocol::ActiveSync);
+
     loop {
         if let Some(end) = Box::pin(check(client, ids.to_vec())).await? {
             return Ok(end);
@@ -126,16 +121,9 @@ pub(crate) async fn until_changed(
         tokio::select! {
             biased;
             _ = &mut replaced => return Ok(WaitEnd::Nothing),
+            () = ended.wait() => return Ok(WaitEnd::Nothing),
             () = sleep_until(deadline) => return Ok(WaitEnd::Nothing),
             () = signal.0.notified() => {}
-        }
-        // A password may have been changed since the log-in.
-        if !first
-            .as_ref()
-            .zip(credentials())
-            .is_some_and(|(first, now)| Arc::ptr_eq(first, &now))
-        {
-            return Ok(WaitEnd::Nothing);
         }
     }
 }
