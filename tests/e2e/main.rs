@@ -22,6 +22,7 @@ mod cluster;
 mod command_line;
 mod compatibility;
 mod config;
+mod deferred;
 mod encryption;
 mod events;
 mod exactly_once;
