@@ -14,6 +14,7 @@ pub mod bucket;
 pub mod bulk;
 pub mod cluster;
 pub mod collection;
+pub mod credential;
 pub mod directory;
 pub mod dmarc;
 pub mod edge;
@@ -76,6 +77,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         blob::TABLES,
         cluster::TABLES,
         collection::TABLES,
+        credential::TABLES,
         bucket::TABLES,
         bulk::TABLES,
         directory::TABLES,

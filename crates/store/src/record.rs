@@ -13,6 +13,7 @@ pub mod bucket;
 pub mod bulk;
 pub mod cluster;
 pub mod collection;
+pub mod credential;
 pub mod directory;
 pub mod dmarc;
 pub mod edge;

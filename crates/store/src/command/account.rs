@@ -187,6 +187,7 @@ impl DeleteAccount {
             ROLES.named(self.tenant, &id),
             SECOND_FACTORS.named(self.tenant, &id),
             SENDER_RULES.named(self.tenant, &id),
+            PASSKEYS.named(self.tenant, &id),
         ] {
             if tx.exists(&key)? {
                 tx.notify(Change::Access(key.clone()));
@@ -195,7 +196,6 @@ impl DeleteAccount {
         }
         for key in [
             profile(self.tenant, self.account),
-            PASSKEYS.named(self.tenant, &id),
             RECOVERIES.named(self.tenant, &id),
         ] {
             if tx.exists(&key)? {

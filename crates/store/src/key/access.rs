@@ -1,6 +1,10 @@
 //! Keys of roles, tokens, sessions, second factors and passkeys.
 
-use super::{Key, Table, tables};
+use super::{
+    Key, Table, TableId,
+    credential::{ACCESS_EPOCHS, SESSION_DETAILS, SESSION_POLICIES},
+    tables,
+};
 use crate::record::access::{AccessHistory, Grant, Passkeys, SecondFactor, StoredCredential};
 
 tables! {
@@ -16,7 +20,15 @@ tables! {
     ACCESS_HISTORIES: Table<String, AccessHistory> = (Directory, b'H');
 }
 
-/// Whether a key is that of a role, token, session or second factor.
+/// The tables of which the directory keeps a summary, to decide whether a credential still holds.
+pub(crate) fn validity_tables() -> [TableId; 4] {
+    [*ACCESS_EPOCHS, *PASSKEYS, *SESSION_DETAILS, *SESSION_POLICIES]
+}
+
+/// Whether a key is that of a role, token, session or second factor, or of one of the [`validity_tables`].
 pub(crate) fn is_of_access(key: &Key) -> bool {
-    CREDENTIALS.has(key) || ROLES.has(key) || SECOND_FACTORS.has(key)
+    CREDENTIALS.has(key)
+        || ROLES.has(key)
+        || SECOND_FACTORS.has(key)
+        || validity_tables().iter().any(|table| table.has(key))
 }

@@ -7,7 +7,7 @@ use crate::{
     engine::StoreError,
     key::{
         Damaged, Key, KeyRange, Keyspace, Partition, TableId,
-        access::{CREDENTIALS, ROLES, SECOND_FACTORS},
+        access::{CREDENTIALS, ROLES, SECOND_FACTORS, validity_tables},
         directory::{ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, TENANT_NAMES, TENANTS},
         organisation::FACTOR_RULES,
         people::{ALIAS_DOMAINS, GLOBAL_SCRIPTS, SENDER_RULES},
@@ -121,8 +121,8 @@ enum ScanEnd {
     NoMoreRows,
 }
 
-fn access_tables() -> [TableId; 7] {
-    [
+fn access_tables() -> impl Iterator<Item = TableId> {
+    let tables = [
         *CREDENTIALS,
         *ROLES,
         *SECOND_FACTORS,
@@ -130,7 +130,8 @@ fn access_tables() -> [TableId; 7] {
         *SENDER_RULES,
         *GLOBAL_SCRIPTS,
         *FACTOR_RULES,
-    ]
+    ];
+    tables.into_iter().chain(validity_tables())
 }
 
 fn wanted_tables() -> impl Iterator<Item = TableId> {
