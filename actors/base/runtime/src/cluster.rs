@@ -8,6 +8,10 @@ use tokio::sync::watch;
 
 use crate::share::WorkShare;
 
+/// The newest format of records, forwarded commands and log entries that this build supports. A build that adds one raises this,
+/// and uses the new format only when [all nodes know it](crate::node::Node::has_format_level).
+pub const FORMAT_LEVEL: u32 = 10;
+
 /// An answer that depends on other nodes.
 pub type RemoteAnswer<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;
 
@@ -45,6 +49,11 @@ pub trait Cluster: Send + Sync {
     /// Of nodes that share databases: whether one of them runs a version with an earlier store format.
     fn has_older_nodes(&self) -> bool {
         false
+    }
+
+    /// Of nodes that share databases: the lowest [`FORMAT_LEVEL`] that one of them reports. Versions before level 10 report 0.
+    fn lowest_format_level(&self) -> u32 {
+        FORMAT_LEVEL
     }
 
     /// Whether a majority has confirmed this node as the leader so recently that no other can have been elected.

@@ -17,9 +17,8 @@ use store::{
     store::Store,
 };
 
-/// The newest format of records, forwarded commands and log entries that this build supports. A build that adds one raises
-/// this, and uses the new format only when [`Roster::format_level`] has followed.
-pub(crate) const FORMAT_LEVEL: u32 = 9;
+/// The leader raises [`Roster::format_level`] to this when all members report it.
+pub(crate) const FORMAT_LEVEL: u32 = runtime::cluster::FORMAT_LEVEL;
 
 /// The level from which mail is written in the newest format of the store.
 pub(crate) const STORE_FORMAT_LEVEL: u32 = 9;

@@ -3,6 +3,7 @@
 use std::{sync::atomic::Ordering::SeqCst, time::Duration};
 
 use operation_schema::Problem;
+use runtime::cluster::FORMAT_LEVEL;
 use store::engine::remote::RECORD_FORMAT;
 use tokio::{task::spawn_blocking, time::sleep};
 
@@ -40,6 +41,13 @@ pub(crate) fn are_all_upgraded(node: &SharedNode) -> bool {
     let roster = node.roster();
     let mut members = roster.0.iter().filter(|member| member.silent_for < GONE_AFTER);
     members.all(|member| member.report.store_format >= RECORD_FORMAT)
+}
+
+pub(crate) fn lowest_format_level(node: &SharedNode) -> u32 {
+    let roster = node.roster();
+    let members = roster.0.iter().filter(|member| member.silent_for < GONE_AFTER);
+    let levels = members.map(|member| member.report.format_level);
+    levels.fold(FORMAT_LEVEL, u32::min)
 }
 
 /// The main shard is enough, because no node starts without it.

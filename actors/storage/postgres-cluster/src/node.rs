@@ -197,6 +197,7 @@ impl SharedNode {
             hostname: self.hostname.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             store_format: RECORD_FORMAT,
+            format_level: runtime::cluster::FORMAT_LEVEL,
             stage,
             first_id: Some(self.first_id),
             settings: Some(self.settings.digest()),
@@ -390,6 +391,10 @@ impl Cluster for SharedNode {
 
     fn has_older_nodes(&self) -> bool {
         !format::are_all_upgraded(self)
+    }
+
+    fn lowest_format_level(&self) -> u32 {
+        format::lowest_format_level(self)
     }
 
     fn has_lease(&self) -> bool {

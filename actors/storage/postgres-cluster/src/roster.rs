@@ -17,6 +17,8 @@ pub(crate) struct Report {
     pub(crate) version: String,
     /// The newest that it reads. Versions before format 5 leave it out.
     pub(crate) store_format: u32,
+    /// The newest format of records and commands that it knows. Versions before level 10 leave it out.
+    pub(crate) format_level: u32,
     pub(crate) stage: NodeStage,
     /// Older ids with the number of this node were made by earlier processes.
     pub(crate) first_id: Option<Id>,

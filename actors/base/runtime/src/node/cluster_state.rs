@@ -21,6 +21,9 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(5);
 /// Every version that can share a database has this format level.
 const FIRST_LEVEL_WITH_SHARDS: u32 = 7;
 
+/// Nodes that share databases report their format level from this one on. Below it, their store format tells.
+const FIRST_REPORTED_LEVEL: u32 = 10;
+
 impl Node {
     /// Whether all nodes know the commands and records of a format level. Blocks.
     ///
@@ -31,6 +34,10 @@ impl Node {
             return Ok(true);
         }
         if self.store.is_remote() {
+            if level >= FIRST_REPORTED_LEVEL {
+                let cluster = self.cluster.as_ref();
+                return Ok(cluster.is_none_or(|cluster| cluster.lowest_format_level() >= level));
+            }
             let has_older_nodes = self.cluster.as_ref().is_some_and(|it| it.has_older_nodes());
             return Ok(level <= FIRST_LEVEL_WITH_SHARDS || !has_older_nodes);
         }
