@@ -11,6 +11,7 @@ mod change;
 mod context;
 mod operation;
 pub mod remote;
+mod sensitivity;
 
 pub use store::command::{DEFAULT_TENANT, DEFAULT_TENANT_NAME};
 
@@ -24,4 +25,5 @@ pub use self::{
     change::{Change, Changed, Notes},
     context::{AdminContext, RunningServices},
     operation::{Operation, OperationFuture, Registered},
+    sensitivity::Sensitivity,
 };

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 
-use super::{AdminContext, Call, remote};
+use super::{AdminContext, Call, Sensitivity, remote};
 
 /// An operation of administrators. Its type is its request: the doc comments are the help, the fields are arguments and
 /// options. One that wraps the request of another needs `#[serde(transparent)]`.
@@ -41,6 +41,7 @@ pub struct Registered {
     pub route: Option<HttpRoute>,
     needs_leader: bool,
     has_input: bool,
+    sensitivity: fn(&Map<String, Value>) -> Sensitivity,
     start: for<'a> fn(
         &'a AdminContext,
         &'a Call,
@@ -59,6 +60,7 @@ impl Registered {
             route: None,
             needs_leader: false,
             has_input: false,
+            sensitivity: |_| Sensitivity::Ordinary,
             // This exists once for each operation. For an owned `Value`, serde would add code for arrays and for dropping it.
             start: |context, call, request| {
                 let request = O::deserialize(request)?;
@@ -124,6 +126,25 @@ impl Registered {
     #[must_use]
     pub const fn has_input(&self) -> bool {
         self.has_input
+    }
+
+    /// A web session needs a recent login or proof for it.
+    #[must_use]
+    pub const fn sensitive(self) -> Self {
+        self.sensitive_by(|_| Sensitivity::Sensitive)
+    }
+
+    /// What a web session needs for it depends on the fields of the request, which are not checked yet.
+    #[must_use]
+    pub const fn sensitive_by(mut self, rule: fn(&Map<String, Value>) -> Sensitivity) -> Self {
+        self.sensitivity = rule;
+        self
+    }
+
+    /// What a web session needs for a request.
+    #[must_use]
+    pub fn sensitivity(&self, request: &Map<String, Value>) -> Sensitivity {
+        (self.sensitivity)(request)
     }
 
     /// With a route for GET.

@@ -1,0 +1,16 @@
+//! Which operations a stolen cookie must not be enough for.
+
+/// What a web session needs for a request, besides its rights. Tokens and the administration socket need nothing more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Sensitivity {
+    /// Nothing.
+    Ordinary,
+    /// A recent login or proof. Such a request makes a way into an account, or out for its mail, that outlasts the session.
+    Sensitive,
+    /// [`Self::Critical`] for the account of the session, and [`Self::Sensitive`] for others. Such a request sets a password or
+    /// removes a second factor, for which users without a role must always give their password.
+    CriticalForOwnAccount,
+    /// A recent proof. The login does not count.
+    Critical,
+}
