@@ -1,4 +1,5 @@
-//! The part of the directory with roles, tokens, sessions and second factors. The crate `access` decides what they permit.
+//! The part of the directory with roles, tokens, sessions and second factors. [`credentials`](crate::credentials) decides
+//! what they permit.
 
 use std::sync::{
     Arc,
@@ -49,22 +50,40 @@ pub struct IndexedCredential {
     pub tenant: TenantId,
     /// Its record.
     pub record: StoredCredential,
-    /// The time of its last use in this process, in milliseconds; 0 if there was none.
-    used: Arc<AtomicU64>,
+    uses: Arc<Uses>,
+}
+
+/// When a credential was last used in this process, in milliseconds; 0 if it was not.
+#[derive(Default)]
+struct Uses {
+    any: AtomicU64,
+    administrative: AtomicU64,
+}
+
+fn time_of(millis: &AtomicU64) -> Option<Timestamp> {
+    let millis = millis.load(Relaxed);
+    (millis > 0).then(|| Timestamp::from_millis(millis))
 }
 
 impl IndexedCredential {
-    /// When it was last used.
+    /// When it was last used, here or on another node.
     pub fn last_used(&self) -> Option<Timestamp> {
-        match self.used.load(Relaxed) {
-            0 => self.record.last_used,
-            millis => Some(Timestamp::from_millis(millis)),
-        }
+        time_of(&self.uses.any).max(self.record.last_used)
     }
 
     /// Notes a use in memory, and returns the time of the one before.
     pub fn touch(&self, now: Timestamp) -> Timestamp {
-        Timestamp::from_millis(self.used.swap(now.as_millis(), Relaxed))
+        Timestamp::from_millis(self.uses.any.swap(now.as_millis(), Relaxed))
+    }
+
+    /// When a session last used its administrative role in this process.
+    pub(crate) fn administered_here(&self) -> Option<Timestamp> {
+        time_of(&self.uses.administrative)
+    }
+
+    /// Notes in memory that a session uses its administrative role, and returns the time of the use before.
+    pub fn touch_role(&self, now: Timestamp) -> Timestamp {
+        Timestamp::from_millis(self.uses.administrative.swap(now.as_millis(), Relaxed))
     }
 
     /// Deletes it. It is refused when this returns.
@@ -102,7 +121,7 @@ impl AccessIndex {
         let account = |(_, name): (TenantId, String)| name.parse::<AccountId>().ok();
         if let Some((tenant, id)) = CREDENTIALS.parse(&key.bytes) {
             let known = self.credentials.get(&id);
-            let used = known.map(|known| Arc::clone(&known.used)).unwrap_or_default();
+            let uses = known.map(|known| Arc::clone(&known.uses)).unwrap_or_default();
             self.credentials.remove_mut(&id);
             if let Some(record) = read::record(view, key)? {
                 self.credentials.insert_mut(
@@ -111,7 +130,7 @@ impl AccessIndex {
                         id,
                         tenant,
                         record,
-                        used,
+                        uses,
                     },
                 );
             }

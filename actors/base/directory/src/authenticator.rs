@@ -12,6 +12,7 @@
 
 mod binds;
 mod checks;
+mod client;
 mod permits;
 mod verified;
 
@@ -34,7 +35,11 @@ use self::{
     checks::{LdapEntry, Reference},
     permits::{LoginPermits, PermitLimits},
 };
-pub use self::{permits::LoginPermit, verified::VerifiedPasswords};
+pub use self::{
+    client::{ANSWER_LIMIT, PasswordRefusal, verify_password},
+    permits::LoginPermit,
+    verified::VerifiedPasswords,
+};
 use crate::{
     Credentials, Directory,
     ldap::{self, BindAnswer},

@@ -16,7 +16,7 @@ use store::{
 use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Settings, boxed};
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
-use crate::{Directory, DirectorySnapshot, loader};
+use crate::{Directory, DirectorySnapshot, credentials::connections, loader};
 
 /// How long the start may wait for the main database. Without it the server cannot work, so the start is not tried again sooner.
 const START_LIMIT: Duration = Duration::from_secs(3600);
@@ -54,7 +54,7 @@ pub struct DirectoryKeeper;
 /// Its state.
 pub struct State {
     args: Args,
-    /// The task that follows the store, and the one that loads the directory.
+    /// The tasks that follow the store, load the directory, and watch the credentials of connections.
     tasks: JoinSet<()>,
     /// Requests to the first task, at most one for each session.
     catching_up: mpsc::UnboundedSender<Reply<()>>,
@@ -78,6 +78,7 @@ impl Actor for DirectoryKeeper {
         let (catching_up, requests) = mpsc::unbounded_channel();
         tasks.spawn(boxed(follow(changes, requests, ctx.address())));
         tasks.spawn(boxed(loader::run(args.clone())));
+        tasks.spawn(boxed(connections::watch(args.clone())));
         if args.node.cluster.is_some() {
             args.directory
                 .member
@@ -101,7 +102,7 @@ impl Actor for DirectoryKeeper {
             Msg::CatchUp(reply) => drop(state.catching_up.send(reply)),
         }
         if state.tasks.try_join_next().is_some() {
-            return Err(ActorError::because("a task that reads the store has ended"));
+            return Err(ActorError::because("a task of the directory has ended"));
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 //!
 //! Start with [`DirectorySnapshot`]: it says where mail for an address goes, and who may log in and send. [`Directory`] holds
 //! the current snapshot, which the actor [`DirectoryKeeper`] replaces after each change in the store. The [`authenticator`]
-//! verifies passwords. Most other modules are administration operations; they write with [`commit`], which returns when
+//! verifies passwords, and [`credentials`] decides whether a login still holds. Most other modules are administration operations; they write with [`commit`], which returns when
 //! sessions see the change.
 //!
 //! A large directory loads while the node serves. **A record that the snapshot lacks does not exist only if its tenant
@@ -14,6 +14,7 @@ pub mod access;
 pub mod accounts;
 pub mod aliases;
 pub mod authenticator;
+pub mod credentials;
 pub mod deleted;
 pub mod discovery;
 pub mod dkim_keys;
@@ -92,6 +93,7 @@ pub struct Directory {
     /// The same on any node, while the keeper runs. It must not keep the store open.
     writer: Arc<Mutex<Weak<Keeper>>>,
     loader: Arc<loader::Loader>,
+    open_credentials: Arc<credentials::connections::OpenCredentials>,
 }
 
 impl From<DirectorySnapshot> for Directory {
@@ -137,7 +139,13 @@ impl Directory {
     async fn commit(&self, command: Command) -> Answer {
         let writer = self.writer.lock().upgrade().ok_or(ProposeError::Overloaded)?;
         let (node, keeper) = &*writer;
-        publish(node, Some(keeper), command).await
+        let answer = publish(node, Some(keeper), command).await;
+
+        // The caller is to see the change that has got in the way. If this fails, it sees the earlier state.
+        if matches!(answer, Err(ProposeError::Rejected(_))) {
+            drop(keeper::catch_up(node, keeper).await);
+        }
+        answer
     }
 
     /// The tenants, now and after each change of one.
@@ -158,6 +166,7 @@ impl Directory {
     fn replace(&self, snapshot: DirectorySnapshot) {
         let tenants = Arc::clone(snapshot.tenants());
         self.snapshot.store(Arc::new(snapshot));
+        self.open_credentials.changed.notify_one();
         self.tenants.send_if_modified(|known| {
             let is_changed = *known != tenants;
             *known = tenants;
@@ -245,6 +254,9 @@ pub const APP_FORMAT_LEVEL: u32 = 7;
 
 /// The format level of a cluster whose nodes all know connected accounts, masks, recovery addresses and the rules of a tenant.
 pub const SELF_SERVICE_FORMAT_LEVEL: u32 = 8;
+
+/// The format level of a cluster whose nodes all know the epochs of accounts, remembered devices, and who has made a link.
+pub const CREDENTIAL_FORMAT_LEVEL: u32 = 10;
 
 /// Like [`require_format_level`], for any level.
 ///

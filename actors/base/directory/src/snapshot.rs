@@ -14,6 +14,7 @@ mod parts;
 mod policy;
 mod resolve;
 mod return_path;
+mod validity;
 pub(crate) mod vouching;
 
 use std::{
@@ -29,6 +30,7 @@ use operation_schema::Problem;
 use parking_lot::Mutex;
 use rpds::{HashTrieMapSync, HashTrieSetSync};
 use store::record::{
+    credential::Fingerprint,
     directory::{AddressOwner, AppPassword, DecoyKey, Suspension},
     list::MailingList,
     people::Profile,
@@ -66,6 +68,9 @@ pub struct DirectorySnapshot {
     /// The local parts of the aliases with `*` in each domain, the longest first.
     patterns: HashTrieMapSync<DomainName, Vec<String>>,
     policy: PolicyIndex,
+    validity: validity::ValidityIndex,
+    /// The names of the LDAP directories in the configuration.
+    ldap_sources: Arc<HashSet<String>>,
     /// The tenants that are still to be read, with the lookups that were made in each.
     incomplete: HashTrieMapSync<TenantId, HashTrieSetSync<incomplete::Lookup>>,
     /// Those of them that were loaded before, and lack only some changes.
@@ -127,6 +132,8 @@ struct DirectoryAccount {
     tenant: TenantId,
     address: EmailAddress,
     credentials: Arc<Credentials>,
+    /// Of the hash in `credentials`. It is kept, because each command of a connection compares it.
+    password_fingerprint: Option<Fingerprint>,
     /// The lookup keys of the addresses that it may send as, beginning with its own.
     addresses: Vec<String>,
     /// The domains in which it may send as any address.

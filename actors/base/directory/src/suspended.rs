@@ -1,8 +1,12 @@
-//! Ends the idle sessions of suspended accounts on all nodes. Busy ones end at their next command anyway.
-//! The reset of a password ends connections in the same way.
+//! Asks all nodes to end connections now, and to say how many there were.
+//!
+//! These requests can be lost, and no login depends on them: each node [closes](crate::credentials::connections) the connections of
+//! an ended credential by itself. They are for the count that a command reports, for connections without a credential, such as those
+//! of relays, and for nodes with an earlier version.
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use message::AccountId;
 use runtime::{admin::AdminContext, sessions::end_those_of};
 
@@ -10,6 +14,7 @@ use crate::Directory;
 
 const SERVICE: &str = "end suspended sessions";
 const ACCOUNT_SERVICE: &str = "end connections of an account";
+const CATCH_UP_SERVICE: &str = "catch up with the directory";
 
 /// How long another node may take to catch up and to ask its sessions.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -29,6 +34,24 @@ pub async fn end_connections(context: &AdminContext, account: AccountId) {
         .await;
 }
 
+/// The names of the other nodes that do not confirm that their directory has all changes so far.
+pub async fn nodes_behind(context: &AdminContext) -> Vec<String> {
+    let members = context
+        .cluster_state(|state| state.members.clone())
+        .unwrap_or_default();
+    let others = members
+        .into_iter()
+        .filter(|(number, _)| *number != context.number());
+
+    let answers = others.map(|(number, name)| async move {
+        let has_caught_up = context
+            .ask::<bool>(number, CATCH_UP_SERVICE, &(), ANSWER_LIMIT)
+            .await;
+        (!has_caught_up.unwrap_or(false)).then_some(name)
+    });
+    join_all(answers).await.into_iter().flatten().collect()
+}
+
 async fn end_connections_here(context: AdminContext, directory: Directory, account: AccountId) -> usize {
     // Otherwise a client could log in again with the old password. A node that cannot catch up ends all its sessions.
     drop(directory.catch_up().await);
@@ -41,6 +64,12 @@ pub fn serve(context: &AdminContext, directory: &Directory) {
     let own_directory = directory.clone();
     context.serve(ACCOUNT_SERVICE, move |account| {
         end_connections_here(own_context.clone(), own_directory.clone(), account)
+    });
+
+    let own_directory = directory.clone();
+    context.serve(CATCH_UP_SERVICE, move |()| {
+        let directory = own_directory.clone();
+        async move { directory.catch_up().await.is_ok() }
     });
 
     let shared = (context.clone(), directory.clone());

@@ -105,7 +105,8 @@ impl OpenIdProvider {
         Some(self.claims(token, now).await?.map(|(name, _)| name))
     }
 
-    async fn claims(&self, token: &[u8], now: Timestamp) -> Option<Result<(String, Value), TokenError>> {
+    /// Like [`Self::verify`], but also returns all claims of the token.
+    pub async fn claims(&self, token: &[u8], now: Timestamp) -> Option<Result<(String, Value), TokenError>> {
         let verify = |max_age| {
             let keys = self.fetched(max_age)?;
             let expected = ExpectedClaims {

@@ -14,7 +14,8 @@ use rpds::HashTrieSetSync;
 use store::{
     apply::Change,
     key::{
-        access::{CREDENTIALS, ROLES, SECOND_FACTORS},
+        access::{CREDENTIALS, PASSKEYS, ROLES, SECOND_FACTORS},
+        credential::{ACCESS_EPOCHS, SESSION_DETAILS, SESSION_POLICIES},
         organisation::FACTOR_RULES,
         people::SENDER_RULES,
         tenant::ONLY,
@@ -35,11 +36,11 @@ const MAX_REMEMBERED: usize = 100_000;
 /// Records that are read ahead of the pages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Lookup {
-    /// The tenant's plan, and its rules about senders and second factors.
+    /// The tenant's plan, and its rules about senders, second factors and sessions.
     Tenant,
     /// The record of an address, by its lookup key.
     Address(String),
-    /// An account with its role, second factor and rules about senders.
+    /// An account with its role, epoch, second factor, passkeys and rules about senders.
     Account(AccountId),
     /// The groups of an account, and the owners of the mailboxes that are shared with it.
     Sharers(AccountId),
@@ -254,10 +255,14 @@ impl DirectorySnapshot {
                 Change::Tenant(tenant),
                 Change::Access(SENDER_RULES.named(tenant, ONLY)),
                 Change::Access(FACTOR_RULES.named(tenant, ONLY)),
+                Change::Access(SESSION_POLICIES.named(tenant, ONLY)),
             ],
             Lookup::Address(key) => vec![Change::Address(tenant, EmailAddress::parse_utf8(key)?)],
             Lookup::Account(account) => self.records_of_account(view, tenant, *account)?,
-            Lookup::Credential(id) => vec![Change::Access(CREDENTIALS.named(tenant, id))],
+            Lookup::Credential(id) => vec![
+                Change::Access(CREDENTIALS.named(tenant, id)),
+                Change::Access(SESSION_DETAILS.named(tenant, id)),
+            ],
             Lookup::Sharers(account) => {
                 let mut sharers = BTreeSet::from_iter(groups_of(view, tenant, *account)?.into_keys());
                 for (entry, _) in shared_with(view, tenant, *account)? {
@@ -303,6 +308,8 @@ impl DirectorySnapshot {
             Change::Access(ROLES.named(tenant, &name)),
             Change::Access(SECOND_FACTORS.named(tenant, &name)),
             Change::Access(SENDER_RULES.named(tenant, &name)),
+            Change::Access(ACCESS_EPOCHS.named(tenant, &name)),
+            Change::Access(PASSKEYS.named(tenant, &name)),
         ])
     }
 }

@@ -10,12 +10,14 @@ use store::{
     key::SYSTEM_TENANT,
     read::{
         ReadError,
+        access::validity_keys,
         directory::{self, DirectoryRecord},
         people,
         script::has_scripts,
         tenant::plan,
     },
     record::{
+        credential::Fingerprint,
         directory::{Account, AddressOwner, Identity},
         people::Profile,
         state::Limits,
@@ -81,6 +83,9 @@ impl DirectorySnapshot {
             for key in people::policy_keys(view, tenant)? {
                 result = result.and(self.policy.update(view, &key));
             }
+            for key in validity_keys(view, tenant)? {
+                self.validity.update(view, &key);
+            }
         }
         result
     }
@@ -109,6 +114,7 @@ impl DirectorySnapshot {
             .collect();
         self.hostname = Some(config.server.hostname.clone());
         self.usual_iterations = config.auth.scram_iterations;
+        self.ldap_sources = Arc::new(config.directory.keys().cloned().collect());
     }
 
     /// Reads changed records again. What is known of a record that cannot be read stays. Blocks.
@@ -138,6 +144,7 @@ impl DirectorySnapshot {
             }
             Change::Access(key) => {
                 self.update_access(view, key);
+                self.validity.update(view, key);
                 self.policy.update(view, key)?;
                 None
             }
@@ -314,6 +321,9 @@ impl DirectoryAccount {
             scram: scram.and_then(|text| ScramVerifier::from_text(&text).ok()),
             app_passwords: account.app_passwords,
         };
+        let password_hash = credentials.password.as_ref();
+        let password_fingerprint = password_hash.map(|hash| Fingerprint::of(hash.to_phc().as_bytes()));
+
         let (mut addresses, mut domains) = (vec![account.address.lookup_key()], Vec::new());
         for identity in account.identities {
             match identity {
@@ -325,6 +335,7 @@ impl DirectoryAccount {
             tenant,
             address: account.address,
             credentials: Arc::new(credentials),
+            password_fingerprint,
             addresses,
             domains,
             inbox,

@@ -225,6 +225,7 @@ impl DirectorySnapshot {
     /// The keys of all records in this snapshot, except those of the tenants themselves.
     fn keys_by_tenant(&self) -> BTreeMap<TenantId, Vec<Key>> {
         let mut all = self.policy_keys();
+        all.extend(self.validity.keys());
         for (name, domain) in &self.domains {
             all.push(keys::domain(domain.tenant, name));
         }

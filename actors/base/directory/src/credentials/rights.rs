@@ -1,0 +1,315 @@
+//! What a token or a web session permits now. The rights are worked out from the snapshot at every use, so that a change applies
+//! to the next request.
+
+use std::iter;
+
+use config::Feature;
+use message::{
+    id::{AccountId, TenantId},
+    time::Timestamp,
+};
+use operation_schema::{Problem, Scope, Scopes};
+use store::record::access::{CredentialKind, Grant, Maker};
+
+use super::{
+    factor_rule,
+    roles::{ARCHIVE, RoleName, includes, role_of},
+    sessions,
+};
+use crate::{DirectorySnapshot, access::IndexedCredential};
+
+/// The scopes with which a caller can take over an account.
+const TAKEOVER: Scopes = Scopes::of(&[Scope::PasswordsWrite, Scope::AccountsWrite, Scope::RolesWrite]);
+
+/// A role with all or some of its scopes.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Rights {
+    /// The role, and what it applies to.
+    pub grant: Grant,
+    /// All scopes of the role, or those that a token was given.
+    pub scopes: Scopes,
+}
+
+impl From<Grant> for Rights {
+    fn from(grant: Grant) -> Self {
+        Self {
+            scopes: RoleName::of(&grant).scopes(),
+            grant,
+        }
+    }
+}
+
+impl Rights {
+    /// A role with these scopes.
+    #[must_use]
+    pub const fn new(grant: Grant, scopes: Scopes) -> Self {
+        Self { grant, scopes }
+    }
+
+    /// The rights of a credential. A session has the role of its account here, even if [that has lapsed](sessions::keeps_role).
+    ///
+    /// # Errors
+    /// Why the credential is not valid.
+    pub fn of(
+        snapshot: &DirectorySnapshot,
+        credential: &IndexedCredential,
+        now: Timestamp,
+    ) -> Result<Self, Problem> {
+        let rights = Self::unless_overdue(snapshot, credential, now)?;
+        require_factor(snapshot, credential, now)?;
+        Ok(rights)
+    }
+
+    /// The rights that a credential would have if its account owed no second factor.
+    ///
+    /// # Errors
+    /// Why the credential is not valid.
+    pub fn unless_overdue(
+        snapshot: &DirectorySnapshot,
+        credential: &IndexedCredential,
+        now: Timestamp,
+    ) -> Result<Self, Problem> {
+        let rights = Self::granted(snapshot, credential, now)?;
+        if credential.record.is_session() {
+            let end = sessions::end_if_unused(snapshot, credential, &rights.grant);
+            require(now < end, "the session was idle for too long")?;
+        }
+        Ok(rights)
+    }
+
+    /// The rights that a credential would have if it had been used lately. A remembered device has had all the time that its tenant
+    /// allows, so it gets no more.
+    ///
+    /// # Errors
+    /// Why the credential is not valid.
+    pub fn unless_idle(
+        snapshot: &DirectorySnapshot,
+        credential: &IndexedCredential,
+        now: Timestamp,
+    ) -> Result<Self, Problem> {
+        if sessions::remembered_for(snapshot, credential).is_some() {
+            return Self::of(snapshot, credential, now);
+        }
+        require_factor(snapshot, credential, now)?;
+        Self::granted(snapshot, credential, now)
+    }
+
+    /// Whether these rights include a role with all its scopes. An administrator may appoint an auditor without being one.
+    #[must_use]
+    pub fn has_all_of(&self, snapshot: &DirectorySnapshot, role: &Grant) -> bool {
+        let needed = RoleName::of(role).scopes().without(ARCHIVE);
+        includes(snapshot, &self.grant, role) && is_subset(needed, self.scopes)
+    }
+
+    /// Whether these rights reach an account, and nothing could be gained by taking that account over.
+    #[must_use]
+    pub fn outrank(&self, snapshot: &DirectorySnapshot, account: AccountId) -> bool {
+        let Some(tenant) = snapshot.tenant(account) else {
+            return false;
+        };
+        let role = snapshot.access.roles.get(&account);
+        let could_gain =
+            overlap(self.scopes, TAKEOVER) && role.is_some_and(|role| !self.has_all_of(snapshot, role));
+
+        includes(snapshot, &self.grant, &Grant::Owner(tenant, account)) && !could_gain
+    }
+
+    /// Whether these rights allow making a way into an account, such as an invitation.
+    pub(super) fn can_take_over(&self, snapshot: &DirectorySnapshot, account: AccountId) -> bool {
+        overlap(self.scopes, TAKEOVER) && self.outrank(snapshot, account)
+    }
+
+    fn granted(
+        snapshot: &DirectorySnapshot,
+        credential: &IndexedCredential,
+        now: Timestamp,
+    ) -> Result<Self, Problem> {
+        let record = &credential.record;
+        require(
+            record.expires.is_none_or(|end| now < end),
+            "the token or session has expired",
+        )?;
+        if let Some(account) = record.grant.account() {
+            require(
+                is_active(snapshot, account),
+                "the account is suspended or deleted",
+            )?;
+        }
+        if let Some(tenant) = record.grant.tenant() {
+            require(
+                snapshot.status(tenant).allows_login(),
+                "the tenant is suspended or deleted",
+            )?;
+            if record.is_token() {
+                require_api(snapshot, tenant)?;
+            }
+        }
+        let mut rights = Self::from(record.grant.clone());
+        if let CredentialKind::Token { scopes, .. } = &record.kind {
+            rights.scopes = scopes.iter().filter_map(|name| Scope::named(name)).collect();
+        }
+        let grantable = grantable(snapshot, &record.maker, &record.grant, now);
+        let is_within = grantable.is_some_and(|scopes| is_subset(rights.scopes, scopes));
+        // No role has this scope, so the maker's right to give it was checked when the token was made.
+        if let CredentialKind::Token { scopes, .. } = &record.kind
+            && scopes.iter().any(|name| name == Scopes::MASKS_WRITE)
+        {
+            rights.scopes = rights.scopes.with_masks();
+        }
+        require(
+            is_within,
+            "whoever created the token or session no longer has its rights",
+        )?;
+        if let CredentialKind::Session { password, .. } = &record.kind
+            && let Some(account) = record.grant.account()
+        {
+            check_login(snapshot, credential, account, *password)?;
+            rights = role_of(snapshot, account).map_or(rights, Self::from);
+        }
+        Ok(rights)
+    }
+}
+
+/// Checks that the login with which the session of an account began would still pass.
+fn check_login(
+    snapshot: &DirectorySnapshot,
+    session: &IndexedCredential,
+    account: AccountId,
+    password_at_login: Option<[u8; 32]>,
+) -> Result<(), Problem> {
+    let digest = password_digest(snapshot, account);
+    require(
+        password_at_login == digest || password_at_login == Some(factor_rule::provider_digest(digest)),
+        "the password was changed",
+    )?;
+
+    let Some(details) = snapshot.session_details(session) else {
+        return Ok(());
+    };
+    require(
+        details.epoch == snapshot.epoch_number(account),
+        "the account was secured after a break-in",
+    )?;
+    require(
+        details
+            .passkey
+            .is_none_or(|passkey| snapshot.passkeys_of(account).contains(&passkey)),
+        "the passkey of this login was removed",
+    )
+}
+
+fn require(is_true: bool, refusal: &str) -> Result<(), Problem> {
+    if !is_true {
+        return Err(Problem::unauthorized(refusal));
+    }
+    Ok(())
+}
+
+fn require_factor(
+    snapshot: &DirectorySnapshot,
+    credential: &IndexedCredential,
+    now: Timestamp,
+) -> Result<(), Problem> {
+    require(
+        !factor_rule::is_overdue(snapshot, &credential.record, now),
+        "your organisation requires a second factor; set one up at /account",
+    )
+}
+
+/// Checks that a tenant may use tokens.
+///
+/// # Errors
+/// That its tier lacks the feature.
+pub fn require_api(snapshot: &DirectorySnapshot, tenant: TenantId) -> Result<(), Problem> {
+    match snapshot.has(tenant, Feature::Api) {
+        true => Ok(()),
+        false => Err(Problem::not_allowed(
+            "the tier of the tenant lacks the feature \"api\"; an operator can add it",
+        )),
+    }
+}
+
+fn is_active(snapshot: &DirectorySnapshot, account: AccountId) -> bool {
+    snapshot.tenant(account).is_some() && !snapshot.is_suspended(account)
+}
+
+fn is_subset(some: Scopes, all: Scopes) -> bool {
+    some.without(all) == Scopes::default()
+}
+
+/// Whether two sets have a scope in common.
+#[must_use]
+pub fn overlap(some: Scopes, others: Scopes) -> bool {
+    some.without(others) != some
+}
+
+/// Changes with every new password of an account, because its hash has a new salt.
+#[must_use]
+pub fn password_digest(snapshot: &DirectorySnapshot, account: AccountId) -> Option<[u8; 32]> {
+    let (_, credentials) = snapshot.login(&snapshot.address(account)?.lookup_key())?;
+    Some(blake3::hash(credentials.password.as_ref()?.to_phc().as_bytes()).into())
+}
+
+/// The scopes that a maker can give to a credential with this role; `None` if it cannot give the role.
+#[must_use]
+pub fn grantable(
+    snapshot: &DirectorySnapshot,
+    maker: &Maker,
+    grant: &Grant,
+    now: Timestamp,
+) -> Option<Scopes> {
+    let of_person = |grant: Grant| Rights {
+        scopes: RoleName::of(&grant).possible_scopes(),
+        grant,
+    };
+    let own = match maker {
+        Maker::Local => of_person(Grant::Operator),
+        Maker::Account(_, account) if !is_active(snapshot, *account) => return None,
+        Maker::Account(_, account) if grant.account() == Some(*account) => of_person(grant.clone()),
+        Maker::Account(_, account) => of_person(role_of(snapshot, *account)?),
+        Maker::Credential(id) => {
+            let parent = snapshot.access.credentials.get(id)?;
+            let rights = Rights::of(snapshot, parent, now).ok()?;
+            if parent.record.is_token() {
+                rights
+            } else {
+                of_person(rights.grant)
+            }
+        }
+    };
+    includes(snapshot, &own.grant, grant).then_some(own.scopes)
+}
+
+/// A credential, the one that has made it, and so on.
+pub fn chain<'s>(
+    snapshot: &'s DirectorySnapshot,
+    credential: &'s IndexedCredential,
+) -> impl Iterator<Item = &'s IndexedCredential> {
+    iter::successors(Some(credential), |child| match &child.record.maker {
+        Maker::Credential(id) => snapshot.access.credentials.get(id),
+        _ => None,
+    })
+}
+
+/// The rights of a credential depend on its own tenant, and on the tenants of all who have made it.
+///
+/// # Errors
+/// A temporary one, while such a tenant is not loaded.
+pub fn require_tenants(snapshot: &DirectorySnapshot, credential: &IndexedCredential) -> Result<(), Problem> {
+    if snapshot.is_complete() {
+        return Ok(());
+    }
+
+    for link in chain(snapshot, credential) {
+        snapshot.require_loaded(link.record.grant.tenant().unwrap_or(link.tenant))?;
+        match &link.record.maker {
+            Maker::Account(tenant, _) => snapshot.require_loaded(*tenant)?,
+            Maker::Credential(id) if !snapshot.access.credentials.contains_key(id) => {
+                return Err(crate::still_loading());
+            }
+            Maker::Credential(_) | Maker::Local => {}
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,143 @@
+//! The facts by which a snapshot decides whether a credential still holds: the epochs of accounts, which passkeys exist, the details
+//! of web sessions, and each tenant's policy for them.
+
+use message::{AccountId, TenantId, Timestamp};
+use rpds::HashTrieMapSync;
+use store::{
+    key::{
+        Key,
+        access::PASSKEYS,
+        credential::{ACCESS_EPOCHS, SESSION_DETAILS, SESSION_POLICIES},
+        tenant::ONLY,
+    },
+    read,
+    record::{
+        Record,
+        access::Passkeys,
+        credential::{AccessEpoch, Fingerprint, SessionDetails, SessionPolicy},
+    },
+    view::View,
+};
+
+use super::DirectorySnapshot;
+use crate::access::IndexedCredential;
+
+/// Stands for an epoch that cannot be read. What was made before ends, and the account can still log in.
+const DAMAGED_EPOCH: AccessEpoch = AccessEpoch {
+    number: u64::MAX,
+    since: Timestamp::EPOCH,
+};
+
+#[derive(Clone, Default)]
+pub(super) struct ValidityIndex {
+    epochs: HashTrieMapSync<AccountId, (TenantId, AccessEpoch)>,
+    /// The fingerprints of the ids of each account's passkeys.
+    passkeys: HashTrieMapSync<AccountId, (TenantId, Vec<Fingerprint>)>,
+    /// By the id of the session.
+    sessions: HashTrieMapSync<String, (TenantId, SessionDetails)>,
+    policies: HashTrieMapSync<TenantId, SessionPolicy>,
+}
+
+impl ValidityIndex {
+    /// Reads a record again, if it is one of these. Blocks.
+    pub(super) fn update(&mut self, view: &View, key: &Key) {
+        let of_account = |(tenant, name): (TenantId, String)| Some((tenant, name.parse::<AccountId>().ok()?));
+
+        if let Some((tenant, account)) = ACCESS_EPOCHS.parse(&key.bytes).and_then(of_account) {
+            self.epochs.remove_mut(&account);
+            if let Some(epoch) = read_or(view, key, Some(DAMAGED_EPOCH)) {
+                self.epochs.insert_mut(account, (tenant, epoch));
+            }
+        } else if let Some((tenant, account)) = PASSKEYS.parse(&key.bytes).and_then(of_account) {
+            self.passkeys.remove_mut(&account);
+            if let Some(Passkeys { keys, .. }) = read_or(view, key, None) {
+                let fingerprints = keys.iter().map(|passkey| Fingerprint::of(&passkey.id));
+                self.passkeys
+                    .insert_mut(account, (tenant, fingerprints.collect()));
+            }
+        } else if let Some((tenant, id)) = SESSION_DETAILS.parse(&key.bytes) {
+            self.sessions.remove_mut(&id);
+            if let Some(details) = read_or(view, key, None) {
+                self.sessions.insert_mut(id, (tenant, details));
+            }
+        } else if let Some((tenant, _)) = SESSION_POLICIES.parse(&key.bytes) {
+            self.policies.remove_mut(&tenant);
+            if let Some(policy) = read_or(view, key, Some(SessionPolicy { remember_days: 0 })) {
+                self.policies.insert_mut(tenant, policy);
+            }
+        }
+    }
+
+    /// The keys of all records in this index.
+    pub(super) fn keys(&self) -> Vec<Key> {
+        let mut keys = Vec::new();
+        for (account, (tenant, _)) in &self.epochs {
+            keys.push(ACCESS_EPOCHS.named(*tenant, &account.to_string()));
+        }
+        for (account, (tenant, _)) in &self.passkeys {
+            keys.push(PASSKEYS.named(*tenant, &account.to_string()));
+        }
+        for (id, (tenant, _)) in &self.sessions {
+            keys.push(SESSION_DETAILS.named(*tenant, id));
+        }
+        for tenant in self.policies.keys() {
+            keys.push(SESSION_POLICIES.named(*tenant, ONLY));
+        }
+        keys
+    }
+}
+
+/// Reads a record. One that cannot be read is logged, and counts as `strictest`.
+fn read_or<R: Record>(view: &View, key: &Key, strictest: Option<R>) -> Option<R> {
+    read::record(view, key).unwrap_or_else(|error| {
+        tracing::error!(target: "angarium::directory", record = R::NAME, %error, "cannot read a record on which logins depend; some of them end");
+        strictest
+    })
+}
+
+impl DirectorySnapshot {
+    /// When an account was last secured after a break-in.
+    pub fn secured_at(&self, account: AccountId) -> Option<Timestamp> {
+        self.validity.epochs.get(&account).map(|(_, epoch)| epoch.since)
+    }
+
+    /// The [number](AccessEpoch::number) of an account's epoch.
+    pub fn epoch_number(&self, account: AccountId) -> u64 {
+        self.validity
+            .epochs
+            .get(&account)
+            .map_or(0, |(_, epoch)| epoch.number)
+    }
+
+    /// Names the password that a login to an account is checked against, here or in an LDAP directory.
+    pub fn password_fingerprint(&self, account: AccountId) -> Option<Fingerprint> {
+        let account = self.accounts.get(&account)?;
+        match &account.profile.origin {
+            Some(origin)
+                if origin.distinguished_name.is_some() && self.ldap_sources.contains(&origin.source) =>
+            {
+                Some(Fingerprint::of(origin.key.as_bytes()))
+            }
+            _ => account.password_fingerprint,
+        }
+    }
+
+    /// The fingerprints of the ids of an account's passkeys.
+    pub fn passkeys_of(&self, account: AccountId) -> &[Fingerprint] {
+        let known = self.validity.passkeys.get(&account);
+        known.map_or(&[], |(_, fingerprints)| fingerprints)
+    }
+
+    /// The details of a web session, if it [has any](crate::credentials::sessions).
+    pub fn session_details(&self, session: &IndexedCredential) -> Option<&SessionDetails> {
+        self.validity
+            .sessions
+            .get(&session.id)
+            .map(|(_, details)| details)
+    }
+
+    /// What a tenant has decided about web sessions, or else the default.
+    pub fn session_policy(&self, tenant: TenantId) -> SessionPolicy {
+        self.validity.policies.get(&tenant).copied().unwrap_or_default()
+    }
+}
