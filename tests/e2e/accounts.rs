@@ -224,8 +224,8 @@ async fn passwords_and_identities_apply_at_once() -> Result<()> {
     program
         .run_with("account password alice@example.org", "two\n")
         .await?;
-    open.ask("NOOP", "+OK").await?;
-    open.ask("QUIT", "+OK").await?;
+    open.expect("-ERR [SYS/TEMP] your log-in has ended").await?;
+    open.closed().await?;
     assert!(!accepts("one").await? && accepts("two").await?);
 
     let add = async |rest: &str| {

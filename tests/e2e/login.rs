@@ -406,20 +406,13 @@ async fn open_sessions_follow_changes_of_their_account() -> Result<()> {
     message_id(&idle.send_message(ALICE, &[BOB], TEXT).await?)?;
 
     shell.run("account delete alice@example.org --now").await?;
-    idle.ask("MAIL FROM:<alice@example.org>", "553 5.7.1").await?;
-    envelope.ask("DATA", "354").await?;
-    for (client, rest) in [
-        (envelope, "Subject: x\r\n\r\n.\r\n"),
-        (text, "other half\r\n.\r\n"),
-        (chunks, "BDAT 6 LAST\r\nbody\r\n"),
-    ] {
+    idle.expect("421 4.7.0").await?;
+    envelope.expect("421 4.7.0").await?;
+    for (client, rest) in [(text, "other half\r\n.\r\n"), (chunks, "BDAT 6 LAST\r\nbody\r\n")] {
         client.send(rest).await?;
-        let reply = client.reply().await?;
-        assert!(
-            reply.starts_with("55") && reply.contains("5.7.1"),
-            "{rest:?}: {reply}"
-        );
-        client.ask("NOOP", "250").await?;
+        client.expect("530").await?;
+        client.send("NOOP\r\n").await?;
+        client.expect("421 4.7.0").await?;
     }
     node.starttls("submission")
         .await?

@@ -139,6 +139,7 @@ impl IoTask {
         let mut step = Step::Turn(Input::Start);
         loop {
             step = match step {
+                _ if self.state.must_hang_up() => return Ok(()),
                 Step::Turn(input) => Box::pin(self.turn(input)).await?,
                 Step::End => return self.flush().await,
                 Step::Continue => {
@@ -322,7 +323,8 @@ impl IoTask {
                 TLS_HANDSHAKES_MADE.count(1);
                 TLS_HANDSHAKES_TIME.took(started.elapsed());
                 self.note(&format!("TLS: {} {}", handshake.version, handshake.cipher));
-                self.state.set_tls(handshake);
+                self.state
+                    .set_tls(handshake, self.stream.client_certificate_expires());
                 Ok(())
             }
             Err(why) => {

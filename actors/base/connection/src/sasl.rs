@@ -5,20 +5,22 @@ use std::{
     fmt::Display,
     net::{IpAddr, SocketAddr},
     sync::Arc,
-    time::Duration,
 };
 
 use auth::{
-    AppPassword, Login, LoginDenial, LoginName, LoginRequest, LoginStep, Secret,
+    AppPassword, Login, LoginDenial, LoginName, LoginRequest, LoginStep, ScramVerifier, Secret,
     sasl::{Exchange, ExchangeContext, ExchangeStep, Refusal},
 };
 use directory::{
     Directory,
-    authenticator::{LoginAttempt, LoginPermit, Msg, PasswordResult, VerifierResult},
+    authenticator::{
+        ANSWER_LIMIT, LoginAttempt, LoginPermit, Msg, PasswordRefusal, VerifierResult, verify_password,
+    },
+    credentials::{CredentialRef, CredentialSource},
     history::LoginRecorder,
 };
 use limits::{Limits, Offence};
-use message::{address::Domain, id::AccountId};
+use message::{Timestamp, address::Domain, id::AccountId};
 pub use net::OpenIdProvider;
 use runtime::clock::Clock;
 use store::record::directory::Protocol;
@@ -26,10 +28,6 @@ use supervision::{Address, CallError, Inspection, Reply};
 use tokio::time::Instant;
 
 use crate::ConnectionState;
-
-/// The longest time for an answer of the authenticator: its queue and the delay of a refusal. It is shorter than the time for a
-/// turn of a connection.
-const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 
 /// What log-ins need, for all connections of a listener.
 #[derive(Clone)]
@@ -83,21 +81,29 @@ impl Logins {
         }
     }
 
-    /// Whether the sessions of an account must end, because it was suspended or deleted.
+    /// Whether a connection must end, because the credential with which it has logged in no longer holds. This reads only memory.
+    #[must_use]
+    pub fn has_ended(&self, connection: &ConnectionState) -> bool {
+        let held = connection.held_credential();
+        held.as_ref()
+            .is_some_and(|held| held.check(&self.directory, self.clock.timestamp()).is_err())
+    }
+
+    /// Whether an account is suspended or deleted. Connections ask [`Self::has_ended`], which includes this.
     #[must_use]
     pub fn is_revoked(&self, account: AccountId) -> bool {
         let directory = self.directory.snapshot();
         directory.is_suspended(account) || directory.tenant(account).is_none()
     }
 
-    /// Whether a connection must end, because it logged in with the password alone and its tenant now requires a second factor.
+    /// Whether a connection has logged in with the password alone, and its tenant now requires a second factor. Connections ask
+    /// [`Self::has_ended`], which includes this.
     #[must_use]
     pub fn is_too_weak(&self, account: AccountId, connection: &ConnectionState) -> bool {
-        connection.has_password_login()
-            && self
-                .directory
-                .snapshot()
-                .is_factor_enforced(account, self.clock.timestamp())
+        let source = connection.credential().map(|credential| credential.source);
+        let directory = self.directory.snapshot();
+        matches!(source, Some(CredentialSource::Password(_)))
+            && directory.is_factor_enforced(account, self.clock.timestamp())
     }
 }
 
@@ -114,8 +120,8 @@ pub struct Sasl {
 /// An exchange that waits for a response.
 struct Dialogue {
     exchange: Exchange,
-    /// The account whose verifier is used; `None` if it is a decoy, which no password matches.
-    account: Option<AccountId>,
+    /// The password whose verifier is used; `None` if it is a decoy, which no password matches.
+    credential: Option<CredentialRef>,
     /// The client was told that its token is refused, and only has to confirm that. RFC 7628 §3.2.3
     is_refused: bool,
     _permit: Option<LoginPermit>,
@@ -187,7 +193,7 @@ impl Sasl {
                 };
                 let mut dialogue = Box::new(Dialogue {
                     exchange: Exchange::new(mechanism, context),
-                    account: None,
+                    credential: None,
                     is_refused: false,
                     _permit: None,
                 });
@@ -236,12 +242,12 @@ impl Sasl {
             ExchangeStep::Verifier(name) => self.challenge_with_verifier(dialogue, name).await,
             ExchangeStep::Token(name, token) => self.bearer(dialogue, name, token).await,
             ExchangeStep::Certificate(name) => self.certified(name, mechanism).await,
-            ExchangeStep::Proven(name) => match dialogue.account {
-                Some(account) => {
+            ExchangeStep::Proven(name) => match dialogue.credential {
+                Some(credential) => {
                     let proven = Msg::Succeeded(self.attempt(name.clone()));
                     // If the message is lost, the address does not become known to the account.
                     let _ = self.logins.authenticator.cast(proven);
-                    self.accept(account, &name, mechanism, None)
+                    self.accept(credential, &name, mechanism, None)
                 }
                 None => self.refuse(Some(name), mechanism, &"no account").await,
             },
@@ -257,19 +263,20 @@ impl Sasl {
 
     async fn verify(&self, name: LoginName, password: Secret, mechanism: &'static str) -> LoginStep {
         let (attempt, given) = (self.attempt(name.clone()), AppPassword::parse(&password));
-        let verdict = self.ask(|reply| Msg::Verify {
+        let verdict = verify_password(
+            &self.logins.authenticator,
+            &self.logins.directory,
             attempt,
             password,
-            reply,
-        });
+        );
         match verdict.await {
-            Ok(PasswordResult::Correct(account)) => self.accept(account, &name, mechanism, given.as_ref()),
-            Ok(PasswordResult::Wrong) => {
+            Ok(credential) => self.accept(credential, &name, mechanism, given.as_ref()),
+            Err(PasswordRefusal::Wrong) => {
                 self.log(Some(&name), mechanism, &"wrong name or password");
                 LoginStep::Denied(LoginDenial::Credentials)
             }
-            Ok(PasswordResult::Throttled) => self.defer(&name, mechanism, "too many failures"),
-            Ok(PasswordResult::Busy) => self.defer(
+            Err(PasswordRefusal::Throttled) => self.defer(&name, mechanism, "too many failures"),
+            Err(PasswordRefusal::Busy) => self.defer(
                 &name,
                 mechanism,
                 "too many log-ins at once, or the LDAP directory is down",
@@ -287,18 +294,30 @@ impl Sasl {
                 account,
                 verifier,
                 permit,
-            }) => match dialogue.exchange.verifier(verifier, rand::random()) {
-                ExchangeStep::Challenge(octets) => {
-                    (dialogue.account, dialogue._permit) = (account, Some(permit));
-                    self.dialogue = Some(dialogue);
-                    LoginStep::Challenge(octets)
+            }) => {
+                dialogue.credential = account.and_then(|account| self.password_of(account, &verifier));
+                dialogue._permit = Some(permit);
+                match dialogue.exchange.verifier(verifier, rand::random()) {
+                    ExchangeStep::Challenge(octets) => {
+                        self.dialogue = Some(dialogue);
+                        LoginStep::Challenge(octets)
+                    }
+                    _ => LoginStep::Denied(LoginDenial::Temporary),
                 }
-                _ => LoginStep::Denied(LoginDenial::Temporary),
-            },
+            }
             Ok(VerifierResult::Throttled) => self.defer(&name, mechanism, "too many failures"),
             Ok(VerifierResult::Busy) => self.defer(&name, mechanism, "too many log-ins at once"),
             Err(_) => LoginStep::Denied(LoginDenial::Temporary),
         }
+    }
+
+    /// The password of an account that has this verifier; `None` if it has just been changed.
+    fn password_of(&self, account: AccountId, verifier: &ScramVerifier) -> Option<CredentialRef> {
+        let directory = self.logins.directory.snapshot();
+        if directory.credentials(account)?.scram.as_ref() != Some(verifier) {
+            return None;
+        }
+        directory.password_credential(account, None)
     }
 
     /// OAUTHBEARER and XOAUTH2: the client is the account in its token.
@@ -313,7 +332,7 @@ impl Sasl {
             return self.refuse(wanted, mechanism, &"oauth.issuer is not set").await;
         };
         let why = match provider
-            .verify(token.expose(), self.logins.clock.timestamp())
+            .claims(token.expose(), self.logins.clock.timestamp())
             .await
         {
             None => {
@@ -325,16 +344,30 @@ impl Sasl {
                 return LoginStep::Denied(LoginDenial::Temporary);
             }
             Some(Err(why)) => why.to_string(),
-            Some(Ok(name)) => {
+            Some(Ok((name, claims))) => {
                 let name = LoginName::new(&name, self.logins.default_domain.as_ref());
                 if let Err(error) = self.logins.directory.look_up_login(name.key()).await {
                     return self.defer(&name, mechanism, &error.message);
                 }
                 let is_wanted = wanted.as_ref().is_none_or(|wanted| wanted.key() == name.key());
                 let directory = self.logins.directory.snapshot();
+                // A token that does not say when it was issued may be older than any break-in.
+                let issued = claims.get("iat").and_then(|seconds| seconds.as_u64());
+                let issued = issued.map_or(Timestamp::EPOCH, Timestamp::from_secs);
+
                 match name.address().and_then(|address| directory.login(address)) {
-                    Some((account, _)) if is_wanted => return self.accept(account, &name, mechanism, None),
-                    Some(_) => format!("the token is for another account, {name}"),
+                    Some(_) if !is_wanted => format!("the token is for another account, {name}"),
+                    Some((account, _))
+                        if directory
+                            .secured_at(account)
+                            .is_some_and(|secured| issued <= secured) =>
+                    {
+                        format!("the token was not issued after {name} was secured")
+                    }
+                    Some((account, _)) => {
+                        let credential = directory.credential_of(account, CredentialSource::External);
+                        return self.accept(credential, &name, mechanism, None);
+                    }
                     None => format!("the token is for {name}, which is not an active account"),
                 }
             }
@@ -365,20 +398,45 @@ impl Sasl {
             }
         }
         let why = match accounts.as_slice() {
-            [(account, name)] => return self.accept(*account, name, mechanism, None),
+            [(account, name)] => {
+                let expires = self.connection.certificate_expires().unwrap_or(Timestamp::EPOCH);
+                let source = CredentialSource::Certificate(expires);
+                let credential = self.logins.directory.snapshot().credential_of(*account, source);
+                return self.accept(credential, name, mechanism, None);
+            }
             [] => "the certificate has no address of such an account",
             _ => "the certificate has addresses of several accounts, and the client named none",
         };
         self.refuse(wanted, mechanism, &why).await
     }
 
+    /// Continues with the account that a trusted proxy has logged in, or without a login.
+    pub fn accept_from_proxy(&self, account: Option<AccountId>) {
+        let directory = self.logins.directory.snapshot();
+        match account {
+            Some(account) => self.hold(directory.credential_of(account, CredentialSource::External)),
+            None => *self.connection.held_credential() = None,
+        }
+    }
+
+    /// From now on the connection ends with this credential.
+    fn hold(&self, credential: CredentialRef) {
+        let holder = Arc::<ConnectionState>::downgrade(&self.connection);
+        let held = self.logins.directory.hold(credential, self.protocol, holder);
+        *self.connection.held_credential() = Some(held);
+    }
+
     fn accept(
         &self,
-        account: AccountId,
+        credential: CredentialRef,
         name: &LoginName,
         mechanism: &'static str,
         given: Option<&AppPassword>,
     ) -> LoginStep {
+        let Some(account) = credential.account else {
+            return self.defer(name, mechanism, "the credential is of no account");
+        };
+
         // ManageSieve can log in again, and a restarted session repeats its turn.
         self.connection.set_login(None);
         // Without a tenant the account was just deleted, which ends the session.
@@ -389,10 +447,7 @@ impl Sasl {
             }
         }
 
-        let is_app_password = given.is_some_and(|given| self.logins.app_password(account, given).is_some());
-        let is_passwordless = matches!(mechanism, "EXTERNAL" | "OAUTHBEARER" | "XOAUTH2");
-        self.connection
-            .set_password_login(!is_app_password && !is_passwordless);
+        self.hold(credential);
 
         let (peer, connection, protocol) = (self.peer, self.connection.id, self.protocol);
         self.logins.record(account, protocol, peer.ip(), mechanism, given);

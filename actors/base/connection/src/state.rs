@@ -8,14 +8,18 @@ use std::{
     net::SocketAddr,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     task::Wake,
 };
 
 use auth::sasl::lines::ClientSecurity;
+use directory::credentials::{
+    CredentialRef,
+    connections::{HeldCredential, Holder},
+};
 use limits::AccountPermit;
-use message::id::ConnectionId;
+use message::{Timestamp, id::ConnectionId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
@@ -27,15 +31,22 @@ pub struct ConnectionState {
     pub id: ConnectionId,
     /// The address of the client.
     pub peer: SocketAddr,
-    tls: OnceLock<Box<Handshake>>,
+    tls: OnceLock<Box<Tls>>,
     turns: Mutex<Turns>,
     /// Here, because a login outlasts a crash of the session.
     login: Mutex<Option<AccountPermit>>,
-    /// Whether the login was with the password of the account, not with an app password, a token or a certificate.
-    has_password_login: AtomicBool,
+    credential: Mutex<Option<HeldCredential>>,
     is_draining: AtomicBool,
+    /// How often the connection was told that its node is cut off.
+    close_calls: AtomicU32,
     drain: Notify,
     wake: Notify,
+}
+
+struct Tls {
+    handshake: Handshake,
+    /// The end of the validity of the client's certificate, if it has one.
+    certificate_expires: Option<Timestamp>,
 }
 
 #[derive(Default)]
@@ -57,8 +68,9 @@ impl ConnectionState {
             tls: OnceLock::new(),
             turns: Mutex::default(),
             login: Mutex::default(),
-            has_password_login: AtomicBool::new(false),
+            credential: Mutex::default(),
             is_draining: AtomicBool::new(false),
+            close_calls: AtomicU32::new(0),
             drain: Notify::new(),
             wake: Notify::new(),
         }
@@ -79,7 +91,7 @@ impl ConnectionState {
     /// The TLS handshake, if the connection uses TLS.
     #[must_use]
     pub fn tls(&self) -> Option<&Handshake> {
-        self.tls.get().map(Box::as_ref)
+        self.tls.get().map(|tls| &tls.handshake)
     }
 
     /// Whether the connection has TLS and a client certificate.
@@ -126,6 +138,11 @@ impl ConnectionState {
         self.is_draining.load(Ordering::Acquire)
     }
 
+    /// Whether the connection is to end at once, whatever the session does.
+    pub(crate) fn must_hang_up(&self) -> bool {
+        self.close_calls.load(Ordering::Acquire) > 1
+    }
+
     pub(crate) async fn woken(&self) {
         self.wake.notified().await;
     }
@@ -144,16 +161,29 @@ impl ConnectionState {
         *self.login.lock() = permit;
     }
 
-    pub(crate) fn set_password_login(&self, is_password: bool) {
-        self.has_password_login.store(is_password, Ordering::Release);
+    /// The credential with which the client has logged in.
+    #[must_use]
+    pub fn credential(&self) -> Option<CredentialRef> {
+        self.held_credential()
+            .as_ref()
+            .map(|held| held.credential().clone())
     }
 
-    pub(crate) fn has_password_login(&self) -> bool {
-        self.has_password_login.load(Ordering::Acquire)
+    pub(crate) fn held_credential(&self) -> MutexGuard<'_, Option<HeldCredential>> {
+        self.credential.lock()
     }
 
-    pub(crate) fn set_tls(&self, tls: Handshake) {
-        self.tls.get_or_init(|| Box::new(tls));
+    pub(crate) fn set_tls(&self, handshake: Handshake, certificate_expires: Option<Timestamp>) {
+        self.tls.get_or_init(|| {
+            Box::new(Tls {
+                handshake,
+                certificate_expires,
+            })
+        });
+    }
+
+    pub(crate) fn certificate_expires(&self) -> Option<Timestamp> {
+        self.tls.get()?.certificate_expires
     }
 
     pub(crate) fn is_ready(&self, input: &[u8]) -> bool {
@@ -182,6 +212,18 @@ impl ConnectionState {
 impl Wake for ConnectionState {
     fn wake(self: Arc<Self>) {
         self.wake.notify_one();
+    }
+}
+
+impl Holder for ConnectionState {
+    fn recheck(&self) {
+        self.wake.notify_one();
+    }
+
+    /// A session ends in order only between commands, and a client can make one command last. The second call does not wait.
+    fn close(&self) {
+        self.close_calls.fetch_add(1, Ordering::AcqRel);
+        self.drain();
     }
 }
 

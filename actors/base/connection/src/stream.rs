@@ -10,12 +10,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use message::Timestamp;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncRead, AsyncWriteExt, Interest, ReadBuf},
     net::TcpStream,
 };
 use tokio_rustls::{LazyConfigAcceptor, rustls::server::Acceptor, server::TlsStream};
+use x509_parser::{certificate::X509Certificate, prelude::FromDer as _};
 
 use crate::{Handshake, tls::ListenerTls};
 
@@ -132,6 +134,16 @@ impl Stream {
         let handshake = Handshake::of(stream.get_ref().1, &certificate);
         *self = Self::Tls(Box::new(stream));
         Ok(handshake)
+    }
+
+    /// The end of the validity of the certificate that the client has presented.
+    pub(crate) fn client_certificate_expires(&self) -> Option<Timestamp> {
+        let Self::Tls(stream) = self else { return None };
+        let (_, session) = stream.get_ref();
+
+        let (_, certificate) = X509Certificate::from_der(session.peer_certificates()?.first()?).ok()?;
+        let seconds = certificate.validity().not_after.timestamp();
+        Some(Timestamp::from_secs(seconds.try_into().ok()?))
     }
 
     /// Sends the end of the stream.

@@ -48,6 +48,19 @@ pub struct Turn {
     pub deadline: Tick,
 }
 
+impl Turn {
+    /// Closes the connection without another word, in the middle of a reply.
+    #[must_use]
+    pub const fn hang_up(now: Tick) -> Self {
+        Self {
+            consumed: 0,
+            output: Vec::new(),
+            next: Next::Close,
+            deadline: now,
+        }
+    }
+}
+
 /// What the I/O task does after a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {

@@ -143,6 +143,11 @@ impl Session for ImapSession {
 
     async fn turn(&mut self, _: &SessionContext, input: Input) -> Result<Turn, ActorError> {
         let now = self.parts.node.clock.tick();
+        // One FETCH can send a whole mailbox. BYE cannot be said in the middle of a message.
+        if matches!(input, Input::Continue) && !self.state.server.is_searching() && self.has_lost_login() {
+            return Ok(Turn::hang_up(now));
+        }
+
         let is_command = matches!(input, Input::Bytes(_));
         let output = self.run(input, now).await?;
         let (parts, connection, server) = (&self.parts, &self.connection, &self.state.server);
@@ -224,14 +229,14 @@ impl ImapSession {
         Ok(output)
     }
 
+    fn has_lost_login(&self) -> bool {
+        self.state.server.user().is_some() && self.parts.logins.has_ended(&self.connection)
+    }
+
     /// Why the session must end now. A shutdown waits for a message that is being received.
     fn ending(&self) -> Option<&'static str> {
         let server = &self.state.server;
-        let logins = &self.parts.logins;
-        if server
-            .user()
-            .is_some_and(|it| logins.is_revoked(it) || logins.is_too_weak(it, &self.connection))
-        {
+        if self.has_lost_login() {
             return Some("your log-in has ended");
         }
         (self.connection.is_draining() && !server.is_appending()).then_some("[UNAVAILABLE] shutting down")

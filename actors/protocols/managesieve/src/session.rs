@@ -127,12 +127,10 @@ impl Session for ManageSieveSession {
     async fn turn(&mut self, _: &SessionContext, input: Input) -> Result<Turn, ActorError> {
         let (parts, connection, server) = (&self.parts, &self.connection, &mut self.server);
         let (now, errors) = (parts.node.clock.tick(), server.errors());
-        let is_revoked = server
-            .account()
-            .is_some_and(|it| parts.logins.is_revoked(it) || parts.logins.is_too_weak(it, connection));
+        let has_lost_login = server.account().is_some() && parts.logins.has_ended(connection);
         let mut consumed = 0;
         match input {
-            _ if is_revoked => server.shut_down("your log-in has ended"),
+            _ if has_lost_login => server.shut_down("your log-in has ended"),
             Input::Bytes(bytes) => consumed = server.receive(&bytes, now),
             Input::Secured => server.tls_established(connection.security()),
             Input::Timeout => server.timeout(now),

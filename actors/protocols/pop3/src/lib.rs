@@ -144,8 +144,11 @@ impl Session for Pop3Session {
         let before = self.state.server.counters();
         let mut consumed = 0;
         match input {
+            Input::Continue if self.has_lost_login() => return Ok(Turn::hang_up(now)),
+            Input::Bytes(_) | Input::Wake if self.has_lost_login() => {
+                self.state.server.shut_down(LOGIN_ENDED)
+            }
             Input::Start | Input::Drain | Input::Wake | Input::Gone => {}
-            Input::Bytes(_) if self.has_lost_login() => self.state.server.shut_down(LOGIN_ENDED),
             Input::Bytes(bytes) => consumed = self.state.server.receive(&bytes, now),
             Input::Continue => self.state.server.continue_reply(now),
             Input::Secured => self.state.server.tls_established(self.connection.security()),
@@ -217,13 +220,8 @@ impl Pop3Session {
         limits.offences(peer, Offence::ErrorReply, errors);
     }
 
-    /// Whether the account of the client was suspended or removed, or its password is no longer enough.
     fn has_lost_login(&self) -> bool {
-        let opened = self.state.opened.as_ref();
-        let logins = &self.parts.logins;
-        opened.is_some_and(|opened| {
-            logins.is_revoked(opened.account) || logins.is_too_weak(opened.account, &self.connection)
-        })
+        self.state.opened.is_some() && self.parts.logins.has_ended(&self.connection)
     }
 
     async fn answer(&mut self, event: Pop3Event) -> Result<(), ActorError> {

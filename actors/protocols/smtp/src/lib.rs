@@ -162,6 +162,8 @@ pub struct SmtpSession {
     sasl: Sasl,
     body: Option<body::Body>,
     attempt: log::Attempt,
+    /// In a session without a connection: the credential of the client that has asked for the message.
+    direct_credential: Option<Box<directory::credentials::CredentialRef>>,
 }
 
 impl Session for SmtpSession {
@@ -206,6 +208,7 @@ impl Session for SmtpSession {
             connection,
             state,
             sasl,
+            direct_credential: None,
             body: None,
             attempt: log::Attempt::default(),
         }
@@ -222,8 +225,8 @@ impl Session for SmtpSession {
             _ => log::Asked::Other,
         };
         match input {
+            Input::Bytes(_) | Input::Wake if self.must_end() => self.state.server.reply(table::LOGIN_ENDED),
             Input::Start | Input::Continue | Input::Wake | Input::Drain => {}
-            Input::Bytes(_) if self.must_end() => self.state.server.reply(table::LOGIN_ENDED),
             Input::Bytes(bytes) => consumed = self.state.server.receive(&bytes, now),
             Input::Secured => self.state.server.tls_established(self.connection.security(), now),
             Input::Timeout => self.state.server.timeout(now),

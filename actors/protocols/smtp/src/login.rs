@@ -48,7 +48,10 @@ impl SmtpSession {
             connection = %self.connection.id, %proxy, peer = %self.state.peer, "a proxy has sent XCLIENT"
         );
         let settings = self.parts.settings(address);
-        self.state.server.restart(settings, address, login.flatten());
+        let login = login.flatten();
+        self.sasl
+            .accept_from_proxy(login.as_ref().map(|login| login.account));
+        self.state.server.restart(settings, address, login);
     }
 
     fn login_at_proxy(&self, name: &str) -> Option<Login> {
@@ -71,14 +74,12 @@ impl SmtpSession {
         directory.tenant(login.account)
     }
 
-    /// Whether the account of the client was suspended, or its password is no longer enough.
-    /// A deleted account keeps its session, but may not send.
+    /// Whether the credential of the client has ended. A relay and a user of this machine present none, and stop only when their
+    /// account is suspended.
     pub(super) fn has_lost_login(&self) -> bool {
-        let login = self.login();
         let logins = &self.parts.logins;
-        login.is_some_and(|login| {
-            logins.directory.is_suspended(login.account)
-                || logins.is_too_weak(login.account, &self.connection)
+        self.login().is_some_and(|login| {
+            logins.has_ended(&self.connection) || logins.directory.is_suspended(login.account)
         })
     }
 
