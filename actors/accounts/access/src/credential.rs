@@ -2,24 +2,40 @@
 
 use std::net::IpAddr;
 
+use config::Config;
 use data_encoding::HEXLOWER;
-use directory::{Directory, DirectorySnapshot, access::IndexedCredential, commit};
+use directory::{
+    Directory, DirectorySnapshot,
+    access::IndexedCredential,
+    commit,
+    credentials::{
+        CredentialRef, CredentialSource,
+        connections::CredentialEnd,
+        factor_rule,
+        rights::{Rights, chain, require_tenants},
+        roles::role_of,
+        sessions::{self, is_within},
+    },
+};
 use message::{address::EmailAddress, time::Timestamp};
 use operation_schema::{Problem, Role, Scopes};
 use runtime::{
-    admin::{AdminContext, Caller, Reach},
+    admin::{AdminContext, Caller, Reach, Sensitivity},
     clock::Clock,
 };
 use store::{
     command::{Command, Save},
-    key::{SYSTEM_TENANT, access::CREDENTIALS},
-    record::access::{CredentialKind, Grant, Maker, StoredCredential},
+    key::{SYSTEM_TENANT, access::CREDENTIALS, credential::SESSION_DETAILS},
+    record::{
+        access::{CredentialKind, Grant, Maker, StoredCredential},
+        credential::SessionDetails,
+        directory::Protocol,
+    },
 };
 
 use crate::{
-    factor_rule,
     grants::{GrantDetails, RoleName},
-    rights::{Rights, chain},
+    proof::{self, ProofKind},
 };
 
 /// The last use is written once in each period of so many seconds.
@@ -101,6 +117,16 @@ enum Purpose {
     FactorSetup,
 }
 
+/// What the rights of a credential depend on, besides the directory and the time.
+#[derive(Clone, Copy)]
+struct Circumstances {
+    purpose: Purpose,
+    peer: IpAddr,
+    is_console: bool,
+    /// When the user of a session has last given a proof. The login is none.
+    proved: Option<Timestamp>,
+}
+
 /// A token or a session that was valid when its request came.
 #[derive(Clone)]
 pub struct Credential {
@@ -112,8 +138,8 @@ pub struct Credential {
     pub key: [u8; 32],
     grant: Grant,
     is_session: bool,
-    is_console: bool,
-    peer: IpAddr,
+    is_background: bool,
+    circumstances: Circumstances,
     directory: Directory,
     clock: Clock,
 }
@@ -177,7 +203,13 @@ impl Credential {
             }
             _ => return Ok(None),
         }
-        let (caller, grant) = caller(&snapshot, found, purpose, peer, is_console, now)?;
+        let circumstances = Circumstances {
+            purpose,
+            peer,
+            is_console,
+            proved: None,
+        };
+        let (caller, grant) = caller(&snapshot, found, circumstances, now)?;
         if !(is_cookie && is_background) {
             note_use(context, found, now)?;
         }
@@ -187,11 +219,150 @@ impl Credential {
             key: secret.derive("angarium credential key"),
             grant,
             is_session: is_cookie,
-            is_console,
-            peer,
+            is_background,
+            circumstances,
             directory: directory.clone(),
             clock: context.clock,
         }))
+    }
+
+    /// The same session with the cookie of a [proof], which may bring back its role. A cookie of another session is ignored.
+    #[must_use]
+    pub fn with_proof(mut self, cookie: &CredentialSecret) -> Self {
+        let snapshot = self.directory.snapshot();
+        self.circumstances.proved = proof::open(&snapshot, &self.id, cookie);
+
+        if let Some(found) = snapshot.access.credentials.get(&self.id)
+            && let Ok((caller, grant)) = caller(&snapshot, found, self.circumstances, self.clock.timestamp())
+        {
+            self.caller = caller;
+            self.grant = grant;
+        }
+        self
+    }
+
+    /// Refuses a sensitive request of a session that has no recent proof. `account` is the one that the request is about.
+    /// A token needs no proof, because making it has needed one.
+    ///
+    /// # Errors
+    /// A [`proof::refusal`].
+    pub fn require_proof(
+        &self,
+        sensitivity: Sensitivity,
+        account: Option<&EmailAddress>,
+    ) -> Result<(), Problem> {
+        if !self.is_session || sensitivity == Sensitivity::Ordinary || self.proved_until().is_some() {
+            return Ok(());
+        }
+
+        let snapshot = self.directory.snapshot();
+        let target = account.and_then(|address| snapshot.account(&address.lookup_key()));
+        let is_own_account = self.caller.account.is_some_and(|(_, own)| Some(own) == target);
+        let login_counts = match sensitivity {
+            Sensitivity::Sensitive => true,
+            Sensitivity::CriticalForOwnAccount => !is_own_account,
+            // A session from `angarium web` has no other proof to give.
+            _ => self.caller.account.is_none(),
+        };
+
+        let login = snapshot
+            .access
+            .credentials
+            .get(&self.id)
+            .map(|found| found.record.created);
+        if login_counts
+            && login.is_some_and(|login| is_within(proof::LIFETIME, login, self.clock.timestamp()))
+        {
+            return Ok(());
+        }
+        Err(proof::refusal("a session alone is not enough for this"))
+    }
+
+    /// Until when the last proof of this session allows sensitive operations, if it still does.
+    #[must_use]
+    pub fn proved_until(&self) -> Option<Timestamp> {
+        let proved = self.circumstances.proved?;
+        is_within(proof::LIFETIME, proved, self.clock.timestamp()).then(|| proved + proof::LIFETIME)
+    }
+
+    /// The proofs that the user of this session can give; none for a token.
+    #[must_use]
+    pub fn proofs(&self, config: &Config) -> Vec<ProofKind> {
+        let snapshot = self.directory.snapshot();
+        match snapshot.access.credentials.get(&self.id) {
+            Some(session) if self.is_session => proof::kinds(&snapshot, config, session),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Begins to watch this token or session, for a stream.
+    #[must_use]
+    pub fn watch_end(&self) -> CredentialEnd {
+        let source = if self.is_session {
+            CredentialSource::Session(self.id.clone())
+        } else {
+            CredentialSource::Token(self.id.clone())
+        };
+        let account = self.caller.account.map(|(_, account)| account);
+        let epoch = account.map_or(0, |account| self.directory.snapshot().epoch_number(account));
+        self.directory.end_of(
+            CredentialRef {
+                account,
+                epoch,
+                source,
+            },
+            Protocol::Web,
+        )
+    }
+
+    /// Whether it is the session of a remembered device.
+    #[must_use]
+    pub fn is_remembered(&self) -> bool {
+        let snapshot = self.directory.snapshot();
+        let found = snapshot.access.credentials.get(&self.id);
+        found.is_some_and(|found| sessions::remembered_for(&snapshot, found).is_some())
+    }
+
+    /// The administrative role that a proof would bring back to this session.
+    #[must_use]
+    pub fn lapsed_role(&self) -> Option<RoleName> {
+        let snapshot = self.directory.snapshot();
+        let session = snapshot.access.credentials.get(&self.id)?;
+        let role = RoleName::of(&role_of(&snapshot, session.record.grant.account()?)?);
+
+        let could_have_role = self.is_session && self.circumstances.is_console && role != RoleName::Owner;
+        let has_lapsed = !keeps_role(&snapshot, session, self.circumstances, self.clock.timestamp());
+        (could_have_role && has_lapsed).then_some(role)
+    }
+
+    /// Notes that this session has used its administrative role, which then lasts another hour.
+    ///
+    /// # Errors
+    /// When the record cannot be encoded.
+    pub fn note_administration(&self, context: &AdminContext) -> Result<(), Problem> {
+        let snapshot = self.directory.snapshot();
+        let session = snapshot
+            .access
+            .credentials
+            .get(&self.id)
+            .filter(|_| !self.is_background);
+        let Some((session, details)) =
+            session.and_then(|session| Some((session, snapshot.session_details(session)?)))
+        else {
+            return Ok(());
+        };
+
+        let now = self.clock.timestamp();
+        if is_same_period(session.touch_role(now), now) {
+            return Ok(());
+        }
+        let administered = SessionDetails {
+            last_administered: Some(now),
+            ..details.clone()
+        };
+        let save = Save::new(&SESSION_DETAILS, session.tenant, &session.id, &administered)?;
+        save_in_background(context, save.replacing(Some(details))?);
+        Ok(())
     }
 
     /// Whether it is the session of a browser.
@@ -216,7 +387,7 @@ impl Credential {
     /// Its rights now; `None` if it is no longer valid. This reads only memory, and does not count as a use.
     #[must_use]
     pub fn current(&self) -> Option<Caller> {
-        self.caller_now(self.is_console)
+        self.caller_now(self.circumstances.is_console)
     }
 
     /// The rights of the owner, if this is a session of that account: administrators have mail, too.
@@ -242,15 +413,12 @@ impl Credential {
         if is_cut_off(&self.directory, &snapshot, found) {
             return None;
         }
-        let (caller, _) = caller(
-            &snapshot,
-            found,
-            Purpose::Any,
-            self.peer,
+        let circumstances = Circumstances {
+            purpose: Purpose::Any,
             is_console,
-            self.clock.timestamp(),
-        )
-        .ok()?;
+            ..self.circumstances
+        };
+        let (caller, _) = caller(&snapshot, found, circumstances, self.clock.timestamp()).ok()?;
         Some(caller)
     }
 }
@@ -277,33 +445,30 @@ fn is_cut_off(directory: &Directory, snapshot: &DirectorySnapshot, credential: &
     })
 }
 
-/// The rights of a credential depend on its own tenant, and on the tenants of all who have made it.
-fn require_tenants(snapshot: &DirectorySnapshot, credential: &IndexedCredential) -> Result<(), Problem> {
-    if snapshot.is_complete() {
-        return Ok(());
-    }
-
-    for link in chain(snapshot, credential) {
-        snapshot.require_loaded(link.record.grant.tenant().unwrap_or(link.tenant))?;
-        match &link.record.maker {
-            Maker::Account(tenant, _) => snapshot.require_loaded(*tenant)?,
-            Maker::Credential(id) if !snapshot.access.credentials.contains_key(id) => {
-                return Err(directory::still_loading());
-            }
-            Maker::Credential(_) | Maker::Local => {}
-        }
-    }
-    Ok(())
+fn keeps_role(
+    snapshot: &DirectorySnapshot,
+    session: &IndexedCredential,
+    circumstances: Circumstances,
+    now: Timestamp,
+) -> bool {
+    let mut proofs = [Some(session.record.created), circumstances.proved]
+        .into_iter()
+        .flatten();
+    proofs.any(|proved| sessions::keeps_role(snapshot, session, proved, now))
 }
 
 fn caller(
     snapshot: &DirectorySnapshot,
     credential: &IndexedCredential,
-    purpose: Purpose,
-    peer: IpAddr,
-    is_console: bool,
+    circumstances: Circumstances,
     now: Timestamp,
 ) -> Result<(Caller, Grant), Problem> {
+    let Circumstances {
+        purpose,
+        peer,
+        is_console,
+        ..
+    } = circumstances;
     let IndexedCredential { id, record, .. } = credential;
     let is_setup_only = purpose == Purpose::FactorSetup && factor_rule::is_overdue(snapshot, record, now);
     let mut rights = if is_setup_only {
@@ -317,11 +482,11 @@ fn caller(
         account.ok_or_else(|| Problem::not_allowed(format!("{peer} is not in web.console")))?;
         rights = record.grant.clone().into();
     }
+    if record.is_session() && !keeps_role(snapshot, credential, circumstances, now) {
+        rights = record.grant.clone().into();
+    }
     if is_setup_only {
-        rights = Rights {
-            grant: record.grant.clone(),
-            scopes: Scopes::default(),
-        };
+        rights = Rights::new(record.grant.clone(), Scopes::default());
     }
 
     let address = account.and_then(|(_, account)| snapshot.address(account));
@@ -357,7 +522,7 @@ fn caller(
 
 /// The write is a compare and swap, so that it cannot bring back a credential that is deleted at the same time.
 fn note_use(context: &AdminContext, credential: &IndexedCredential, now: Timestamp) -> Result<(), Problem> {
-    if credential.touch(now).as_secs() / USE_PERIOD == now.as_secs() / USE_PERIOD {
+    if is_same_period(credential.touch(now), now) {
         return Ok(());
     }
     let IndexedCredential {
@@ -368,11 +533,19 @@ fn note_use(context: &AdminContext, credential: &IndexedCredential, now: Timesta
         ..record.clone()
     };
     let save = Save::new(&CREDENTIALS, *tenant, id, &used)?.replacing(Some(record))?;
+    save_in_background(context, save);
+    Ok(())
+}
+
+const fn is_same_period(one: Timestamp, other: Timestamp) -> bool {
+    one.as_secs() / USE_PERIOD == other.as_secs() / USE_PERIOD
+}
+
+fn save_in_background(context: &AdminContext, save: Save) {
     let node = context.node.clone();
     tokio::spawn(async move {
         if let Err(why) = node.propose(Command::Save(save)).await {
             tracing::debug!(target: "angarium::web", %why, "cannot save the last use of a token or session");
         }
     });
-    Ok(())
 }

@@ -1,16 +1,24 @@
 //! Invitations: a link with which a person chooses the password of an account, once.
 //!
 //! The code is in the fragment of the link, so that no proxy logs it, and a mail scanner that follows the link does not use it up.
+//!
+//! A link is worth as much as the password, so it works only while its maker could set that password: see [`Purpose::Takeover`].
 
 use std::time::Duration;
 
 use directory::{
+    DirectorySnapshot,
     accounts::{self, FoundAccount},
-    commit, current_snapshot, discovery,
+    commit,
+    credentials::{
+        CredentialRef, Ended, Fingerprint, Purpose,
+        provenance::{self, provenance_name},
+    },
+    current_snapshot, discovery,
     new_password::chosen_by_owner,
     profiles::{self, FullName},
 };
-use message::{AccountId, EmailAddress};
+use message::{AccountId, EmailAddress, Timestamp};
 use operation_schema::{Problem, ProblemKind, Scope, Server, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
@@ -85,6 +93,7 @@ impl Operation for AccountInvite {
             Err(why) => return Err(why),
         };
 
+        let maker = maker(context, call).await?;
         let at = context.clone();
         let work = async move {
             if is_new {
@@ -92,9 +101,7 @@ impl Operation for AccountInvite {
             }
             let mut set = profiles::edit(&at, &accounts::find(&at, &address).await?).await?;
             set.after.name = name.unwrap_or(set.after.name);
-            let link = invite(&at, &mut set, &origin, Some(lifetime));
-            commit(&at, profiles::command(set)).await?;
-            Ok(link)
+            commit_invitation(&at, set, maker, &origin, Some(lifetime)).await
         };
         call.change(what).make(context, work).await
     }
@@ -110,7 +117,87 @@ pub fn origin(context: &AdminContext) -> Option<String> {
     }
 }
 
-/// Puts a new invitation into a profile. It works when that is committed.
+/// The credential of a caller, who is about to make a way into an account.
+///
+/// # Errors
+/// When the caller's token or session has just ended.
+pub async fn maker(context: &AdminContext, call: &Call) -> Result<CredentialRef, Problem> {
+    let credential = current_snapshot(context)
+        .await?
+        .credential_of_caller(&call.caller);
+    credential.ok_or_else(|| Problem::unauthorized("the token or session has ended"))
+}
+
+/// Commits the change of a profile with a new invitation, and records who has made it.
+///
+/// # Errors
+/// When the store cannot be written, or the link could not work before all nodes are upgraded.
+pub async fn commit_invitation(
+    context: &AdminContext,
+    mut set: SetProfile,
+    maker: CredentialRef,
+    origin: &str,
+    lifetime: Option<Duration>,
+) -> Result<InvitationLink, Problem> {
+    let link = invite(context, &mut set, origin, lifetime);
+    let mut commands = Vec::new();
+
+    if let Some(invitation) = &set.after.invitation {
+        let name = name_of_maker(set.account, invitation);
+        match provenance::record(context, set.tenant, &name, maker, Some(invitation.expires)).await? {
+            Some(record) => commands.push(record),
+            None if needs_known_maker(&*current_snapshot(context).await?, set.account) => {
+                return Err(Problem::failed(
+                    "an administrator who has a password can be invited when all nodes of the cluster are upgraded",
+                ));
+            }
+            None => {}
+        }
+    }
+
+    commands.push(profiles::command(set));
+    commit(context, Command::Batch(Batch(commands))).await?;
+    Ok(link)
+}
+
+/// The name of the record that says who has made an invitation.
+#[must_use]
+pub fn name_of_maker(account: AccountId, invitation: &Invitation) -> String {
+    provenance_name(account, "invitation", Fingerprint::of(&invitation.hash))
+}
+
+/// An invitation without a known maker may be that of a help desk, from before its target became an administrator.
+fn needs_known_maker(snapshot: &DirectorySnapshot, account: AccountId) -> bool {
+    snapshot.access.roles.contains_key(&account) && snapshot.password_fingerprint(account).is_some()
+}
+
+/// Whether the maker of an invitation could still set the password of its account.
+///
+/// # Errors
+/// When the store cannot be read, or the maker's tenant is not loaded.
+async fn is_backed_by_maker(
+    context: &AdminContext,
+    account: &FoundAccount,
+    invitation: &Invitation,
+    now: Timestamp,
+) -> Result<bool, Problem> {
+    let maker = provenance::read(context, account.tenant, &name_of_maker(account.id, invitation)).await?;
+    let snapshot = current_snapshot(context).await?;
+    let Some(maker) = maker else {
+        return Ok(!needs_known_maker(&snapshot, account.id));
+    };
+
+    match snapshot.check_credential(&maker, Purpose::Takeover(account.id), now) {
+        Ok(()) => Ok(true),
+        Err(Ended::NotLoaded) => Err(directory::still_loading()),
+        Err(reason) => {
+            tracing::warn!(target: "angarium::security", account = %account.record.address, %reason, "an invitation was refused because of its maker");
+            Ok(false)
+        }
+    }
+}
+
+/// Puts a new invitation into a profile. It works when that is committed. Unlike [`commit_invitation`], this records no maker.
 pub fn invite(
     context: &AdminContext,
     set: &mut SetProfile,
@@ -130,7 +217,8 @@ pub fn invite(
     }
 }
 
-/// Uses up an invitation, and returns the address of its account; `None` if it is unknown, used or expired.
+/// Uses up an invitation, and returns the address of its account; `None` if it is unknown, used or expired, or if its
+/// maker has lost the power over the account.
 ///
 /// # Errors
 /// When the password is too weak, which leaves the invitation valid, or the store cannot be written.
@@ -139,6 +227,10 @@ pub async fn accept(
     code: &CredentialSecret,
     password: &str,
 ) -> Result<Option<EmailAddress>, Problem> {
+    // Another node may just have secured the maker, or changed a role.
+    if let Ok(directory) = context.service::<directory::Directory>() {
+        directory.catch_up().await?;
+    }
     let snapshot = current_snapshot(context).await?;
     let named = code
         .0
@@ -153,10 +245,13 @@ pub async fn accept(
 
     let found = accounts::find(context, address).await?;
     let mut set = profiles::edit(context, &found).await?;
+    let now = context.clock.timestamp();
     // The comparison takes constant time.
-    let is_valid =
-        |it: Invitation| blake3::Hash::from(code.hash()) == it.hash && context.clock.timestamp() < it.expires;
-    if !set.after.invitation.take().is_some_and(is_valid) {
+    let is_valid = |it: &Invitation| blake3::Hash::from(code.hash()) == it.hash && now < it.expires;
+    let Some(invitation) = set.after.invitation.take().filter(is_valid) else {
+        return Ok(None);
+    };
+    if !is_backed_by_maker(context, &found, &invitation, now).await? {
         return Ok(None);
     }
     profiles::check_own_password(context, &found).await?;

@@ -3,20 +3,21 @@
 //! There is no actor. The directory has the records in memory, and the rights of a credential are worked out from its current
 //! snapshot at every use, so that a change applies to the next request.
 //!
-//! Start with [`Credential::verify`]. `grants` defines the roles, and `rights` decides what a credential may do and pass on. The
-//! public modules have the operations.
+//! Start with [`Credential::verify`]. [`directory::credentials`] decides whether a credential holds, `rights` what its caller
+//! may pass on, and [`proof`] when a session must show that its user is present. The other public modules have the operations.
 
 mod audit;
 mod credential;
-mod factor_rule;
 mod grants;
 pub mod invitation;
 pub mod joining;
 pub mod link;
 pub mod passkeys;
+pub mod proof;
 pub mod recovery;
 mod rights;
 pub mod roles;
+pub mod session_policy;
 pub mod sessions;
 pub mod tokens;
 pub mod totp;

@@ -8,7 +8,7 @@ mod cose;
 mod webauthn;
 
 use data_encoding::BASE64URL_NOPAD;
-use directory::{DirectorySnapshot, current_snapshot};
+use directory::{DirectorySnapshot, commit, current_snapshot};
 use message::{
     id::{AccountId, TenantId},
     time::Timestamp,
@@ -18,8 +18,11 @@ use runtime::admin::{AdminContext, Call};
 use serde_json::{Value, json};
 use store::{
     command::{Command, Save},
-    key::access::PASSKEYS,
-    record::access::{Passkey, Passkeys, SpentChallenge},
+    key::{access::PASSKEYS, credential::SESSION_DETAILS},
+    record::{
+        access::{Passkey, Passkeys, SpentChallenge},
+        credential::{Fingerprint, SessionDetails},
+    },
 };
 
 pub use self::webauthn::RelyingParty;
@@ -240,14 +243,42 @@ pub async fn remove(
         .iter()
         .position(|it| BASE64URL_NOPAD.encode(&it.id) == id);
     let place = place.ok_or_else(|| Problem::not_found("there is no such passkey"))?;
-    let name = edit.new.keys.remove(place).name;
+    let Passkey { id, name, .. } = edit.new.keys.remove(place);
+    let kept_session = unbind_session(&*current_snapshot(context).await?, call, &id)?;
 
     let at = context.clone();
     let change = call.change(format!("remove the passkey {name:?} of {}", call.caller.name));
-    change
-        .make(context, async move { edit.commit(&at).await })
-        .await?;
+    let work = async move {
+        if let Some(unbind) = kept_session {
+            commit(&at, unbind).await?;
+        }
+        edit.commit(&at).await
+    };
+    change.make(context, work).await?;
     Ok(())
+}
+
+/// The sessions that began with a passkey end with it. This command spares the caller's own, if that is one of them.
+fn unbind_session(
+    snapshot: &DirectorySnapshot,
+    call: &Call,
+    passkey: &[u8],
+) -> Result<Option<Command>, Problem> {
+    let session = call.caller.credential.as_ref();
+    let Some(session) = session.and_then(|id| snapshot.access.credentials.get(id)) else {
+        return Ok(None);
+    };
+    let details = snapshot.session_details(session);
+    let Some(details) = details.filter(|details| details.passkey == Some(Fingerprint::of(passkey))) else {
+        return Ok(None);
+    };
+
+    let unbound = SessionDetails {
+        passkey: None,
+        ..details.clone()
+    };
+    let save = Save::new(&SESSION_DETAILS, session.tenant, &session.id, &unbound)?;
+    Ok(Some(Command::Save(save)))
 }
 
 /// The `PublicKeyCredentialRequestOptionsJSON` for a login. Nothing is stored.
@@ -316,7 +347,7 @@ pub async fn log_in(
         return Ok(PasskeyLogin::Refused(EXPIRED));
     }
     edit.commit(context).await?;
-    Ok(PasskeyLogin::Passed(owner.1, user))
+    Ok(PasskeyLogin::Passed(owner.1, user.with_passkey(&assertion.id)))
 }
 
 /// The account of a user handle, if it may log in.

@@ -10,6 +10,7 @@
 pub mod address;
 mod mail;
 pub mod reset;
+pub mod setter;
 mod state;
 
 use std::net::IpAddr;

@@ -3,7 +3,18 @@
 use std::{net::IpAddr, time::Duration};
 
 use config::GroupRole;
-use directory::{DirectorySnapshot, access::IndexedCredential, commit, snapshot_so_far};
+use directory::{
+    DirectorySnapshot,
+    access::IndexedCredential,
+    commit,
+    credentials::{
+        factor_rule::provider_digest,
+        provenance,
+        rights::{Rights, password_digest},
+        sessions::{LIFETIME, REMEMBERED_LIFETIME, end_if_unused, remembered_for},
+    },
+    snapshot_so_far,
+};
 use message::{
     address::{EmailAddress, is_unfit},
     id::AccountId,
@@ -16,26 +27,27 @@ use serde::{
     de::value::{Error, StrDeserializer},
 };
 use store::{
-    command::{Command, Save},
-    key::{SYSTEM_TENANT, access::CREDENTIALS},
-    record::access::{CredentialKind, Grant, Maker, StoredCredential},
+    command::{Batch, Command, Save},
+    key::{SYSTEM_TENANT, access::CREDENTIALS, credential::SESSION_DETAILS},
+    record::{
+        access::{CredentialKind, Grant, Maker, StoredCredential},
+        credential::{Fingerprint, SessionDetails},
+    },
 };
 
 use crate::{
     compare_and_swap,
     credential::{CredentialSecret, id_of, save},
-    factor_rule::provider_digest,
     grants::{RoleName, grant, in_tenant},
-    rights::{Principal, Rights, newest_first, password_digest},
+    rights::Principal,
 };
 
-/// How long the session of an account lasts if it is used all the time.
-const LIFETIME: Duration = Duration::from_hours(30 * 24);
-/// The same after a log-in by link or provider: the server is not told when such a user loses the role.
+/// How long a session lasts after a log-in by link or provider without an account: the server is not told when such a user loses
+/// the role.
 const LIFETIME_WITHOUT_ACCOUNT: Duration = Duration::from_hours(12);
 /// How long the tokens of a user of the provider work after that user's last log-in.
 const PROVIDER_USER_LIFETIME: Duration = Duration::from_hours(30 * 24);
-/// Sessions of one user. Another one ends the oldest.
+/// Sessions of one user. Another one ends that which is missed least.
 const MAX_SESSIONS: usize = 50;
 /// Characters that are kept of the name of a user or a browser.
 const MAX_NAME: usize = 200;
@@ -46,6 +58,8 @@ pub struct SessionUser {
     grant: Grant,
     maker: Maker,
     password: Option<[u8; 32]>,
+    /// Only the user of an account has them.
+    details: Option<SessionDetails>,
 }
 
 impl SessionUser {
@@ -59,7 +73,30 @@ impl SessionUser {
             grant: Grant::Owner(tenant, account),
             maker: Maker::Account(tenant, account),
             password: password_digest(snapshot, account),
+            details: Some(SessionDetails {
+                epoch: snapshot.epoch_number(account),
+                passkey: None,
+                is_remembered: false,
+                last_administered: None,
+            }),
         })
+    }
+
+    /// The same user, who has asked to stay logged in on this device, or not.
+    #[must_use]
+    pub const fn remembered(mut self, is_remembered: bool) -> Self {
+        if let Some(details) = &mut self.details {
+            details.is_remembered = is_remembered;
+        }
+        self
+    }
+
+    /// The same user after a login with the passkey that has this id.
+    pub(crate) fn with_passkey(mut self, id: &[u8]) -> Self {
+        if let Some(details) = &mut self.details {
+            details.passkey = Some(Fingerprint::of(id));
+        }
+        self
     }
 
     /// The owner of an account who has logged in at the OpenID provider, which stands in for a required second factor.
@@ -94,6 +131,7 @@ impl SessionUser {
             grant,
             maker,
             password: None,
+            details: None,
         }))
     }
 
@@ -107,7 +145,7 @@ impl SessionUser {
         name: &str,
         role: Option<&GroupRole>,
     ) -> Result<Self, Problem> {
-        let hash = blake3::derive_key("angarium user of the provider", subject.as_bytes());
+        let hash = provider_user_hash(subject);
         let (id, name, now) = (id_of(&hash), printable(name), context.clock.timestamp());
         let grant = match grant_of_group(context, role).await {
             Ok(grant) => grant,
@@ -141,6 +179,7 @@ impl SessionUser {
             grant,
             maker: Maker::Credential(id),
             password: None,
+            details: None,
         })
     }
 
@@ -159,15 +198,26 @@ impl SessionUser {
             grant,
             maker,
             password,
+            mut details,
         } = self;
         let snapshot = snapshot_so_far(context).await?;
-        let mut earlier = snapshot.credentials_made_by(&maker);
-        earlier.retain(|credential| credential.record.is_session());
-        for session in newest_first(earlier).into_iter().skip(MAX_SESSIONS - 1) {
-            session.delete(context).await?;
+        make_room(context, &snapshot, &maker).await?;
+
+        let tenant = grant.tenant().unwrap_or(SYSTEM_TENANT);
+        if !provenance::can_be_recorded(context).await? {
+            details = None;
         }
-        let (secret, now) = (CredentialSecret::generate(""), context.clock.timestamp());
-        let lifetime = grant.account().map_or(LIFETIME_WITHOUT_ACCOUNT, |_| LIFETIME);
+        if let Some(details) = &mut details {
+            details.is_remembered &= snapshot.session_policy(tenant).remember_days > 0;
+        }
+        let lifetime = match &details {
+            Some(details) if details.is_remembered => REMEMBERED_LIFETIME,
+            _ if grant.account().is_some() => LIFETIME,
+            _ => LIFETIME_WITHOUT_ACCOUNT,
+        };
+
+        let secret = CredentialSecret::generate("");
+        let now = context.clock.timestamp();
         let session = StoredCredential {
             hash: secret.hash(),
             name,
@@ -182,9 +232,56 @@ impl SessionUser {
             expires: Some(now + lifetime),
             last_used: None,
         };
-        save(context, &session).await?;
+
+        let Some(details) = details else {
+            save(context, &session).await?;
+            return Ok(secret);
+        };
+        let id = id_of(&session.hash);
+        let both = vec![
+            Command::Save(Save::new(&CREDENTIALS, tenant, &id, &session)?),
+            Command::Save(Save::new(&SESSION_DETAILS, tenant, &id, &details)?),
+        ];
+        commit(context, Command::Batch(Batch(both))).await?;
         Ok(secret)
     }
+}
+
+/// Ends sessions of a user who has too many: first those that have ended anyway, and remembered devices last. So a script that logs
+/// in again and again does not log out the user's phone.
+async fn make_room(
+    context: &AdminContext,
+    snapshot: &DirectorySnapshot,
+    maker: &Maker,
+) -> Result<(), Problem> {
+    let mut sessions = snapshot.credentials_made_by(maker);
+    sessions.retain(|credential| credential.record.is_session());
+
+    let now = context.clock.timestamp();
+    sessions.sort_by_cached_key(|session| {
+        let is_valid = Rights::unless_overdue(snapshot, session, now).is_ok();
+        let is_remembered = remembered_for(snapshot, session).is_some();
+        let last_used = session.last_used().unwrap_or(session.record.created);
+        (is_valid, is_remembered, last_used)
+    });
+
+    let surplus = sessions.len().saturating_sub(MAX_SESSIONS - 1);
+    for session in sessions.into_iter().take(surplus) {
+        session.delete(context).await?;
+    }
+    Ok(())
+}
+
+fn provider_user_hash(subject: &str) -> [u8; 32] {
+    blake3::derive_key("angarium user of the provider", subject.as_bytes())
+}
+
+/// Whether a session is that of an administrator without an account who has this subject at the OpenID provider.
+#[must_use]
+pub fn is_of_provider_user(snapshot: &DirectorySnapshot, session: &str, subject: &str) -> bool {
+    let user = Maker::Credential(id_of(&provider_user_hash(subject)));
+    let session = snapshot.access.credentials.get(session);
+    session.is_some_and(|session| session.record.maker == user)
 }
 
 async fn grant_of_group(context: &AdminContext, role: Option<&GroupRole>) -> Result<Grant, Problem> {
@@ -220,6 +317,10 @@ pub struct WebSessionRow {
     current: bool,
     /// The browser.
     client: String,
+    /// Whether its user has asked to stay logged in on that device.
+    remembered: bool,
+    /// When it ends unless it is used before.
+    ends: Time,
 }
 
 impl Operation for WebSessionList {
@@ -254,6 +355,8 @@ impl Operation for WebSessionList {
                 last_used: session.last_used().unwrap_or(record.created).into(),
                 current: call.caller.credential.as_ref() == Some(&session.id),
                 client: client.clone(),
+                remembered: remembered_for(&principal.snapshot, session).is_some(),
+                ends: end_if_unused(&principal.snapshot, session, &rights.grant).into(),
             })
         };
         Ok(sessions.into_iter().filter_map(row).collect())

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use directory::access::IndexedCredential;
+use directory::credentials::{
+    rights::{Rights, chain, grantable, overlap, require_api},
+    roles::includes,
+};
 use message::{
     address::{DomainName, EmailAddress, is_unfit},
     time::Timestamp,
@@ -19,8 +23,8 @@ use store::record::{
 
 use crate::{
     credential::{CredentialSecret, id_of, save},
-    grants::{GrantDetails, RoleName, grant, in_tenant, includes},
-    rights::{MAX_CHAIN, Principal, Rights, chain, grantable, newest_first, overlap, require_api},
+    grants::{GrantDetails, RoleName, grant, in_tenant},
+    rights::{MAX_CHAIN, Principal, newest_first},
 };
 
 const MAX_NAME_OCTETS: usize = 64;

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use directory::{current_snapshot, history::record_use};
+use directory::{credentials::provenance, current_snapshot, history::record_use};
 use message::EmailAddress;
 use operation_schema::{Problem, Server, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
@@ -13,9 +13,10 @@ use store::record::recovery::{PendingAddress, RecoveryAddress};
 use super::{
     call_of_link,
     mail::Mail,
+    setter::name_of_setter,
     state::{LinkKind, RecoveryState, conflict},
 };
-use crate::{CredentialSecret, is_valid};
+use crate::{CredentialSecret, invitation, is_valid};
 
 const CONFIRMATION_LIFETIME: Duration = Duration::from_hours(24);
 
@@ -76,8 +77,11 @@ pub async fn propose(
         set_by: call.caller.account.map(|(_, account)| account),
     };
     state
-        .check_address(&to)
+        .check_new_address(&to)
         .map_err(|error| error.in_field("recovery_address"))?;
+    let setter = invitation::maker(context, call).await?;
+    let name = name_of_setter(state.account.id, &to);
+    let setter = provenance::record(context, state.account.tenant, &name, setter, None).await?;
 
     let link = state.new_link(LinkKind::Confirmation, CONFIRMATION_LIFETIME)?;
     let confirmation = Mail::confirmation_link(account, &link.url, CONFIRMATION_LIFETIME);
@@ -89,10 +93,11 @@ pub async fn propose(
     record_use(context, call, &state.account, "set a recovery address").await?;
 
     let work = async move {
-        let mails = vec![
+        let mut commands = vec![
             confirmation.for_remote(&state, &to.address).await?,
             notice.for_account(&state).await?,
         ];
+        commands.extend(setter);
         let note = format!(
             "a link is queued for {}; the address counts once it is confirmed",
             to.address
@@ -103,7 +108,7 @@ pub async fn propose(
             link: link.stored,
         });
         state.recovery.reset_links.clear();
-        state.commit_link(LinkKind::Confirmation, mails).await?;
+        state.commit_link(LinkKind::Confirmation, commands).await?;
         Ok(Notes::from(vec![note]))
     };
     change.make(context, work).await

@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use directory::{Directory, history::record_use, new_password::chosen_by_owner, suspended};
+use directory::{
+    Directory, credentials::provenance, history::record_use, new_password::chosen_by_owner, suspended,
+};
 use message::EmailAddress;
 use operation_schema::Problem;
 use runtime::admin::AdminContext;
@@ -217,8 +219,10 @@ impl ResetLink {
             return Err(conflict());
         }
 
-        // Web sessions are bound to the password, so they have ended with it.
-        suspended::end_connections(&state.context, state.account.id).await;
+        // Web sessions and connections end with their password, except on a node that has an earlier version.
+        if !provenance::can_be_recorded(&state.context).await.unwrap_or(false) {
+            suspended::end_connections(&state.context, state.account.id).await;
+        }
         tracing::info!(target: "angarium::security", %peer, account = %state.account.record.address, "a password was reset with a link");
         Ok(())
     }

@@ -5,7 +5,9 @@ use std::{sync::Arc, time::Duration};
 use directory::{
     Directory, DirectorySnapshot, Resolution,
     accounts::{self, FoundAccount},
-    commit, current_snapshot, profiles,
+    commit,
+    credentials::{CredentialRef, Ended, Purpose, provenance},
+    current_snapshot, profiles,
 };
 use message::{AccountId, EmailAddress};
 use operation_schema::Problem;
@@ -25,6 +27,7 @@ use store::{
     },
 };
 
+use super::setter::{name_of_setter, setter_of};
 use crate::{CredentialSecret, invitation};
 
 /// Links of each kind in a day, for a tenant whose tier has no limit.
@@ -77,6 +80,8 @@ pub(super) struct RecoveryState {
     /// What a commit writes.
     pub(super) recovery: Recovery,
     snapshot: Arc<DirectorySnapshot>,
+    /// The addresses as they were read, each with the credential that has set it, if that is known.
+    setters: Vec<(RecoveryAddress, Option<CredentialRef>)>,
 
     /// The digest of the [`guarded_keys`] as they were read.
     digest: [u8; 32],
@@ -87,6 +92,11 @@ fn guarded_keys(account: &FoundAccount) -> Vec<Key> {
         key::directory::account(account.tenant, account.id),
         RECOVERIES.named(account.tenant, &account.id.to_string()),
     ]
+}
+
+fn addresses(recovery: &Recovery) -> impl Iterator<Item = &RecoveryAddress> {
+    let pending = recovery.pending.as_ref().map(|pending| &pending.to);
+    recovery.confirmed.iter().chain(pending)
 }
 
 pub(super) fn conflict() -> Problem {
@@ -104,7 +114,12 @@ impl RecoveryState {
             let view = store.snapshot();
             account.record =
                 read::directory::account(&view, account.tenant, account.id)?.ok_or_else(conflict)?;
-            let recovery = saved(&view, &RECOVERIES, account.tenant, &account.id.to_string())?;
+            let recovery =
+                saved(&view, &RECOVERIES, account.tenant, &account.id.to_string())?.unwrap_or_default();
+            let mut setters = Vec::new();
+            for to in addresses(&recovery) {
+                setters.push((to.clone(), setter_of(&view, account.tenant, account.id, to)?));
+            }
 
             let digest = IfUnchanged::digest_of(&guarded_keys(&account), &|key| Ok(view.get(key)?))
                 .map_err(ProposeError::Rejected)?;
@@ -112,8 +127,9 @@ impl RecoveryState {
             Ok::<_, Problem>(Self {
                 context: of_tenant,
                 account,
-                recovery: recovery.unwrap_or_default(),
+                recovery,
                 snapshot,
+                setters,
 
                 digest,
             })
@@ -180,8 +196,29 @@ impl RecoveryState {
         Ok(())
     }
 
-    /// Says why an address gets no links for this account, if that is so.
+    /// Says why one of the account's addresses gets no links, if that is so.
     pub(super) fn check_address(&self, to: &RecoveryAddress) -> Result<(), Problem> {
+        self.check_new_address(to)?;
+
+        let known = self.setters.iter().find(|(address, _)| address == to);
+        let Some((_, Some(setter))) = known else {
+            return Ok(());
+        };
+        let purpose = Purpose::Takeover(self.account.id);
+        match self
+            .snapshot
+            .check_credential(setter, purpose, self.context.clock.timestamp())
+        {
+            Ok(()) => Ok(()),
+            Err(Ended::NotLoaded) => Err(directory::still_loading()),
+            Err(_) => Err(Problem::failed(
+                "the administrator who has set the recovery address has lost the right to, so it must be set again",
+            )),
+        }
+    }
+
+    /// Says why the account cannot have an address, whoever sets it.
+    pub(super) fn check_new_address(&self, to: &RecoveryAddress) -> Result<(), Problem> {
         if !self.is_on_another_server(&to.address) {
             return Err(Problem::usage(
                 "a recovery address must be at another provider, not on this server",
@@ -325,6 +362,14 @@ impl RecoveryState {
     }
 
     fn guarded(&self, mut commands: Vec<Command>) -> Result<Command, Problem> {
+        let kept = Vec::from_iter(addresses(&self.recovery).map(|to| name_of_setter(self.account.id, to)));
+        for (former, setter) in &self.setters {
+            let name = name_of_setter(self.account.id, former);
+            if setter.is_some() && !kept.contains(&name) {
+                commands.push(provenance::removal(self.account.tenant, &name));
+            }
+        }
+
         let name = self.account.id.to_string();
         commands.push(Command::Save(Save::new(
             &RECOVERIES,
