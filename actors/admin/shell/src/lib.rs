@@ -8,6 +8,7 @@ mod export;
 mod loading;
 mod proxy;
 pub mod role;
+mod sensitivity;
 pub mod server;
 pub mod socket;
 pub mod table;

@@ -1,7 +1,10 @@
 //! The table of all operations, and how a request becomes a call of one.
 
 use crate::proxy::ProxyConfig;
-use access::{invitation::AccountInvite, link::WebLink, roles::*, sessions::*, tokens::*, totp::TotpReset};
+use access::{
+    invitation::AccountInvite, link::WebLink, roles::*, session_policy::*, sessions::*, tokens::*,
+    totp::TotpReset,
+};
 use alerts::notify::operations::*;
 use calendar_api::*;
 use connection::trace::operations::{TraceImap, TraceManageSieve, TracePop3, TraceSmtp};
@@ -79,13 +82,18 @@ use tenancy::{
 };
 use webhooks::{attempts::*, operations::*};
 
-use crate::{tree::Tree, whatif::WhatIf};
+use crate::{
+    sensitivity::{deletes_at_provider, takes_over_account},
+    tree::Tree,
+    whatif::WhatIf,
+};
 
 const fn of<O: Operation>() -> Registered {
     Registered::of::<O>()
 }
 
-/// All operations. Those with a route are in the REST API, too.
+/// All operations. Those with a route are in the REST API, too. Mark one as `sensitive` if it makes a way into an account, or out
+/// for its mail, that outlasts the web session of the caller.
 #[cfg(not(test))]
 pub static OPERATIONS: &[Registered] = TABLE;
 /// A static is compiled with all operations even if nothing uses it, and no unit test does.
@@ -95,17 +103,17 @@ pub const OPERATIONS: &[Registered] = TABLE;
 #[rustfmt::skip]
 const TABLE: &[Registered] = &[
     // Accounts
-    of::<AccountAdd>().post("/accounts", AccountsWrite, Level::Domain),
+    of::<AccountAdd>().post("/accounts", AccountsWrite, Level::Domain).sensitive(),
     of::<AccountDelete>().delete("/accounts/{address}", AccountsWrite, Level::Domain),
     of::<AccountHistory>().get("/accounts/{address}/history", AccountsRead, Level::Account),
     of::<AccountLimit>().patch("/accounts/{address}", AccountsWrite, Level::Domain),
     of::<AccountList>().get("/accounts", AccountsRead, Level::Domain),
-    of::<AccountPassword>().put("/accounts/{address}/password", PasswordsWrite, Level::Domain),
+    of::<AccountPassword>().put("/accounts/{address}/password", PasswordsWrite, Level::Domain).sensitive_by(takes_over_account),
     of::<Rename>().post("/accounts/{address}/rename", AccountsWrite, Level::Domain),
     of::<AccountResume>().post("/accounts/{address}/resume", PasswordsWrite, Level::Domain),
     of::<AccountShow>().get("/accounts/{address}", AccountsRead, Level::Account),
     of::<Suspend>().post("/accounts/{address}/suspend", PasswordsWrite, Level::Domain),
-    of::<AppPasswordAdd>().post("/accounts/{address}/app-passwords", PasswordsWrite, Level::Account),
+    of::<AppPasswordAdd>().post("/accounts/{address}/app-passwords", PasswordsWrite, Level::Account).sensitive(),
     of::<AppPasswordList>().get("/accounts/{address}/app-passwords", AccountsRead, Level::Account),
     of::<AppPasswordRemove>().delete("/accounts/{address}/app-passwords/{name}", PasswordsWrite, Level::Account),
     of::<IdentityAdd>().post("/accounts/{address}/identities", AccountsWrite, Level::Domain),
@@ -113,19 +121,19 @@ const TABLE: &[Registered] = &[
     of::<IdentityRemove>().delete("/accounts/{address}/identities/{identity}", AccountsWrite, Level::Domain),
     of::<AccountName>().put("/accounts/{address}/name", AccountsWrite, Level::Domain),
     of::<access::recovery::address::RecoveryShow>().get("/accounts/{address}/recovery", PasswordsWrite, Level::Account),
-    of::<access::recovery::address::RecoverySet>().put("/accounts/{address}/recovery", PasswordsWrite, Level::Domain),
-    of::<access::recovery::address::RecoveryRemove>().delete("/accounts/{address}/recovery", PasswordsWrite, Level::Account),
-    of::<AccountInvite>().post("/accounts/{address}/invitation", PasswordsWrite, Level::Domain),
-    of::<AccountLeave>().post("/accounts/{address}/leave", AccountsWrite, Level::Domain),
+    of::<access::recovery::address::RecoverySet>().put("/accounts/{address}/recovery", PasswordsWrite, Level::Domain).sensitive(),
+    of::<access::recovery::address::RecoveryRemove>().delete("/accounts/{address}/recovery", PasswordsWrite, Level::Account).sensitive(),
+    of::<AccountInvite>().post("/accounts/{address}/invitation", PasswordsWrite, Level::Domain).sensitive_by(takes_over_account),
+    of::<AccountLeave>().post("/accounts/{address}/leave", AccountsWrite, Level::Domain).sensitive(),
     of::<AccountExposure>().get("/accounts/{address}/exposure", PasswordsWrite, Level::Domain),
-    of::<AccountSecure>().post("/accounts/{address}/secure", PasswordsWrite, Level::Domain),
-    of::<AccountImport>().post("/account-imports", AccountsWrite, Level::Tenant),
+    of::<AccountSecure>().post("/accounts/{address}/secure", PasswordsWrite, Level::Domain).sensitive_by(takes_over_account),
+    of::<AccountImport>().post("/account-imports", AccountsWrite, Level::Tenant).sensitive(),
     of::<AccountCsv>().get("/account-csv", AccountsRead, Level::Tenant),
     // Deletions that can be undone
     of::<AccountDeleted>().get("/deleted-accounts", AccountsRead, Level::Domain),
     of::<AccountUndelete>().post("/deleted-accounts/{address}/undelete", AccountsWrite, Level::Domain),
     of::<AccountPurge>().delete("/deleted-accounts/{address}", AccountsWrite, Level::Domain),
-    of::<AccountRestore>().post("/store/account-restores", ServerWrite, Level::Server),
+    of::<AccountRestore>().post("/store/account-restores", ServerWrite, Level::Server).sensitive(),
     of::<MailDeleted>().get("/accounts/{address}/deleted-messages", MailRead, Level::Account),
     // It shows no mail, so the help desk may do it as well as the owner.
     of::<MailUndelete>().post("/accounts/{address}/undelete-messages", PasswordsWrite, Level::Account),
@@ -139,7 +147,7 @@ const TABLE: &[Registered] = &[
     of::<GroupMemberAdd>().post("/groups/{address}/add-members", AccountsWrite, Level::Domain),
     of::<GroupMemberRemove>().post("/groups/{address}/remove-members", AccountsWrite, Level::Domain),
     of::<MailboxRights>().get("/accounts/{address}/shares", PasswordsWrite, Level::Account),
-    of::<MailboxShare>().post("/accounts/{address}/shares", AccountsWrite, Level::Domain),
+    of::<MailboxShare>().post("/accounts/{address}/shares", AccountsWrite, Level::Domain).sensitive(),
     of::<PublicFolderAdd>().post("/public-folders", AccountsWrite, Level::Tenant),
     of::<PublicFolderDelete>().delete("/public-folders/{folder}", AccountsWrite, Level::Tenant),
     of::<PublicFolderList>().get("/public-folders", AccountsRead, Level::Tenant),
@@ -150,10 +158,10 @@ const TABLE: &[Registered] = &[
     // The rules of an organisation
     of::<FactorShow>().get("/second-factor", AccountsRead, Level::Tenant),
     of::<FactorList>().get("/second-factor/accounts", AccountsRead, Level::Tenant),
-    of::<FactorRequire>().put("/second-factor", AccountsWrite, Level::Tenant),
+    of::<FactorRequire>().put("/second-factor", AccountsWrite, Level::Tenant).sensitive(),
     of::<FactorRemind>().post("/second-factor/reminders", AccountsWrite, Level::Tenant),
-    of::<FactorLift>().delete("/second-factor", AccountsWrite, Level::Tenant),
-    of::<FactorExempt>().put("/accounts/{address}/second-factor-exemption", AccountsWrite, Level::Tenant),
+    of::<FactorLift>().delete("/second-factor", AccountsWrite, Level::Tenant).sensitive(),
+    of::<FactorExempt>().put("/accounts/{address}/second-factor-exemption", AccountsWrite, Level::Tenant).sensitive(),
     of::<FactorInclude>().delete("/accounts/{address}/second-factor-exemption", AccountsWrite, Level::Tenant),
     of::<SignatureShow>().get("/signature", AccountsRead, Level::Tenant),
     of::<SignatureSet>().put("/signature", AccountsWrite, Level::Tenant),
@@ -195,7 +203,7 @@ const TABLE: &[Registered] = &[
     of::<RetentionRemove>().delete("/retention/folders/{folder}", ArchiveWrite, Level::Tenant),
     of::<ArchiveKeep>().put("/retention/archive", ArchiveWrite, Level::Tenant),
     of::<ArchiveStop>().delete("/retention/archive", ArchiveWrite, Level::Tenant),
-    of::<ArchiveCopy>().put("/retention/copies", ArchiveWrite, Level::Tenant),
+    of::<ArchiveCopy>().put("/retention/copies", ArchiveWrite, Level::Tenant).sensitive(),
     of::<ArchiveSearch>().post("/archive/search", ArchiveRead, Level::Tenant),
     of::<ArchiveExport>(),
     of::<ArchiveDownload>().get("/archive.zip", ArchiveRead, Level::Tenant).produces("application/zip"),
@@ -204,27 +212,29 @@ const TABLE: &[Registered] = &[
     of::<HoldRelease>().delete("/holds/{name}", ArchiveWrite, Level::Tenant),
     // Roles, tokens and web sessions
     of::<RoleList>().get("/roles", AccountsRead, Level::Domain),
-    of::<RoleSet>().put("/accounts/{address}/role", RolesWrite, Level::Domain),
-    of::<TokenAdd>().post("/tokens", TokensWrite, Level::Account),
+    of::<RoleSet>().put("/accounts/{address}/role", RolesWrite, Level::Domain).sensitive(),
+    of::<TokenAdd>().post("/tokens", TokensWrite, Level::Account).sensitive(),
     of::<TokenDelete>().delete("/tokens/{id}", TokensWrite, Level::Account),
     of::<TokenList>().get("/tokens", TokensRead, Level::Account),
     of::<MailAccessList>().get("/accounts/{address}/mail-access", TokensRead, Level::Account),
-    of::<TotpReset>().delete("/accounts/{address}/totp", PasswordsWrite, Level::Domain),
+    of::<TotpReset>().delete("/accounts/{address}/totp", PasswordsWrite, Level::Domain).sensitive_by(takes_over_account),
     of::<WebLink>(),
     of::<WebSessionEnd>().delete("/sessions/{id}", TokensWrite, Level::Account),
     of::<WebSessionList>().get("/sessions", TokensRead, Level::Account),
+    of::<SessionPolicyShow>().get("/session-policy", AccountsRead, Level::Tenant),
+    of::<SessionPolicySet>().put("/session-policy", AccountsWrite, Level::Tenant).sensitive(),
     // Sieve scripts and rules
     of::<SieveList>().get("/accounts/{address}/scripts", MailRead, Level::Account),
     of::<SieveShow>().get("/accounts/{address}/scripts/{name}", MailRead, Level::Account),
-    of::<SievePut>().put("/accounts/{address}/scripts/{name}", MailWrite, Level::Account),
+    of::<SievePut>().put("/accounts/{address}/scripts/{name}", MailWrite, Level::Account).sensitive(),
     of::<SieveDelete>().delete("/accounts/{address}/scripts/{name}", MailWrite, Level::Account),
     of::<SieveRename>().post("/accounts/{address}/scripts/{name}/rename", MailWrite, Level::Account),
     of::<SieveCheck>().post("/accounts/{address}/script-check", MailRead, Level::Account),
-    of::<SieveActivate>().put("/accounts/{address}/active-script", MailWrite, Level::Account),
+    of::<SieveActivate>().put("/accounts/{address}/active-script", MailWrite, Level::Account).sensitive(),
     of::<SieveDeactivate>().delete("/accounts/{address}/active-script", MailWrite, Level::Account),
     of::<GlobalScriptList>().get("/global-scripts", ServerRead, Level::Server),
     of::<GlobalScriptShow>().get("/global-scripts/{name}", ServerRead, Level::Server),
-    of::<GlobalScriptPut>().put("/global-scripts/{name}", ServerWrite, Level::Server),
+    of::<GlobalScriptPut>().put("/global-scripts/{name}", ServerWrite, Level::Server).sensitive(),
     of::<GlobalScriptDelete>().delete("/global-scripts/{name}", ServerWrite, Level::Server),
     of::<RuleList>().get("/accounts/{address}/rules", MailRead, Level::Account),
     of::<RuleAdd>().post("/accounts/{address}/rules", MailWrite, Level::Account),
@@ -233,7 +243,7 @@ const TABLE: &[Registered] = &[
     of::<VacationSet>().put("/accounts/{address}/vacation", MailWrite, Level::Account),
     of::<VacationOff>().delete("/accounts/{address}/vacation", MailWrite, Level::Account),
     of::<ForwardingShow>().get("/accounts/{address}/forwarding", MailRead, Level::Account),
-    of::<ForwardingSet>().put("/accounts/{address}/forwarding", MailWrite, Level::Account),
+    of::<ForwardingSet>().put("/accounts/{address}/forwarding", MailWrite, Level::Account).sensitive(),
     of::<ForwardingOff>().delete("/accounts/{address}/forwarding", MailWrite, Level::Account),
     // The spam filter
     of::<spam::FilterExplain>(),
@@ -274,11 +284,11 @@ const TABLE: &[Registered] = &[
     of::<mail_api::MailPart>().get("/accounts/{address}/messages/{id}/parts/{part}", MailRead, Level::Account).produces("application/octet-stream"),
     of::<MailArchive>().get("/accounts/{address}/mail.zip", MailRead, Level::Account).produces("application/zip"),
     of::<MailImport>().post("/accounts/{address}/imap-import", MailWrite, Level::Account),
-    of::<fetching::operations::FetchAdd>().post("/accounts/{address}/connected-accounts", MailWrite, Level::Account),
+    of::<fetching::operations::FetchAdd>().post("/accounts/{address}/connected-accounts", MailWrite, Level::Account).sensitive(),
     of::<fetching::operations::FetchList>().get("/accounts/{address}/connected-accounts", MailRead, Level::Account),
-    of::<fetching::operations::FetchSet>().patch("/accounts/{address}/connected-accounts/{source}", MailWrite, Level::Account),
+    of::<fetching::operations::FetchSet>().patch("/accounts/{address}/connected-accounts/{source}", MailWrite, Level::Account).sensitive_by(deletes_at_provider),
     of::<fetching::operations::FetchPause>().post("/accounts/{address}/connected-accounts/{source}/pause", MailWrite, Level::Account),
-    of::<fetching::operations::FetchResume>().post("/accounts/{address}/connected-accounts/{source}/resume", MailWrite, Level::Account),
+    of::<fetching::operations::FetchResume>().post("/accounts/{address}/connected-accounts/{source}/resume", MailWrite, Level::Account).sensitive(),
     of::<fetching::operations::FetchDelete>().delete("/accounts/{address}/connected-accounts/{source}", MailWrite, Level::Account),
     of::<mail_api::MailFlag>().patch("/accounts/{address}/messages/{id}/flags", MailWrite, Level::Account),
     of::<mail_api::MailMove>().post("/accounts/{address}/messages/{id}/move", MailWrite, Level::Account),
@@ -402,7 +412,7 @@ const TABLE: &[Registered] = &[
     of::<queue::admin::import::QueueImport>().with_input(),
     of::<QueueList>().get("/queue", QueueRead, Level::Tenant),
     of::<QueueRelease>().on_leader().post("/queue/release", QueueWrite, Level::Tenant),
-    of::<QueueReroute>().post("/queue/reroute", QueueWrite, Level::Server),
+    of::<QueueReroute>().post("/queue/reroute", QueueWrite, Level::Server).sensitive(),
     of::<QueueRetry>().post("/queue/retry", QueueWrite, Level::Tenant),
     of::<QueueShow>().get("/queue/{message}", QueueRead, Level::Tenant),
     of::<QueueWhy>().on_leader().get("/queue/{message}/why", QueueRead, Level::Tenant),
@@ -419,9 +429,9 @@ const TABLE: &[Registered] = &[
     of::<trail::Trail>().on_leader().get("/messages/{message}/trail", TrailsRead, Level::Domain),
     of::<WhatIf>(),
     // Webhooks
-    of::<WebhookAdd>().post("/webhooks", WebhooksWrite, Level::Tenant),
+    of::<WebhookAdd>().post("/webhooks", WebhooksWrite, Level::Tenant).sensitive(),
     of::<WebhookAttempts>().get("/webhooks/{id}/attempts", WebhooksRead, Level::Tenant),
-    of::<WebhookChange>().patch("/webhooks/{id}", WebhooksWrite, Level::Tenant),
+    of::<WebhookChange>().patch("/webhooks/{id}", WebhooksWrite, Level::Tenant).sensitive(),
     of::<WebhookDelete>().delete("/webhooks/{id}", WebhooksWrite, Level::Tenant),
     of::<WebhookList>().get("/webhooks", WebhooksRead, Level::Tenant),
     of::<WebhookReplay>().post("/webhooks/{id}/replay", WebhooksWrite, Level::Tenant),
@@ -441,8 +451,8 @@ const TABLE: &[Registered] = &[
     of::<Top>(),
     of::<Reload>().post("/reload", ServerWrite, Level::Server),
     of::<SettingList>().get("/settings", ServerRead, Level::Server),
-    of::<SettingSet>().put("/settings/{name}", ServerWrite, Level::Server),
-    of::<SettingReset>().delete("/settings/{name}", ServerWrite, Level::Server),
+    of::<SettingSet>().put("/settings/{name}", ServerWrite, Level::Server).sensitive(),
+    of::<SettingReset>().delete("/settings/{name}", ServerWrite, Level::Server).sensitive(),
     of::<LogLevelSet>().post("/log-levels", ServerWrite, Level::Server),
     of::<LogList>().get("/log-levels", ServerRead, Level::Server),
     of::<AuditList>().get("/audit", AuditRead, Level::Tenant),

@@ -6,6 +6,7 @@ mod browser;
 pub(crate) mod loading;
 mod oidc;
 mod passkeys;
+mod proof;
 mod recovery;
 mod slot;
 
@@ -21,9 +22,10 @@ use serde_json::{Value, json};
 use store::record::directory::Protocol;
 
 pub use self::{
-    basic::{CHALLENGE, app_password, basic, ready},
+    basic::{CHALLENGE, app_password, basic, basic_credential, ready},
     browser::{is_same_origin, origin},
     oidc::LoginProvider,
+    proof::ask_for_proof,
 };
 use self::{browser::redirect, slot::Slot};
 use crate::{
@@ -57,14 +59,7 @@ type Verifier = fn(&AdminContext, &Presented<'_>) -> Result<Option<Credential>, 
 
 fn authenticate_with(verifier: Verifier, site: &Site, request: &Request) -> Result<Credential, Problem> {
     if !request.head.headers.contains_key("authorization") {
-        let slot = Slot::of(request)?;
-        let secret = slot.cookie().of(request);
-        let secret = secret.ok_or_else(|| Problem::unauthorized("log in, or send a bearer token"))?;
-        browser::check_forgery(request)?;
-
-        let credential = session(verifier, site, request, &secret)?;
-        slot.check_account(credential.caller.account.map(|(_, account)| account))?;
-        return Ok(credential);
+        return session_in(Slot::of(request)?, verifier, site, request);
     }
     let field = request
         .header("authorization")
@@ -87,6 +82,21 @@ fn authenticate_with(verifier: Verifier, site: &Site, request: &Request) -> Resu
         credential.ok_or_else(|| refuse(site, request.peer, "token", "", "the token is unknown"))?;
     site.logins.limits.authenticated(request.peer.ip());
     Ok(credential)
+}
+
+/// The session in a slot of the browser, with its proof if it has one.
+fn session_in(slot: Slot, verifier: Verifier, site: &Site, request: &Request) -> Result<Credential, Problem> {
+    let secret = slot.cookie().of(request);
+    let secret = secret.ok_or_else(|| Problem::unauthorized("log in, or send a bearer token"))?;
+    browser::check_forgery(request)?;
+
+    let credential = session(verifier, site, request, &secret)?;
+    slot.check_account(credential.caller.account.map(|(_, account)| account))?;
+
+    Ok(match slot.proof_cookie().of(request) {
+        Some(proof) => credential.with_proof(&proof),
+        None => credential,
+    })
 }
 
 /// Whether a request has the cookie of a session, valid or not.
@@ -203,6 +213,7 @@ pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Prob
             "hostname": site.config.server.hostname.as_str(),
         }))),
 
+        ("POST", "/proof") => proof::give(site, request).await,
         ("PUT", "/recovery") => recovery::set_address(site, request).await,
         ("POST" | "PUT", "/recovery-confirmation") => recovery::confirmation(site, request).await,
         ("POST", "/reset-request") => recovery::request_link(site, request).await,
@@ -257,6 +268,10 @@ fn describe(site: &Site, credential: &Credential) -> Value {
         "totp_required": account.is_some_and(|account| account::must_keep_totp(site, account)),
         "totp_deadline": deadline.map(Time),
         "totp_overdue": deadline.is_some_and(|deadline| deadline <= site.admin.clock.timestamp()),
+        "remembered": credential.is_remembered(),
+        "lapsed_role": credential.lapsed_role(),
+        "proofs": credential.proofs(&site.config),
+        "proved_until": credential.proved_until().map(Time),
     })
 }
 
@@ -290,9 +305,13 @@ async fn begin_session_in(
     }
     site.logins.limits.authenticated(peer.ip());
     telemetry::AUTH_LOGINS_SUCCEEDED.count(1);
-    Ok(slot
-        .cookie()
-        .set(request, &secret.0, http::json(&describe(site, &credential))))
+
+    let cookie = if credential.is_remembered() {
+        slot.cookie().remembered()
+    } else {
+        slot.cookie()
+    };
+    Ok(cookie.set(request, &secret.0, http::json(&describe(site, &credential))))
 }
 
 async fn end_session(site: &Site, request: &Request, slot: Slot) -> Result<(), Problem> {

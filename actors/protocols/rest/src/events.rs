@@ -74,6 +74,7 @@ pub(crate) async fn respond(
     let caller = credential.caller.to_string();
     let source = EventSource {
         subscription: subscribed.map_err(|_| unavailable())??,
+        end_of_credential: credential.watch_end(),
         credential,
         directory,
         clock: site.admin.clock,

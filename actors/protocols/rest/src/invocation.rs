@@ -1,8 +1,9 @@
-//! The one place where a request over HTTP becomes a call of an operation: scope, tenant and rank are checked here.
+//! The one place where a request over HTTP becomes a call of an operation: scope, tenant, rank and proof are checked here.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use directory::credentials::{Purpose, long_requests::RequestCredential};
 use http_listener::http::{self, JSON, Response};
 use hyper::{StatusCode, header::ETAG};
 use message::address::{DomainName, EmailAddress};
@@ -13,6 +14,7 @@ use operation_schema::{
 };
 use runtime::admin::{Bodies, Call, Caller, Download, OperationFuture, Output, Reach};
 use serde_json::{Map, Value};
+use store::record::directory::Protocol;
 
 use super::{
     ApiClient,
@@ -67,7 +69,16 @@ impl Invocation {
     /// Checks the caller's rights and the input, and runs the operation.
     pub(crate) async fn run(mut self, client: &ApiClient) -> Result<Answered, Problem> {
         let account = self.account();
-        let caller = self.authorize(client, account.as_ref())?;
+        let caller = self
+            .authorize(client, account.as_ref())
+            .map_err(|refusal| self.unless_role_has_lapsed(client, refusal))?;
+        if !self.input.is_dry_run {
+            let sensitivity = self.endpoint.operation.sensitivity(&self.input.fields);
+            client.credential.require_proof(sensitivity, account.as_ref())?;
+        }
+        if caller.reach.level() > Level::Account {
+            client.credential.note_administration(&client.context)?;
+        }
         self.input.check(&self.endpoint.fields)?;
 
         let Self { endpoint, input } = self;
@@ -130,7 +141,15 @@ impl Invocation {
         {
             client.admission.take_answer(answer.len())?;
         }
-        Ok(bodies.take_download().map_or(answered, Answered::File))
+
+        let Some(mut download) = bodies.take_download() else {
+            return Ok(answered);
+        };
+        let purpose = Purpose::Live(Protocol::Web);
+        if let Some(credential) = RequestCredential::of_caller(&client.context, &call.caller, purpose)? {
+            download.content = credential.guard(download.content);
+        }
+        Ok(Answered::File(download))
     }
 
     /// The account that it is about.
@@ -173,12 +192,24 @@ impl Invocation {
         }
 
         self.check_objects(&caller)?;
+        // A recovery address tells which mailbox to go for, so reading it needs the rank, too.
+        let shows_secrets = Scopes::MAIL.has(route.scope) || route.path.ends_with("/recovery");
         if let Some(address) = account
-            && (!self.endpoint.is_read() || Scopes::MAIL.has(route.scope))
+            && (!self.endpoint.is_read() || shows_secrets)
         {
             access::check_rank(&client.context, &caller, address)?;
         }
         Ok(caller)
+    }
+
+    /// Asks for a proof instead of refusing, if the session has lost a role with the scope for this request.
+    fn unless_role_has_lapsed(&self, client: &ApiClient, refusal: Problem) -> Problem {
+        let lapsed = client.credential.lapsed_role();
+        let could_be_allowed = lapsed.is_some_and(|role| role.scopes().has(self.endpoint.route.scope));
+        if could_be_allowed && !matches!(refusal.kind, ProblemKind::Unauthorized) {
+            return lapsed_role();
+        }
+        refusal
     }
 
     /// Checks that the caller is responsible for each address and domain that the request is about.
@@ -207,6 +238,10 @@ fn has_scope(caller: &Caller, route: &HttpRoute) -> bool {
         && route.scope != Scope::MailRead
         && caller.reach.level() == Level::Account;
     caller.scopes.has(route.scope) || (is_own_mask && caller.scopes.allows_masks())
+}
+
+pub(crate) fn lapsed_role() -> Problem {
+    access::proof::refusal("the administrative role of this session has lapsed")
 }
 
 pub(crate) fn revoked() -> Problem {

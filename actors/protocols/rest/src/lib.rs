@@ -121,6 +121,9 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
     if path == "events" && is_read {
         let credential = authenticate(site, &request)?;
         api.limits.admit(site, &credential)?;
+        if credential.lapsed_role().is_some() {
+            return login::ask_for_proof(site, &credential, invocation::lapsed_role());
+        }
         return Box::pin(events::respond(&rest.events, site, request, credential)).await;
     }
 
@@ -136,6 +139,10 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
 
     let credential = authenticate(site, &request)?;
     let admission = api.limits.admit(site, &credential)?;
+    // Without its role, the session would be told that the tenant does not exist.
+    if resource.tenant.is_some() && credential.lapsed_role().is_some() {
+        return login::ask_for_proof(site, &credential, invocation::lapsed_role());
+    }
     let mut context = site.admin.of_tenant(credential.caller.reach.tenant());
     let threads = admission.threads().sharing_cpu_with(&context.node.reads);
     context.node.reads = threads.of_tenant(credential.caller.reach.tenant());
@@ -240,7 +247,10 @@ impl ApiClient {
         let reader = self.endpoints().reader(resource);
         let endpoint = reader.ok_or_else(|| outdated("there is nothing with an ETag at this path"))?;
         let input = Input::of_path(&endpoint, resource)?;
-        let current = Invocation { endpoint, input }.respond(self).await?;
+        let current = match (Invocation { endpoint, input }).respond(self).await {
+            Ok(current) => current,
+            Err(problem) => return login::ask_for_proof(&self.site, &self.credential, problem),
+        };
         if !has_tag(&current, wanted) {
             return Err(outdated("it has changed since it was read; read it again"));
         }
@@ -255,7 +265,7 @@ impl ApiClient {
         target: Target,
         body: Bytes,
     ) -> Result<Response, Problem> {
-        match target {
+        let answered = match target {
             Target::Operation(endpoint) => {
                 let mut input = Input::of_path(&endpoint, resource)?;
                 input.add_query(&endpoint.fields, request)?;
@@ -264,7 +274,8 @@ impl ApiClient {
             }
             Target::Command => lines::command(self, request, &body).await,
             Target::Undo(receipt) => lines::undo(self, request, &receipt).await,
-        }
+        };
+        answered.or_else(|problem| login::ask_for_proof(&self.site, &self.credential, problem))
     }
 }
 

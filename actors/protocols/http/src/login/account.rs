@@ -1,23 +1,22 @@
 //! What needs the password of an account: the log-in, a new password, and turning the second factor on and off.
 
-use std::time::Duration;
-
 use access::{
     Credential, CredentialSecret, invitation,
     sessions::SessionUser,
     totp::{self, CodeResult},
 };
-use auth::{LoginName, PasswordHash, Secret};
+use auth::{LoginName, Secret};
 use directory::{
     accounts,
-    authenticator::{LoginAttempt, Msg, PasswordResult},
+    authenticator::{LoginAttempt, PasswordRefusal, verify_password},
     commit,
+    credentials::{CredentialRef, Purpose},
     new_password::chosen_by_owner,
     profiles::check_own_password,
 };
 use hyper::StatusCode;
 use message::id::{AccountId, TenantId};
-use operation_schema::{Problem, ProblemKind};
+use operation_schema::Problem;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use qrcodegen::{QrCode, QrCodeEcc};
 use runtime::admin::{AdminContext, Call, Output};
@@ -28,8 +27,8 @@ use store::{
 };
 
 use super::{
-    RETRY, authenticate, authenticate_for_setup, begin_session, browser, is_console, no_content, refuse,
-    refuse_for,
+    RETRY, authenticate, authenticate_for_setup, begin_session, browser, is_console, no_content,
+    proof::keeping_session, refuse, refuse_for,
 };
 use crate::{
     Site,
@@ -37,8 +36,6 @@ use crate::{
 };
 
 const MAX_BODY: usize = 8 << 10;
-/// The longest time for an answer of the authenticator: its queue and the delay of a refusal.
-const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 /// The white margin of a QR code, in modules.
 const QUIET_ZONE: i32 = 4;
 
@@ -60,6 +57,15 @@ impl LoginForm {
             .and_then(Value::as_str)
             .filter(|text| !text.is_empty());
         text.ok_or_else(|| http::invalid(name, "is required, as a string"))
+    }
+
+    /// Whether the user has asked to stay logged in on this device.
+    pub(super) fn asks_to_remember(&self) -> Result<bool, Problem> {
+        match self.0.get("remember") {
+            None | Some(Value::Null) => Ok(false),
+            Some(Value::Bool(is_wanted)) => Ok(*is_wanted),
+            Some(_) => Err(http::invalid("remember", "must be true or false")),
+        }
     }
 
     pub(super) fn object(&self, name: &str) -> Result<&Value, Problem> {
@@ -108,43 +114,50 @@ pub(super) async fn log_in(site: &Site, request: &mut Request) -> Result<Respons
     let form = read_first_form(site, request).await?;
     let name = LoginName::new(form.text("address")?, site.logins.default_domain.as_ref());
     let password = Secret::new(form.text("password")?);
-    site.logins.directory.wait_for_login(name.key()).await?;
-    let mut before = site.logins.directory.snapshot();
-    let mut account = check_password(site, request, Protocol::Web, &name, password.clone()).await?;
+    let is_remembered = form.asks_to_remember()?;
+    let credential = check_password(site, request, Protocol::Web, &name, password).await?;
 
-    // A session is bound to the hash, and an imported one has just been replaced.
-    let credentials = before.login(name.key()).filter(|_| account.is_some());
-    if credentials.is_some_and(|(_, it)| it.password.as_ref().is_some_and(PasswordHash::is_imported)) {
-        before = site.logins.directory.snapshot();
-        account = check_password(site, request, Protocol::Web, &name, password).await?;
-    }
+    // The session is bound to the password in this snapshot, so that must still be the one that was verified.
+    let snapshot = site.logins.directory.snapshot();
+    let purpose = Purpose::Live(Protocol::Web);
+    let now = site.admin.clock.timestamp();
+    let account = credential
+        .filter(|credential| snapshot.check_credential(credential, purpose, now).is_ok())
+        .and_then(|credential| credential.account);
 
-    let found =
-        account.and_then(|it| Some(((before.tenant(it)?, it), SessionUser::of_account(&before, it)?)));
+    let found = account.and_then(|it| {
+        Some((
+            (snapshot.tenant(it)?, it),
+            SessionUser::of_account(&snapshot, it)?,
+        ))
+    });
     let (owner, user) = found.ok_or_else(|| Problem::unauthorized("wrong address or password"))?;
     match totp::verify(&site.admin, owner, form.text("code").unwrap_or_default()).await? {
         CodeResult::Passed => {
             site.logins
                 .record(owner.1, Protocol::Web, request.peer.ip(), "password", None);
-            begin_session(site, request, user, "password").await
+            begin_session(site, request, user.remembered(is_remembered), "password").await
         }
         CodeResult::Wrong => Err(wrong_code(site, request, name.key())),
-        CodeResult::Required => {
-            let mut response = http::json(&json!({"code_required": true}));
-            *response.status_mut() = StatusCode::ACCEPTED;
-            Ok(response)
-        }
+        CodeResult::Required => Ok(code_required()),
     }
 }
 
-/// The account, if this is its password.
+/// The answer to a right password that is not enough.
+pub(super) fn code_required() -> Response {
+    let mut response = http::json(&json!({"code_required": true}));
+    *response.status_mut() = StatusCode::ACCEPTED;
+    response
+}
+
+/// The credential that a password is; `None` if it is wrong.
 pub(super) async fn check_password(
     site: &Site,
     request: &Request,
     protocol: Protocol,
     name: &LoginName,
     password: Secret,
-) -> Result<Option<AccountId>, Problem> {
+) -> Result<Option<CredentialRef>, Problem> {
     site.logins.directory.wait_for_login(name.key()).await?;
 
     let attempt = LoginAttempt {
@@ -156,19 +169,21 @@ pub(super) async fn check_password(
     let (site, peer, name) = (site.clone(), request.peer, name.to_string());
     // In a task, so that a failure counts even if the client does not wait for the delayed answer.
     let checked = tokio::spawn(async move {
-        let verify = |reply| Msg::Verify {
+        match verify_password(
+            &site.logins.authenticator,
+            &site.logins.directory,
             attempt,
             password,
-            reply,
-        };
-        match site.logins.authenticator.call(ANSWER_LIMIT, verify).await {
-            Ok(PasswordResult::Correct(account)) => Ok(Some(account)),
-            Ok(PasswordResult::Wrong) => {
+        )
+        .await
+        {
+            Ok(credential) => Ok(Some(credential)),
+            Err(PasswordRefusal::Wrong) => {
                 refuse_for(protocol, &site, peer, "password", &name, "wrong name or password");
                 Ok(None)
             }
-            Ok(PasswordResult::Throttled) => Err(Problem::too_many("too many failed log-ins", RETRY)),
-            Ok(PasswordResult::Busy) | Err(_) => Err(Problem::unavailable(
+            Err(PasswordRefusal::Throttled) => Err(Problem::too_many("too many failed log-ins", RETRY)),
+            Err(_) => Err(Problem::unavailable(
                 "the password cannot be checked now; try again later",
             )),
         }
@@ -178,7 +193,7 @@ pub(super) async fn check_password(
         .inspect_err(|_| telemetry::AUTH_LOGINS_DEFERRED.count(1))
 }
 
-fn wrong_code(site: &Site, request: &Request, name: &str) -> Problem {
+pub(super) fn wrong_code(site: &Site, request: &Request, name: &str) -> Problem {
     refuse(
         site,
         request.peer,
@@ -206,7 +221,7 @@ impl OwnRequest {
         Self::with(authenticate_for_setup(site, request)?, site, request)
     }
 
-    fn with(credential: Credential, site: &Site, request: &Request) -> Result<Self, Problem> {
+    pub(super) fn with(credential: Credential, site: &Site, request: &Request) -> Result<Self, Problem> {
         let owner = credential.caller.account.filter(|_| credential.is_session());
         let owner = owner
             .ok_or_else(|| Problem::not_allowed("this needs a log-in with the password of an account"))?;
@@ -241,12 +256,26 @@ impl OwnRequest {
         field: &str,
     ) -> Result<(Self, LoginForm), Problem> {
         let form = LoginForm::read(request).await?;
+        self.check_password(site, request, &form, field).await?;
+        Ok((self, form))
+    }
+
+    /// Checks that a field of the form has the password of this account.
+    pub(super) async fn check_password(
+        &self,
+        site: &Site,
+        request: &Request,
+        form: &LoginForm,
+        field: &str,
+    ) -> Result<(), Problem> {
         let name = LoginName::new(&self.call.caller.name, None);
         let password = Secret::new(form.text(field)?);
-        if check_password(site, request, Protocol::Web, &name, password).await? != Some(self.owner.1) {
+
+        let credential = check_password(site, request, Protocol::Web, &name, password).await?;
+        if credential.and_then(|credential| credential.account) != Some(self.owner.1) {
             return Err(Problem::not_allowed("the password is wrong").in_field(field));
         }
-        Ok((self, form))
+        Ok(())
     }
 }
 
@@ -259,7 +288,7 @@ pub(super) async fn change_password(site: &Site, request: &mut Request) -> Resul
     check_own_password(&context, &accounts::find(&context, &address).await?).await?;
     let password = chosen_by_owner(&context, account, password).await?;
     // Hashing takes time, in which an administrator may have set another password.
-    authenticate(site, request)?;
+    let is_remembered = authenticate(site, request)?.is_remembered();
     let (at, set) = (
         context.clone(),
         SetPassword {
@@ -276,7 +305,7 @@ pub(super) async fn change_password(site: &Site, request: &mut Request) -> Resul
         .await?;
     let user = SessionUser::of_account(&site.logins.directory.snapshot(), account);
     let user = user.ok_or_else(|| Problem::unauthorized("the account is deleted"))?;
-    begin_session(site, request, user, "password").await
+    begin_session(site, request, user.remembered(is_remembered), "password").await
 }
 
 /// Nothing is stored before the user sends the secret back with a code.
@@ -344,10 +373,7 @@ pub(super) async fn disable_totp(site: &Site, request: &mut Request) -> Result<R
         ));
     }
     if totp::verify(&context, owner, form.text("code")?).await? != CodeResult::Passed {
-        return Err(Problem {
-            kind: ProblemKind::NotAllowed,
-            ..wrong_code(site, request, &call.caller.name)
-        });
+        return Err(keeping_session(wrong_code(site, request, &call.caller.name)));
     }
     let change = call.change(format!("remove the second factor of {}", call.caller.name));
     change

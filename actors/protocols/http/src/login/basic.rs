@@ -3,6 +3,7 @@
 
 use auth::{AppPassword, LoginName, Secret};
 use data_encoding::BASE64;
+use directory::credentials::CredentialRef;
 use hyper::header::WWW_AUTHENTICATE;
 use message::id::AccountId;
 use operation_schema::{Problem, ProblemKind};
@@ -34,16 +35,40 @@ pub async fn ready(site: &Site) -> Result<(), Problem> {
 /// # Errors
 /// The response that refuses it.
 pub async fn basic(site: &Site, request: &Request, protocol: Protocol) -> Result<AccountId, Response> {
-    log_in(site, request, protocol).await.map_err(|problem| {
-        let mut response = http::problem(&problem);
-        if matches!(problem.kind, ProblemKind::Unauthorized) {
-            http::set(&mut response, WWW_AUTHENTICATE, CHALLENGE);
-        }
-        response
-    })
+    match log_in(site, request, protocol).await {
+        Ok((account, _)) => Ok(account),
+        Err(problem) => Err(refusal(&problem)),
+    }
 }
 
-async fn log_in(site: &Site, request: &Request, protocol: Protocol) -> Result<AccountId, Problem> {
+/// Like [`basic`], but returns the credential, for whatever outlasts the request. It has an account.
+///
+/// # Errors
+/// The response that refuses it.
+pub async fn basic_credential(
+    site: &Site,
+    request: &Request,
+    protocol: Protocol,
+) -> Result<CredentialRef, Response> {
+    match log_in(site, request, protocol).await {
+        Ok((_, credential)) => Ok(credential),
+        Err(problem) => Err(refusal(&problem)),
+    }
+}
+
+fn refusal(problem: &Problem) -> Response {
+    let mut response = http::problem(problem);
+    if matches!(problem.kind, ProblemKind::Unauthorized) {
+        http::set(&mut response, WWW_AUTHENTICATE, CHALLENGE);
+    }
+    response
+}
+
+async fn log_in(
+    site: &Site,
+    request: &Request,
+    protocol: Protocol,
+) -> Result<(AccountId, CredentialRef), Problem> {
     // Before the challenge, so that the client does not send the password.
     if !request.is_secure && !request.peer.ip().is_loopback() {
         return Err(Problem::not_allowed("passwords are accepted only over HTTPS"));
@@ -58,12 +83,21 @@ async fn log_in(site: &Site, request: &Request, protocol: Protocol) -> Result<Ac
     };
     let name = LoginName::new(&name, site.logins.default_domain.as_ref());
     let given = AppPassword::parse(&password);
-    let account = check_password(site, request, protocol, &name, password).await?;
-    let account = account.ok_or_else(|| Problem::unauthorized("wrong address or password"))?;
+    let credential = check_password(site, request, protocol, &name, password).await?;
+    let Some(
+        credential @ CredentialRef {
+            account: Some(account),
+            ..
+        },
+    ) = credential
+    else {
+        return Err(Problem::unauthorized("wrong address or password"));
+    };
+
     site.logins.limits.authenticated(request.peer.ip());
     site.logins
         .record(account, protocol, request.peer.ip(), "BASIC", given.as_ref());
-    Ok(account)
+    Ok((account, credential))
 }
 
 /// The name of the app password with which an account has sent a request, if it is one.

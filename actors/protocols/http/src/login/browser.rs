@@ -33,6 +33,23 @@ impl Cookie {
         }
     }
 
+    /// The same for a device that stays logged in. The cookie lasts as long as the session can; the server counts the idle days.
+    pub(super) const fn remembered(self) -> Self {
+        Self {
+            lifetime: "; Max-Age=31536000",
+            ..self
+        }
+    }
+
+    /// Says when the user of the session in this slot has last given a [proof](access::proof). It ends with the browser.
+    pub(super) const fn proof(slot: u8) -> Self {
+        Self {
+            name: "angarium-proof",
+            slot,
+            lifetime: "",
+        }
+    }
+
     fn full_name(&self, request: &Request) -> String {
         let prefix = if request.is_secure { "__Host-" } else { "" };
         match self.slot {

@@ -5,11 +5,17 @@
 
 use std::sync::{Arc, OnceLock};
 
-use access::{CredentialSecret, sessions::SessionUser};
+use access::{
+    Credential, CredentialSecret,
+    proof::LIFETIME as PROOF_LIFETIME,
+    sessions::{SessionUser, is_of_provider_user},
+};
 use auth::LoginName;
 use aws_lc_rs::digest::{SHA256, digest};
 use connection::sasl::OpenIdProvider;
 use data_encoding::BASE64URL_NOPAD;
+use directory::credentials::sessions::is_within;
+use message::{AccountId, Timestamp};
 use operation_schema::Problem;
 use runtime::secret::read_secret;
 use serde_json::Value;
@@ -19,7 +25,7 @@ use tokio::sync::Semaphore;
 use super::{
     PATH, Slot, begin_session_in,
     browser::{Cookie, origin, redirect},
-    is_console, parameter, refuse,
+    is_console, parameter, proof, refuse, session_in,
 };
 use crate::{
     Site,
@@ -32,9 +38,13 @@ const MAX_EXCHANGES: usize = 16;
 /// The pages at which users begin a login, and to which they return. The secret begins with the name of the page.
 const ACCOUNT_PAGES: [&str; 2] = ["mail", "account"];
 
+/// Stands in the place of a page when the login is only a [proof](access::proof) for the session in the slot.
+const PROOF: &str = "proof";
+
 /// Where the browser goes after a failure. The log has the reason.
 fn failed(page: &str, slot: Slot) -> Response {
     let location = match slot.number {
+        _ if page == PROOF => "/account?proof=failed".to_owned(),
         0 => format!("/{page}?login=failed"),
         number => format!("/{page}?login=failed&slot={number}"),
     };
@@ -48,7 +58,10 @@ fn slot_of(secret: &CredentialSecret) -> Option<Slot> {
 
 /// The page of a user that a text begins with; empty for the console.
 fn page_of(text: &str) -> &'static str {
-    let page = ACCOUNT_PAGES.into_iter().find(|page| text.starts_with(page));
+    let page = ACCOUNT_PAGES
+        .into_iter()
+        .chain([PROOF])
+        .find(|page| text.starts_with(page));
     page.unwrap_or_default()
 }
 
@@ -92,7 +105,11 @@ fn form(site: &Site, request: &Request, fields: &[(&str, &str)]) -> String {
 }
 
 pub(super) async fn begin(site: &Site, request: &Request, slot: Slot) -> Response {
-    let page = page_of(&parameter(request, "page"));
+    let page = if parameter(request, "proof") == "true" {
+        PROOF
+    } else {
+        page_of(&parameter(request, "page"))
+    };
     let endpoint = async { Ok::<_, String>(provider(site)?.0.authorization_endpoint().await?) };
     let endpoint = match endpoint.await {
         Ok(endpoint) => endpoint,
@@ -112,7 +129,10 @@ pub(super) async fn begin(site: &Site, request: &Request, slot: Slot) -> Respons
         ("code_challenge", &challenge),
         ("code_challenge_method", "S256"),
     ];
-    if slot.number > 0 {
+    if page == PROOF {
+        // The provider's own session is not enough. OpenID Connect Core 1.0 §3.1.2.1
+        fields.extend([("prompt", "login"), ("max_age", "0")]);
+    } else if slot.number > 0 {
         // The provider would otherwise return the account that is already logged in.
         fields.push(("prompt", "select_account"));
     }
@@ -133,6 +153,7 @@ pub(super) async fn finish(site: &Site, request: &Request) -> Response {
         return failed(page, slot);
     };
     let response = match log_in(site, request, page, slot, &nonce, &verifier).await {
+        Ok(response) if page == PROOF => redirect("/account?proof=done", response),
         Ok(response) if slot.number == 0 => redirect(&format!("/{page}"), response),
         Ok(response) => redirect(&format!("/{page}?slot={}", slot.number), response),
         Err(error)
@@ -166,6 +187,11 @@ async fn log_in(
     {
         return Err(Problem::failed("the ID token is for another log-in"));
     }
+    let identity = format!("{} {subject}", text("iss").unwrap_or_default());
+    if page == PROOF {
+        return accept_proof(site, request, slot, &identity, &claims).await;
+    }
+
     let is_for_account = !page.is_empty() || !is_console(site, request);
     if let Some(claim) = oidc.account_claim.as_ref().filter(|_| is_for_account) {
         return log_in_to_account(site, request, slot, claim, &claims).await;
@@ -177,7 +203,6 @@ async fn log_in(
     };
     let role = oidc.roles.iter().find(|role| is_member(&role.group));
     let name = text("email").or(text("preferred_username")).unwrap_or(&subject);
-    let identity = format!("{} {subject}", text("iss").unwrap_or_default());
     let user = SessionUser::of_provider(&site.admin, &identity, name, role).await;
     match (user, &oidc.account_claim) {
         (Ok(user), _) => begin_session_in(slot, site, request, user, "oidc").await,
@@ -188,6 +213,39 @@ async fn log_in(
     }
 }
 
+/// Accepts a login as a proof, if it is a new one of the user who has the session.
+async fn accept_proof(
+    site: &Site,
+    request: &Request,
+    slot: Slot,
+    identity: &str,
+    claims: &Value,
+) -> Result<Response, Problem> {
+    // Google leaves this claim out, although `max_age` asks for it.
+    if let Some(seconds) = claims.get("auth_time").and_then(Value::as_u64)
+        && !is_within(
+            PROOF_LIFETIME,
+            Timestamp::from_secs(seconds),
+            site.admin.clock.timestamp(),
+        )
+    {
+        return Err(Problem::failed("the provider has not asked for a new login"));
+    }
+
+    let credential = session_in(slot, Credential::verify, site, request)?;
+    let is_same_user = match (credential.caller.account, &site.config.oidc.account_claim) {
+        (Some((_, account)), Some(claim)) => account_in(site, claim, claims).await? == account,
+        (Some(_), None) => false,
+        (None, _) => is_of_provider_user(&site.logins.directory.snapshot(), &credential.id, identity),
+    };
+    if !is_same_user {
+        return Err(Problem::failed(
+            "another user than that of the session has logged in at the provider",
+        ));
+    }
+    proof::accept(site, request, slot, credential, "oidc")
+}
+
 /// The provider stands in for both the password and the second factor.
 async fn log_in_to_account(
     site: &Site,
@@ -196,6 +254,17 @@ async fn log_in_to_account(
     claim: &str,
     claims: &Value,
 ) -> Result<Response, Problem> {
+    let account = account_in(site, claim, claims).await?;
+    let user = SessionUser::of_account_at_provider(&site.logins.directory.snapshot(), account);
+    let user = user.ok_or_else(|| Problem::failed("the account has just been deleted"))?;
+
+    site.logins
+        .record(account, Protocol::Web, request.peer.ip(), "oidc", None);
+    begin_session_in(slot, site, request, user, "oidc").await
+}
+
+/// The active account that a claim of the ID token names.
+async fn account_in(site: &Site, claim: &str, claims: &Value) -> Result<AccountId, Problem> {
     let address = claims.get(claim).and_then(Value::as_str);
     let address = address.ok_or_else(|| Problem::failed(format!("the ID token has no claim {claim}")))?;
     // Entra ID leaves it out, and Cognito sends a string.
@@ -213,16 +282,10 @@ async fn log_in_to_account(
 
     let name = LoginName::new(address, site.logins.default_domain.as_ref());
     site.logins.directory.wait_for_login(name.key()).await?;
-    let snapshot = site.logins.directory.snapshot();
-    let found = snapshot.login(name.key());
-    let found = found
-        .and_then(|(account, _)| Some((account, SessionUser::of_account_at_provider(&snapshot, account)?)));
-    let (account, user) =
-        found.ok_or_else(|| Problem::failed(format!("{address:.200} is no active account")))?;
-
-    site.logins
-        .record(account, Protocol::Web, request.peer.ip(), "oidc", None);
-    begin_session_in(slot, site, request, user, "oidc").await
+    match site.logins.directory.snapshot().login(name.key()) {
+        Some((account, _)) => Ok(account),
+        None => Err(Problem::failed(format!("{address:.200} is no active account"))),
+    }
 }
 
 /// The subject and the claims for the code in the request.

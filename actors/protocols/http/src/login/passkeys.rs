@@ -2,12 +2,13 @@
 
 use access::passkeys::{self, PasskeyLogin, RelyingParty};
 use operation_schema::Problem;
+use runtime::admin::Sensitivity;
 use serde_json::json;
 use store::record::directory::Protocol;
 
 use super::{
     account::{LoginForm, OwnRequest, check_first_request, read_first_form},
-    authenticate, begin_session, no_content, origin, refuse_unknown,
+    ask_for_proof, authenticate, begin_session, no_content, origin, refuse_unknown,
 };
 use crate::{
     Site,
@@ -56,7 +57,12 @@ pub(super) async fn add(site: &Site, request: &mut Request) -> Result<Response, 
 }
 
 pub(super) async fn remove(site: &Site, request: &mut Request) -> Result<Response, Problem> {
-    let own = OwnRequest::of(site, request)?;
+    let credential = authenticate(site, request)?;
+    if let Err(refusal) = credential.require_proof(Sensitivity::Sensitive, None) {
+        return ask_for_proof(site, &credential, refusal);
+    }
+
+    let own = OwnRequest::with(credential, site, request)?;
     let form = LoginForm::read(request).await?;
     passkeys::remove(&own.context, &own.call, own.owner, form.text("id")?).await?;
     Ok(no_content())
@@ -74,12 +80,13 @@ pub(super) fn begin_login(site: &Site, request: &Request) -> Result<Response, Pr
 pub(super) async fn finish_login(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let form = read_first_form(site, request).await?;
     let party = relying_party(request);
+    let is_remembered = form.asks_to_remember()?;
 
     match passkeys::log_in(&site.admin, form.object("credential")?, &party).await? {
         PasskeyLogin::Passed(account, user) => {
             site.logins
                 .record(account, Protocol::Web, request.peer.ip(), "passkey", None);
-            begin_session(site, request, user, "passkey").await
+            begin_session(site, request, user.remembered(is_remembered), "passkey").await
         }
         PasskeyLogin::Refused(why) => Err(refuse_unknown(site, request.peer, "passkey", why)),
     }

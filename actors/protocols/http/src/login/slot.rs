@@ -64,6 +64,10 @@ impl Slot {
         Cookie::session(self.number)
     }
 
+    pub(super) const fn proof_cookie(self) -> Cookie {
+        Cookie::proof(self.number)
+    }
+
     /// Refuses the session of another account than the request expects.
     pub(super) fn check_account(self, account: Option<AccountId>) -> Result<(), Problem> {
         if self.expected_account.is_some() && self.expected_account != account {

@@ -256,6 +256,7 @@ async fn invoke(
     }
 
     let mut arguments = arguments?;
+    call.require_proof((method.sensitivity)(&arguments))?;
     let call = if method.has_account {
         let id = arguments.require::<String>("accountId")?;
         of_account(call, capability, &id).await?

@@ -4,7 +4,10 @@ use std::{net::SocketAddr, sync::Arc};
 
 use bytes::Bytes;
 use config::Config;
-use directory::{Directory, DirectorySnapshot};
+use directory::{
+    Directory, DirectorySnapshot,
+    credentials::{CredentialRef, connections::CredentialEnd},
+};
 use futures_util::future::BoxFuture;
 use jmap::{CreatedIds, MethodArguments};
 use mail_api::MailAccount;
@@ -12,7 +15,7 @@ use message::{AccountId, EmailAddress, TenantId, Timestamp};
 use operation_schema::{Problem, Scope};
 use parking_lot::Mutex;
 use runtime::{
-    admin::{AdminContext, Caller},
+    admin::{AdminContext, Caller, Sensitivity},
     condition::{Condition, Verdict},
 };
 use serde_json::Value;
@@ -22,13 +25,13 @@ use store::{
     command::{Batch, Command},
     key::mailbox::MailboxKey,
     read::condition::AccountPart,
-    record::mailbox::Uid,
+    record::{directory::Protocol, mailbox::Uid},
     store::Store,
 };
 
 use crate::{
     error::Result,
-    login::{JmapLogin, is_valid},
+    login::{JmapLogin, credential_with_id, is_valid},
     service::JmapContext,
 };
 
@@ -90,6 +93,7 @@ pub struct JmapMethod {
     pub(crate) is_for_masks: bool,
     /// What the state in its `ifInState` is made of.
     pub(crate) state_of: Option<AccountPart>,
+    pub(crate) sensitivity: fn(&MethodArguments) -> Sensitivity,
 }
 
 impl JmapMethod {
@@ -120,7 +124,15 @@ impl JmapMethod {
             has_account: true,
             is_for_masks: false,
             state_of: None,
+            sensitivity: |_| Sensitivity::Ordinary,
         }
+    }
+
+    /// What a web session needs for the method depends on its arguments, which are not checked yet.
+    #[must_use]
+    pub const fn sensitive_by(mut self, rule: fn(&MethodArguments) -> Sensitivity) -> Self {
+        self.sensitivity = rule;
+        self
     }
 
     /// Names what the state of its type is made of, so that the store checks `ifInState` with each change.
@@ -355,6 +367,33 @@ impl JmapCall {
         is_valid
             .then_some(())
             .ok_or_else(|| Problem::unauthorized("the log-in has ended"))
+    }
+
+    /// The credential of the client, for whatever outlasts the request. `None` if it has just ended.
+    #[must_use]
+    pub fn credential(&self) -> Option<CredentialRef> {
+        credential_with_id(&self.directory(), self.user, &self.client.login.id)
+    }
+
+    /// Begins to watch the credential, for a stream.
+    pub(crate) fn end_of_login(&self) -> Result<CredentialEnd> {
+        let credential = self.credential();
+        let credential = credential.ok_or_else(|| Problem::unauthorized("the log-in has ended"))?;
+        Ok(self.client.directory.end_of(credential, Protocol::Jmap))
+    }
+
+    /// Refuses a sensitive call of a session that has no recent proof. A password is its own proof. An app password passes, as it
+    /// does in ManageSieve.
+    pub(crate) fn require_proof(&self, sensitivity: Sensitivity) -> Result<()> {
+        let Some(stored) = &self.client.login.stored else {
+            return Ok(());
+        };
+        stored.require_proof(sensitivity, None).map_err(|refusal| {
+            let proofs = serde_json::json!(stored.proofs(self.config()));
+            jmap::JmapError::forbidden(refusal.message)
+                .with("proofs", proofs)
+                .into()
+        })
     }
 
     /// Writes to the audit log if the client has a token that an administrator has made.

@@ -3,7 +3,10 @@
 use std::net::SocketAddr;
 
 use access::Credential;
-use directory::DirectorySnapshot;
+use directory::{
+    DirectorySnapshot,
+    credentials::{CredentialRef, CredentialSource, Fingerprint, Purpose},
+};
 use http_listener::{
     Site,
     http::{self, Request, Response},
@@ -11,7 +14,7 @@ use http_listener::{
     mail_access::MailAccesses,
     request_limits::Admission,
 };
-use hyper::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 use message::{AccountId, EmailAddress, TenantId, Timestamp};
 use operation_schema::{Problem, ProblemKind, Role, Scope, Scopes};
 use runtime::admin::{AdminContext, Call, Caller, Output, Reach};
@@ -27,7 +30,8 @@ pub(crate) struct JmapLogin {
     pub(crate) id: String,
     pub(crate) caller: Caller,
     pub(crate) peer: SocketAddr,
-    token: Option<Box<Credential>>,
+    /// The token or the session; `None` for a password.
+    pub(crate) stored: Option<Box<Credential>>,
 }
 
 impl JmapLogin {
@@ -37,8 +41,10 @@ impl JmapLogin {
             .header("authorization")
             .and_then(|field| field.split(' ').next());
         let login = match scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("basic")) {
-            true => match login::basic(site, request, Protocol::Jmap).await {
-                Ok(account) => Self::of_password(site, request, account).map_err(|why| http::problem(&why)),
+            true => match login::basic_credential(site, request, Protocol::Jmap).await {
+                Ok(password) => {
+                    Self::of_password(site, request, &password).map_err(|why| http::problem(&why))
+                }
                 Err(refusal) => Err(refusal),
             },
             false => Self::of_credential(site, request).await.map_err(|why| {
@@ -62,14 +68,9 @@ impl JmapLogin {
         })
     }
 
-    fn of_password(site: &Site, request: &Request, account: AccountId) -> Result<Self> {
-        let (snapshot, name) = (
-            site.logins.directory.snapshot(),
-            login::app_password(site, request, account),
-        );
-        let mut known = passwords(&snapshot, account, site.admin.clock.timestamp()).into_iter();
-        let (_, id) = known.find(|(known, _)| *known == name).ok_or_else(ended)?;
-        Self::of_owner(&snapshot, account, id, request.peer)
+    fn of_password(site: &Site, request: &Request, password: &CredentialRef) -> Result<Self> {
+        let (account, id) = password.account.zip(id_of_password(password)).ok_or_else(ended)?;
+        Self::of_owner(&site.logins.directory.snapshot(), account, id, request.peer)
     }
 
     /// The owner of an account, with all scopes for its mail.
@@ -99,7 +100,7 @@ impl JmapLogin {
             id,
             caller,
             peer,
-            token: None,
+            stored: None,
         })
     }
 
@@ -123,12 +124,12 @@ impl JmapLogin {
             id: credential.id.clone(),
             caller,
             peer: request.peer,
-            token: request
-                .head
-                .headers
-                .contains_key(AUTHORIZATION)
-                .then(|| credential.into()),
+            stored: Some(credential.into()),
         })
+    }
+
+    fn token(&self) -> Option<&Credential> {
+        self.stored.as_deref().filter(|stored| !stored.is_session())
     }
 
     /// Counts a request against the limits that JMAP shares with REST.
@@ -137,7 +138,7 @@ impl JmapLogin {
         let admission = context
             .limits
             .count(&self.id, Some(self.tenant), web.token_rate, web.tenant_rate)?;
-        if self.token.is_some() {
+        if self.token().is_some() {
             context.directory.count_api_call(self.tenant);
         }
         Ok(admission)
@@ -151,7 +152,7 @@ impl JmapLogin {
         operation: &str,
         scope: Scope,
     ) -> Result<()> {
-        let Some(token) = &self.token else { return Ok(()) };
+        let Some(token) = self.token() else { return Ok(()) };
         let call = Call {
             caller: self.caller.clone(),
             line: format!("jmap {operation}"),
@@ -173,47 +174,45 @@ pub(crate) fn is_browser(request: &Request) -> bool {
 
 /// Whether the token, session or password with this [id](JmapLogin::id) is still valid.
 pub(crate) fn is_valid(snapshot: &DirectorySnapshot, account: AccountId, id: &str, now: Timestamp) -> bool {
-    access::is_valid(snapshot, id, now)
-        || passwords(snapshot, account, now)
-            .iter()
-            .any(|(_, known)| known == id)
+    let purpose = Purpose::Live(Protocol::Jmap);
+    let credential = credential_with_id(snapshot, account, id);
+    credential.is_some_and(|credential| snapshot.check_credential(&credential, purpose, now).is_ok())
 }
 
-/// The passwords with which an account can use JMAP: the name if it is an app password, and the id.
-fn passwords(
+/// The credential that an [id](JmapLogin::id) names, if the account still has it. Push subscriptions store only this id.
+pub(crate) fn credential_with_id(
     snapshot: &DirectorySnapshot,
     account: AccountId,
-    now: Timestamp,
-) -> Vec<(Option<String>, String)> {
-    let Some((_, known)) = snapshot
-        .address(account)
-        .and_then(|address| snapshot.login(&address.lookup_key()))
+    id: &str,
+) -> Option<CredentialRef> {
+    if let Some(stored) = snapshot.stored_credential(id) {
+        return Some(stored);
+    }
+
+    let app_passwords = snapshot.credentials(account)?.app_passwords.iter();
+    let sources = app_passwords
+        .map(|known| CredentialSource::AppPassword(Fingerprint::of(&known.hash)))
+        .chain(
+            snapshot
+                .password_fingerprint(account)
+                .map(CredentialSource::Password),
+        );
+    sources
+        .map(|source| snapshot.credential_of(account, source))
+        .find(|credential| id_of_password(credential).as_deref() == Some(id))
+}
+
+/// Epoch 0 is left out, so that the subscriptions of earlier versions keep their logins.
+fn id_of_password(credential: &CredentialRef) -> Option<String> {
+    let (CredentialSource::Password(fingerprint) | CredentialSource::AppPassword(fingerprint)) =
+        &credential.source
     else {
-        return Vec::new();
+        return None;
     };
-    let id = |hash: &[u8]| format!("password {:.24}", blake3::hash(hash).to_hex().as_str());
-    // A password in an LDAP directory has no hash here.
-    let origin = snapshot
-        .profile(account)
-        .and_then(|profile| profile.origin.as_ref());
-    let entry = origin
-        .filter(|origin| origin.distinguished_name.is_some())
-        .map(|origin| id(origin.key.as_bytes()));
-    let own = known
-        .password
-        .as_ref()
-        .map(|hash| id(hash.to_phc().as_bytes()))
-        .or(entry);
-    let own = own
-        .into_iter()
-        .filter(|_| !snapshot.needs_app_password(account, now))
-        .map(|id| (None, id));
-    let of_apps = known
-        .app_passwords
-        .iter()
-        .filter(|it| it.opens(Protocol::Jmap, now));
-    own.chain(of_apps.map(|it| (Some(it.name.clone()), id(&it.hash))))
-        .collect()
+    Some(match credential.epoch {
+        0 => format!("password {fingerprint}"),
+        epoch => format!("password {fingerprint} {epoch}"),
+    })
 }
 
 fn ended() -> Problem {

@@ -8,6 +8,7 @@ use jmap::{JmapError, JsonObject, MethodArguments, PatchObject, no_other_propert
 use jmap_server::{JmapCall, Result, explain};
 use message::{EmailAddress, MessageId};
 use operation_schema::Scope;
+use runtime::admin::Sensitivity;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use store::{
@@ -156,6 +157,27 @@ fn checked(id: &str, mut object: JsonObject) -> Result<Value> {
     }
     no_other_properties(&object)?;
     Ok(identity)
+}
+
+/// A session needs a proof to put addresses into `bcc` or `replyTo`, which sends the user's later mail to others.
+pub(crate) fn sensitivity(args: &MethodArguments) -> Sensitivity {
+    let objects = ["create", "update"]
+        .into_iter()
+        .filter_map(|name| args.members.get(name)?.as_object());
+    let mut properties = objects
+        .flat_map(JsonObject::values)
+        .filter_map(Value::as_object)
+        .flatten();
+
+    let diverts_mail = properties.any(|(path, value)| {
+        let is_empty = value.is_null() || value.as_array().is_some_and(Vec::is_empty);
+        matches!(path.split('/').next(), Some("bcc" | "replyTo")) && !is_empty
+    });
+    if diverts_mail {
+        Sensitivity::Sensitive
+    } else {
+        Sensitivity::Ordinary
+    }
 }
 
 pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Value> {

@@ -21,6 +21,7 @@ mod masked_email;
 mod outbox;
 mod preferences;
 mod quota;
+mod returning;
 mod rules;
 mod search_rule;
 mod sieve_script;
@@ -45,14 +46,18 @@ use self::{
     sieve_script::SIEVE_SCRIPT,
     snooze::SNOOZE,
 };
-pub use self::{masked_email::MASKED_EMAIL, timer::OutboxTimer, unsubscribe::UnsubscribeLinks};
+pub use self::{
+    masked_email::MASKED_EMAIL,
+    timer::{OutboxTimer, SubmissionTimer},
+    unsubscribe::UnsubscribeLinks,
+};
 
 /// The capabilities of this crate.
 pub static CAPABILITIES: [&Capability; 5] = [&SUBMISSION, &VACATION_RESPONSE, &SIEVE, &QUOTAS, &WEBMAIL];
 
 macro_rules! methods {
-    ($($kind:ident $name:literal $(in $part:ident)? => $run:expr,)+) => {
-        &[$(JmapMethod::$kind($name, |call, args| Box::pin($run(call, args)))$(.with_state_of(AccountPart::$part))?),+]
+    ($($kind:ident $name:literal $(in $part:ident)? $(sensitive by $rule:path)? => $run:expr,)+) => {
+        &[$(JmapMethod::$kind($name, |call, args| Box::pin($run(call, args)))$(.with_state_of(AccountPart::$part))?$(.sensitive_by($rule))?),+]
     };
 }
 
@@ -82,7 +87,7 @@ static SUBMISSION: Capability = Capability {
     methods: methods! {
         read "Identity/get" => |call, args| IDENTITY.get(call, args),
         read "Identity/changes" => |call, args| IDENTITY.changes(call, args),
-        write "Identity/set" in Identities => identity::set,
+        write "Identity/set" in Identities sensitive by identity::sensitivity => identity::set,
         read "EmailSubmission/get" => submission::get,
         read "EmailSubmission/changes" => submission::changes,
         read "EmailSubmission/query" => submission::query,
@@ -128,7 +133,7 @@ static SIEVE: Capability = Capability {
         read "SieveScript/changes" => |call, args| SIEVE_SCRIPT.changes(call, args),
         read "SieveScript/query" => |call, args| SIEVE_SCRIPT.query(call, args),
         read "SieveScript/validate" => sieve_script::validate,
-        write "SieveScript/set" in Scripts => sieve_script::set,
+        write "SieveScript/set" in Scripts sensitive by sieve_script::sensitivity => sieve_script::set,
     },
     states: |call, store| Ok(vec![SIEVE_SCRIPT.state(call, store)?]),
     blobs: Some(('S', sieve_script::blob)),

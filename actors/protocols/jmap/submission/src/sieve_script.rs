@@ -4,6 +4,7 @@ use jmap::{JmapError, JsonObject, MethodArguments, PatchObject, no_other_propert
 use jmap_server::{BlobSource, JmapCall, Result, explain};
 use message::MessageId;
 use operation_schema::Scope;
+use runtime::admin::Sensitivity;
 use serde_json::{Value, json};
 use store::{
     command::{Batch, ChangeScripts, Command, ScriptChange},
@@ -82,6 +83,11 @@ pub(crate) async fn validate(call: JmapCall, mut args: MethodArguments) -> Resul
         }
         checked => Ok(json!({"error": checked.err().map(|error| error.to_json())})),
     }
+}
+
+/// A script can redirect mail, so a session needs a proof.
+pub(crate) const fn sensitivity(_: &MethodArguments) -> Sensitivity {
+    Sensitivity::Sensitive
 }
 
 pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Value> {

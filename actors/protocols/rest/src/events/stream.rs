@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use directory::Directory;
+use directory::{Directory, credentials::connections::CredentialEnd};
 use futures_util::future::BoxFuture;
 use http_listener::login::Credential;
 use message::id::Id;
@@ -72,6 +72,7 @@ impl Actor for EventStream {
 pub(super) struct EventSource {
     pub(super) subscription: Subscription,
     pub(super) credential: Credential,
+    pub(super) end_of_credential: CredentialEnd,
     pub(super) directory: Directory,
     pub(super) clock: Clock,
     /// Only events of this actor and those below it.
@@ -82,7 +83,10 @@ impl EventSource {
     /// The next event with its id; `None` when the hub has ended or the credential is no longer valid. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<(Id, Value)> {
         loop {
-            let notice = self.subscription.next().await?;
+            let notice = tokio::select! {
+                () = self.end_of_credential.wait() => return None,
+                notice = self.subscription.next() => notice?,
+            };
             let caller = self.credential.current()?;
             let caller = self.as_owner(&notice).unwrap_or(caller);
             let (id, kind) = match notice {

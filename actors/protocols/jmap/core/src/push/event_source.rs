@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use directory::credentials::connections::CredentialEnd;
 use futures_util::stream;
 use http_listener::{
     http::{self, Request, Response},
@@ -15,7 +16,7 @@ use operation_schema::{Problem, Scope};
 use telemetry::{JMAP_STREAMS_OPEN, metric::GaugeShare};
 use tokio::{
     sync::OwnedSemaphorePermit,
-    time::{Instant, timeout_at},
+    time::{Instant, sleep_until},
 };
 
 use super::states::{StateWatch, is_bounded, state_change};
@@ -33,6 +34,7 @@ struct StateStream {
     has_sent_state: bool,
     ping: Option<Duration>,
     last_event: Instant,
+    end_of_login: CredentialEnd,
     _open: OpenStream,
 }
 
@@ -72,6 +74,7 @@ pub(crate) async fn respond(call: &JmapCall, request: Request) -> Result<Respons
         has_sent_state: false,
         ping: (ping > 0).then(|| Duration::from_secs(ping.min(MAX_PING))),
         last_event: Instant::now(),
+        end_of_login: call.end_of_login()?,
     });
     call.audit("events", Scope::MailRead).await?;
     // A client that waits for one change would never have to wait if it were told the present states.
@@ -102,7 +105,13 @@ impl StateStream {
         let deadline = ping_due
             .into_iter()
             .fold(Instant::now() + PING_INTERVAL, Instant::min);
-        while timeout_at(deadline, self.watch.woken()).await.is_ok() {
+        loop {
+            tokio::select! {
+                biased;
+                () = self.end_of_login.wait() => return None,
+                () = self.watch.woken() => {}
+                () = sleep_until(deadline) => break,
+            }
             if let Some(event) = Box::pin(self.state_event()).await.ok()? {
                 return Some(event);
             }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use access::CredentialSecret;
+use directory::credentials::sessions::remembered_for;
 use http_listener::{
     http::JSON,
     push::{MAX_LIFETIME, PushMessage, PushOutcome, client_keys, is_allowed, vapid_key},
@@ -137,7 +138,7 @@ async fn try_set(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
             &id,
             found
                 .ok_or(JmapError::not_found())
-                .and_then(|it| update(it, patch, call.now())),
+                .and_then(|it| update(it, patch, &call)),
         );
     }
     for id in set.destroys() {
@@ -188,7 +189,7 @@ fn create(call: &JmapCall, mut object: JsonObject) -> jmap::Result<JmapSubscript
         keys: keys.transpose()?,
         verification_code: CredentialSecret::generate("").0,
         is_verified: false,
-        expires: take_expires(object, call.now())?,
+        expires: take_expires(object, call)?,
         types: take_types(object)?,
     };
     no_other_properties(object).map(|()| subscription)
@@ -197,7 +198,7 @@ fn create(call: &JmapCall, mut object: JsonObject) -> jmap::Result<JmapSubscript
 fn update(
     subscription: &mut JmapSubscription,
     PatchObject(mut patch): PatchObject,
-    now: Timestamp,
+    call: &JmapCall,
 ) -> jmap::Result<Value> {
     let (mut new, mut changed) = (subscription.clone(), Value::Null);
     if let Some(code) = take_property::<String>(&mut patch, "verificationCode")? {
@@ -211,7 +212,7 @@ fn update(
         new.is_verified = true;
     }
     if patch.contains_key("expires") {
-        new.expires = take_expires(&mut patch, now)?;
+        new.expires = take_expires(&mut patch, call)?;
         changed = json!({"expires": utc_date(new.expires)});
     }
     if patch.contains_key("types") {
@@ -222,8 +223,16 @@ fn update(
     Ok(changed)
 }
 
-fn take_expires(object: &mut JsonObject, now: Timestamp) -> jmap::Result<Timestamp> {
-    let latest = now + MAX_LIFETIME;
+/// A remembered device gets its notifications for as long as it stays logged in without being opened.
+fn max_lifetime(call: &JmapCall) -> Duration {
+    let directory = call.directory();
+    let session = directory.access.credentials.get(&call.client.login.id);
+    let remembered = session.and_then(|session| remembered_for(&directory, session));
+    remembered.map_or(MAX_LIFETIME, |idle| idle.max(MAX_LIFETIME))
+}
+
+fn take_expires(object: &mut JsonObject, call: &JmapCall) -> jmap::Result<Timestamp> {
+    let latest = call.now() + max_lifetime(call);
     let given =
         take_property::<String>(object, "expires")?.map_or(Some(latest), |text| parse_utc_date(&text));
     given

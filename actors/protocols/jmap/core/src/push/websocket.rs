@@ -3,6 +3,7 @@
 //! The task of a WebSocket answers its requests in order. It ends with its connection, whose input then ends.
 
 use bytes::Bytes;
+use directory::credentials::connections::CredentialEnd;
 use futures_util::{SinkExt as _, StreamExt as _};
 use http_listener::{
     http::{self, Request, Response},
@@ -49,6 +50,7 @@ struct JmapSocket {
     push: Option<(StateWatch, Option<Vec<String>>)>,
     /// The request whose response is being sent.
     answering: Option<Admission>,
+    end_of_login: CredentialEnd,
     _open: OpenStream,
 }
 
@@ -74,6 +76,7 @@ pub(crate) fn respond(call: &JmapCall, mut request: Request) -> Result<Response>
         call: call.clone(),
         push: None,
         answering: None,
+        end_of_login: call.end_of_login()?,
         _open: open_stream(call)?,
     };
     tokio::spawn(boxed(socket.run(upgrade)));
@@ -106,6 +109,7 @@ impl JmapSocket {
                     answer
                 }
                 () = woken(self.push.as_ref()) => Box::pin(self.state_change()).await,
+                () = self.end_of_login.wait() => break CloseCode::Policy,
                 () = sleep_until(next_ping) => match heard.elapsed() < CLIENT_LIMIT {
                     true => {
                         next_ping = Instant::now() + PING_INTERVAL;
