@@ -6,6 +6,7 @@ mod masks;
 
 use std::sync::Arc;
 
+use access::recovery::setter::{name_of_setter, setter_of};
 use calendar_api::{FileToImport, ImportReport, import_file};
 use directory::{
     accounts::{self, FoundAccount},
@@ -28,8 +29,8 @@ use store::{
         SuspendAccount,
     },
     key::{
-        access::SECOND_FACTORS, mailbox::MailboxKey, organisation::PROFILE_DETAILS, recovery::RECOVERIES,
-        retention::ACCOUNT_ERASURES,
+        access::SECOND_FACTORS, credential::PROVENANCES, mailbox::MailboxKey, organisation::PROFILE_DETAILS,
+        recovery::RECOVERIES, retention::ACCOUNT_ERASURES,
     },
     read::{
         collection,
@@ -38,6 +39,7 @@ use store::{
     },
     record::{
         collection::{CollectionKind, ItemContent, TOP},
+        credential::Provenance,
         people::Profile,
         script::MailRules,
     },
@@ -395,24 +397,39 @@ async fn add_items(
     Ok(())
 }
 
-/// The command that gives a new account the confirmed recovery address from the backup, without any link. Blocks.
+/// The commands that give a new account the confirmed recovery address from the backup, without any link. An address that an
+/// administrator has set still depends on that administrator. Blocks.
 fn recovery_address(
     backup: &store::view::View,
     old: &FoundAccount,
     tenant: message::TenantId,
     account: AccountId,
-) -> Result<Option<Command>, Problem> {
+) -> Result<Vec<Command>, Problem> {
     let Some(mut recovery) =
         store::read::outbound::saved(backup, &RECOVERIES, old.tenant, &old.id.to_string())?
     else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
     recovery.pending = None;
     recovery.reset_links.clear();
-    Ok(Some(Command::Save(Save::new(
-        &RECOVERIES,
-        tenant,
-        &account.to_string(),
-        &recovery,
-    )?)))
+
+    let mut saves = Vec::new();
+    if let Some(to) = &mut recovery.confirmed {
+        if to.set_by == Some(old.id) {
+            to.set_by = Some(account);
+        } else if let Some(credential) = setter_of(backup, old.tenant, old.id, to)? {
+            let setter = Provenance {
+                credential,
+                expires: None,
+            };
+            saves.push(Save::new(
+                &PROVENANCES,
+                tenant,
+                &name_of_setter(account, to),
+                &setter,
+            )?);
+        }
+    }
+    saves.push(Save::new(&RECOVERIES, tenant, &account.to_string(), &recovery)?);
+    Ok(saves.into_iter().map(Command::Save).collect())
 }

@@ -2,18 +2,25 @@
 
 use access::invitation::{self, InvitationLink};
 use directory::{
+    DirectorySnapshot,
     accounts::{self, FoundAccount},
-    argument, commit, current_snapshot,
+    argument, commit,
+    credentials::{CredentialRef, CredentialSource, connections::CUT_OFF_LIMIT, provenance, rights::chain},
+    current_snapshot,
     history::record_use,
     profiles, suspended,
 };
-use message::EmailAddress;
+use message::{AccountId, EmailAddress};
 use operation_schema::{Problem, Server, Spec};
 use queue::admin::changes::hold_submitted;
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use store::command::{Batch, Command, MAX_BATCH, ResumeAccount, SetPassword, SuspendAccount};
+use store::{
+    command::{Batch, Command, MAX_BATCH, ResumeAccount, Save, SetPassword, SuspendAccount},
+    key::credential::ACCESS_EPOCHS,
+    record::{access::Maker, credential::AccessEpoch},
+};
 
 pub use crate::openings::Opening;
 use crate::openings::{self, credentials};
@@ -93,6 +100,8 @@ impl Operation for AccountSecure {
 /// The account is suspended meanwhile, so the thief can add nothing, and a crash leaves it locked.
 async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Result<Secured, Problem> {
     let (tenant, id, address) = (before.tenant, before.id, &before.record.address);
+    let maker = invitation::maker(&context, &call).await?;
+    let is_own_credential = is_made_by(&*current_snapshot(&context).await?, &call, &before);
     if before.record.suspended.is_none() {
         commit(
             &context,
@@ -104,13 +113,16 @@ async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Resu
         )
         .await?;
     }
-    suspended::end_sessions(&context, &|other| other == id).await;
+
+    let mut notes = Vec::from_iter(close_connections(&context, id).await);
 
     let account = accounts::find(&context, address).await?;
     let openings::Found {
         openings: found,
         mut endings,
     } = openings::find(&context, &call, &account).await?;
+    // After the search, which lists what the new epoch ends.
+    notes.extend(begin_epoch(&context, &before).await?);
     hold_submitted(&context, &call, id).await?;
     // The tokens of an operator are not in the view of a tenant.
     for credential in credentials(&*current_snapshot(&context).await?, &account) {
@@ -127,7 +139,7 @@ async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Resu
 
     let mut secured = Secured {
         link: None,
-        notes: Vec::new(),
+        notes,
         found: found.into_iter().map(Opening::without_suspension).collect(),
     };
     let resume = format!("account resume {}", argument(address));
@@ -149,7 +161,9 @@ async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Resu
             .await?,
         ),
     }
-    secured.link = new_link(&context, &account).await?.map(|it| it.link);
+    secured.link = new_link(&context, &account, maker, is_own_credential)
+        .await?
+        .map(|it| it.link);
     secured.notes.push(format!(
         "it has no password until its owner uses the link, or until you set one (`account password {}`)",
         argument(address)
@@ -157,12 +171,69 @@ async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Resu
     Ok(secured)
 }
 
-async fn new_link(context: &AdminContext, account: &FoundAccount) -> Result<Option<InvitationLink>, Problem> {
+/// Waits until each node knows of the suspension. Returns a note if one has not confirmed that.
+async fn close_connections(context: &AdminContext, account: AccountId) -> Option<String> {
+    let is_meant = |other| other == account;
+    let (_, nodes_behind) = tokio::join!(
+        suspended::end_sessions(context, &is_meant),
+        suspended::nodes_behind(context)
+    );
+    if nodes_behind.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "not confirmed by {}: such a node closes the account's connections when it has caught up, or {} seconds after it was cut off (`cluster status`)",
+        nodes_behind.join(", "),
+        CUT_OFF_LIMIT.as_secs()
+    ))
+}
+
+/// Whether the session or token of a caller goes back to a login of the account.
+fn is_made_by(snapshot: &DirectorySnapshot, call: &Call, account: &FoundAccount) -> bool {
+    let credential = call
+        .caller
+        .credential
+        .as_ref()
+        .and_then(|id| snapshot.access.credentials.get(id));
+    let first = credential.and_then(|credential| chain(snapshot, credential).last());
+    first.is_some_and(|first| first.record.maker == Maker::Account(account.tenant, account.id))
+}
+
+/// Ends all that the credentials of an account have opened or made, also those that others issue. Returns a note if it cannot.
+async fn begin_epoch(context: &AdminContext, account: &FoundAccount) -> Result<Option<String>, Problem> {
+    if !provenance::can_be_recorded(context).await? {
+        let note = "a node is not upgraded, so the account's links and what it has made for others still work; run this again after the upgrade";
+        return Ok(Some(note.to_owned()));
+    }
+
+    let epoch = AccessEpoch {
+        number: rand::random_range(1..u64::MAX),
+        since: context.clock.timestamp(),
+    };
+    let save = Save::new(&ACCESS_EPOCHS, account.tenant, &account.id.to_string(), &epoch)?;
+    commit(context, Command::Save(save)).await?;
+    Ok(None)
+}
+
+async fn new_link(
+    context: &AdminContext,
+    account: &FoundAccount,
+    mut maker: CredentialRef,
+    is_own_credential: bool,
+) -> Result<Option<InvitationLink>, Problem> {
     let Some(origin) = invitation::origin(context) else {
         return Ok(None);
     };
-    let mut set = profiles::edit(context, account).await?;
-    let link = invitation::invite(context, &mut set, &origin, None);
-    commit(context, profiles::command(set)).await?;
-    Ok(Some(link))
+
+    // Administrators who secure their own account have just ended the session or token with which they have asked.
+    let snapshot = current_snapshot(context).await?;
+    if is_own_credential {
+        maker = snapshot.credential_of(account.id, CredentialSource::External);
+    }
+
+    let set = profiles::edit(context, account).await?;
+    Ok(Some(
+        invitation::commit_invitation(context, set, maker, &origin, None).await?,
+    ))
 }

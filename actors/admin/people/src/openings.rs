@@ -6,6 +6,7 @@
 mod connected;
 mod folders;
 mod logins;
+mod made_for_others;
 mod masks;
 mod organisation;
 mod sending;
@@ -63,6 +64,7 @@ ways! {
     OutsideLogins: logins::outside_logins, Stops;
     Devices: logins::devices, Stops;
     Administration: logins::administration, Continues;
+    MadeForOthers: made_for_others::ways_in, Stops;
     QueuedMail: sending::queued_mail, Continues;
     ScheduledMail: sending::scheduled_mail, Stops;
     Forwarding: sending::forwarding_and_reply, Stops;
@@ -114,6 +116,8 @@ pub(crate) struct Found {
 /// What the function of a way reads, and where it puts what it finds.
 struct Search<'s> {
     view: &'s View,
+    /// Reads collections in `view`.
+    groupware: groupware::Reader<'s>,
     snapshot: &'s DirectorySnapshot,
     config: &'s Config,
     account: &'s FoundAccount,
@@ -203,6 +207,7 @@ async fn search(
     let snapshot = current_snapshot(context).await?;
     let config: Arc<Config> = context.config();
     let account = account.clone();
+    let now = context.clock.timestamp();
     let read = context.read(move |store| {
         let view = store.snapshot();
         let address = argument(&account.record.address);
@@ -210,6 +215,7 @@ async fn search(
         for way in ways {
             way.find(&mut Search {
                 view: &view,
+                groupware: groupware::Reader::new(store, &view, account.tenant, account.id, now),
                 snapshot: &snapshot,
                 config: &config,
                 account: &account,

@@ -25,6 +25,13 @@ pub(super) fn accounts(search: &mut Search<'_>) -> Result<(), Problem> {
                 format!("as {} through {server}", source.address),
             );
         }
+        // Otherwise the provider's copies would be deleted as soon as the owner resumes the source.
+        if source.delete_after.take().is_some() {
+            search.ended(
+                "deletion at a provider",
+                format!("of the mail that is fetched from {what}"),
+            );
+        }
         if source.state == SourceState::Active {
             source.state = SourceState::Paused;
             search.ended("connected account", what);

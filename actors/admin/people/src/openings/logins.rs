@@ -1,6 +1,10 @@
 //! Ways into an account, besides its password.
 
-use directory::{DirectorySnapshot, access::IndexedCredential, accounts::FoundAccount, argument, profiles};
+use access::recovery::setter::name_of_setter;
+use directory::{
+    DirectorySnapshot, access::IndexedCredential, accounts::FoundAccount, argument, credentials::provenance,
+    profiles,
+};
 use operation_schema::Problem;
 use store::{
     command::{Command, RemoveAppPassword, SetProfile},
@@ -105,6 +109,12 @@ pub(super) fn recovery(search: &mut Search<'_>) -> Result<(), Problem> {
         return Ok(());
     };
 
+    let pending_address = recovery.pending.as_ref().map(|pending| &pending.to);
+    for to in recovery.confirmed.iter().chain(pending_address) {
+        let setter = provenance::removal(tenant, &name_of_setter(id, to));
+        search.found.endings.push(setter);
+    }
+
     if let Some(confirmed) = recovery.confirmed {
         search.ended("recovery address", confirmed.address.to_string());
     }
@@ -124,7 +134,7 @@ pub(super) fn outside_logins(search: &mut Search<'_>) -> Result<(), Problem> {
     if config.oauth.issuer.is_some() || config.oidc.account_claim.is_some() {
         search.by_hand(
             "single sign-on",
-            "tokens of the identity provider work until they expire",
+            "whoever can log in at the identity provider gets in again",
             "end the password and the sessions at the provider",
         );
     }
@@ -136,7 +146,7 @@ pub(super) fn outside_logins(search: &mut Search<'_>) -> Result<(), Problem> {
         search.by_hand(
             "client certificate",
             "any from client_ca with this address logs in",
-            "replace client_ca, if one was stolen",
+            "if one was stolen, replace client_ca and secure the account again",
         );
     }
     Ok(())
@@ -169,35 +179,6 @@ pub(super) fn administration(search: &mut Search<'_>) -> Result<(), Problem> {
             "such as accounts, passwords, aliases and webhooks",
             "audit list",
         );
-        recovery_addresses_of_others(search)?;
-    }
-    Ok(())
-}
-
-/// Recovery addresses that the account has set as an administrator. Each is a way into another account.
-fn recovery_addresses_of_others(search: &mut Search<'_>) -> Result<(), Problem> {
-    let administrator = search.account.id;
-    for (account, recovery) in store::read::recovery::all_recoveries(search.view)? {
-        let Some(address) = search
-            .snapshot
-            .address(account)
-            .filter(|_| account != administrator)
-        else {
-            continue;
-        };
-        for to in recovery
-            .confirmed
-            .into_iter()
-            .chain(recovery.pending.map(|pending| pending.to))
-        {
-            if to.set_by == Some(administrator) {
-                search.by_hand(
-                    "recovery address of another account",
-                    format!("{} for {address}", to.address),
-                    format!("account recovery remove {}", argument(address)),
-                );
-            }
-        }
     }
     Ok(())
 }

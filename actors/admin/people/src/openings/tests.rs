@@ -5,19 +5,20 @@ use super::Way;
 /// The tables in which a way is stored.
 const fn tables_of(way: Way) -> &'static str {
     match way {
-        Way::Tokens => "CREDENTIALS",
+        Way::Tokens => "CREDENTIALS SESSION_DETAILS SESSION_POLICIES",
         Way::AppPasswords => "ACCOUNTS",
         Way::Passkeys => "PASSKEYS",
         Way::SecondFactor => "SECOND_FACTORS",
         Way::Exemption => "FACTOR_RULES",
         Way::PersonalDetails => "PROFILE_DETAILS SIGNATURE_TEMPLATES",
-        Way::Invitation => "PROFILES",
+        Way::Invitation => "PROFILES PROVENANCES",
         Way::Recovery => "RECOVERIES RECOVERY_COUNTS",
-        Way::OutsideLogins => "",
+        Way::OutsideLogins => "ACCESS_EPOCHS",
         Way::Devices => "DEVICES",
         Way::Administration => {
             "ROLES ADDRESSES DOMAINS ALIAS_DOMAINS LIST_MEMBERS WEBHOOKS GLOBAL_SCRIPTS RETENTION_POLICIES SHARED_SETTINGS"
         }
+        Way::MadeForOthers => "PROVENANCES",
         Way::QueuedMail => "MESSAGES RECIPIENTS",
         Way::ScheduledMail => "OUTBOXES",
         Way::Forwarding => "MAIL_RULES",
