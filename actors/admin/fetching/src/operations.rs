@@ -7,7 +7,7 @@ mod login;
 use auth::Secret;
 use directory::{accounts, argument, current_snapshot};
 use message::EmailAddress;
-use operation_schema::{Problem, Server, Spec};
+use operation_schema::{Problem, Scope, Server, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -63,6 +63,7 @@ impl Operation for FetchAdd {
         directory::require_level(context, directory::SELF_SERVICE_FORMAT_LEVEL).await?;
         check_limit(context, &sources).await?;
         check_source(&sources, &source)?;
+        check_scopes(call, &source)?;
 
         let change = call
             .change(format!(
@@ -148,6 +149,9 @@ impl Operation for FetchSet {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let mut sources = sources_of(context, &self.address).await?;
         let mut source = self.changed(sources.find(&self.source)?)?;
+        if self.send_through.is_some() {
+            check_scopes(call, &source)?;
+        }
         check_source(&sources, &source)?;
 
         let change = call.change(format!(
@@ -193,6 +197,16 @@ impl FetchSet {
         }
         Ok(new)
     }
+}
+
+/// An outgoing server gets the mail that the owner sends later, and comes with an address to send as.
+fn check_scopes(call: &Call, source: &ConnectedAccount) -> Result<(), Problem> {
+    let scopes = call.caller.scopes;
+    if source.send_through.is_some() && !(scopes.has(Scope::MailRead) && scopes.has(Scope::MailSend)) {
+        let error = Problem::not_allowed("an outgoing server needs the scopes mail:read and mail:send, too");
+        return Err(error.in_field("send_through"));
+    }
+    Ok(())
 }
 
 /// Stop fetching the mail of a connected account for a while

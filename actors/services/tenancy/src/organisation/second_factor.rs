@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use config::print_duration;
 use directory::{DirectorySnapshot, accounts, argument, current_snapshot, snapshot::AccountSet};
 use message::{AccountId, EmailAddress, TenantId, Timestamp};
-use operation_schema::{Problem, Spec, Time};
+use operation_schema::{Problem, Scope, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -71,6 +71,9 @@ impl Operation for FactorRequire {
 
         if let Some(Arg(grace)) = self.grace {
             check_period(grace, "grace")?;
+            if rule.after.since.is_some() && grace > rule.after.grace {
+                require_power_over_passwords(call)?;
+            }
             rule.after.grace = grace;
         } else if rule.after.since.is_none() {
             rule.after.grace = DEFAULT_GRACE;
@@ -82,6 +85,16 @@ impl Operation for FactorRequire {
         let change = call.change(format!("require a second factor from {deadline}"));
         rule.save(change.undone_by(undo)).await
     }
+}
+
+/// Whoever weakens the rule lets a password alone log in again.
+fn require_power_over_passwords(call: &Call) -> Result<(), Problem> {
+    if !call.caller.scopes.has(Scope::PasswordsWrite) {
+        return Err(Problem::not_allowed(
+            "this weakens the rule about second factors, so it needs the scope passwords:write, too",
+        ));
+    }
+    Ok(())
 }
 
 /// Stop requiring a second factor; people keep those that they have
@@ -96,6 +109,7 @@ impl Operation for FactorLift {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        require_power_over_passwords(call)?;
         let tenant = self.tenant.find(context).await?;
         let mut rule = Edited::read(context, tenant, &FACTOR_RULES).await?;
         let undo = restoring_requirement(&rule);
@@ -126,6 +140,7 @@ impl Operation for FactorExempt {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let account = accounts::find(context, &self.address).await?;
         let address = &account.record.address;
+        require_power_over_passwords(call)?;
         directory::require_level(context, directory::SELF_SERVICE_FORMAT_LEVEL).await?;
         let snapshot = current_snapshot(context).await?;
         if snapshot.group(account.id).is_some() {
