@@ -1,6 +1,7 @@
 // The page of one's own account. The settings of the app have the same, but this also works for those who may not use JMAP.
 import { render } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
+import { wipeCopies } from '../app/storage';
 import { Action } from '../shared/action';
 import { asError } from '../shared/api';
 import { Brand, brandName, readBranding } from '../shared/brand';
@@ -10,15 +11,20 @@ import FactorSetup from '../shared/factor-setup';
 import { t } from '../shared/language';
 import UserLogin, { ENDED } from '../shared/login';
 import { Failure, Section } from '../shared/parts';
+import { ProofDialog } from '../shared/proof-dialog';
 import { redraw, useRedraw } from '../shared/redraw';
-import { hasEnded, isLoggedIn, logOut, ofUser, readUser, setUser, user } from '../shared/session';
+import { askWorkerToSubscribe } from '../shared/registration';
+import { parameter } from '../shared/route';
+import { hasEnded, isLoggedIn, lastAddress, logOut, ofUser, readUser, setUser, user } from '../shared/session';
 import { showError, Toast, toast } from '../shared/toast';
 import { MailAccess } from './credentials';
 import { DeviceList } from './devices';
 import { Invitation, invitationCode } from './invitation';
 import { DeletedMail, Exports, Forwarding, Quarantine, Senders } from './mail';
+import { ProviderProof } from './provider-proof';
 import { recoveryPage } from './recovery';
-import { History, LogIn, Sessions } from './security';
+import { History, LogIn } from './security';
+import { Sessions } from './sessions';
 
 function Account({ address }: { address: string }) {
   useLayoutEffect(() => {
@@ -54,12 +60,19 @@ function Account({ address }: { address: string }) {
   );
 }
 
+function Login() {
+  useLayoutEffect(wipeCopies, []);
+  return <UserLogin page="account" address={lastAddress} notice={hasEnded && ENDED} onLogIn={setUser} />;
+}
+
 function Page() {
+  if (parameter('proof')) return <ProviderProof outcome={parameter('proof')} />;
+
   const recovery = recoveryPage();
   if (recovery) return recovery;
   if (invitationCode()) return <Invitation />;
   if (user.totp_overdue) return <FactorSetup address={user.name} onDone={readUser} onLogOut={readUser} />;
-  if (!isLoggedIn()) return <UserLogin page="account" notice={hasEnded && ENDED} onLogIn={setUser} />;
+  if (!isLoggedIn()) return <Login />;
 
   return (
     <>
@@ -79,6 +92,7 @@ function Page() {
         </main>
       )}
       <Dialog />
+      <ProofDialog />
     </>
   );
 }
@@ -94,6 +108,7 @@ function Root() {
 }
 
 addEventListener('hashchange', redraw);
+addEventListener('new-session', askWorkerToSubscribe);
 addEventListener('unauthorized', () => {
   if (isLoggedIn()) readUser().catch(showError);
 });

@@ -1,6 +1,6 @@
-// What opens an account: its password, second factor, passkeys and sessions. The app, the account page and the console show these.
-import { Action, change } from '../shared/action';
-import { invalid, path, request, type Row, withQuery } from '../shared/api';
+// What opens an account: its password, second factor and passkeys. The app, the account page and the console show these.
+import { Action } from '../shared/action';
+import { invalid, path, request, type Row } from '../shared/api';
 import { ask, showSecret } from '../shared/dialog';
 import type { Field, Texts } from '../shared/form';
 import { capital, day, shortTime, userName } from '../shared/format';
@@ -13,6 +13,7 @@ import { ofUser, renewSession, user } from '../shared/session';
 import { toast } from '../shared/toast';
 import { AppPasswords, CURRENT_PASSWORD, NEW_PASSWORD } from './credentials';
 import { RecoveryAddress } from './recovery-address';
+import { browserOf } from './sessions';
 
 interface Passkey {
   id: string;
@@ -32,9 +33,6 @@ const PASSWORDS: Field[] = [
 /** How the history names whoever has reset the password. */
 const RECOVERY_LINK = 'recovery link';
 
-/** In this order, because browsers also name their ancestors. */
-const BROWSERS = { Firefox: 'Firefox', Edg: 'Edge', Chrome: 'Chrome', Safari: 'Safari' };
-
 const mailProgram = (protocol: string): string => t('Mail program ({protocol})', { protocol });
 const PROTOCOLS: Record<string, string> = {
   imap: mailProgram('IMAP'),
@@ -46,9 +44,6 @@ const PROTOCOLS: Record<string, string> = {
   dav: t('Calendar or contacts (DAV)'),
   activesync: t('Phone (ActiveSync)'),
 };
-
-const browserOf = (client: string): string =>
-  Object.entries(BROWSERS).find(([token]) => client.includes(`${token}/`))?.[1] ?? (client || t('Unknown program'));
 
 async function changePassword({ repeated, ...values }: Texts): Promise<void> {
   if (repeated !== values.password) throw invalid('repeated', t('The two passwords differ.'));
@@ -168,32 +163,6 @@ export const LogIn = () => (
     <AppPasswords address={user.address ?? ''} />
   </>
 );
-
-/** With `roles`, the names of these, administrators see the sessions of others too: of all, or of one account. */
-export function Sessions({ roles, account }: { roles?: Record<string, string>; account?: string }) {
-  const list = useList<'session_list'>(withQuery('/sessions', { account }));
-
-  const line = (it: Row<'session_list'>) => (
-    <Item
-      key={it.id}
-      title={roles ? userName(it.name) : browserOf(it.client)}
-      detail={[roles?.[it.role], roles && browserOf(it.client), it.peer, lastUse(it.last_used ?? it.created)]
-        .filter(Boolean)
-        .join(' · ')}
-    >
-      {it.current ? (
-        <span class="muted">{t('This session')}</span>
-      ) : (
-        <Action scope="tokens:write" label={t('End session')} run={() => change('DELETE', path`/sessions/${it.id}`)} />
-      )}
-    </Item>
-  );
-  return (
-    <Section title={t('Web sessions')}>
-      {items(list, t('None.'), (it) => (roles || it.name === user.name) && line(it))}
-    </Section>
-  );
-}
 
 /** Of the user, or with an address of the account that an administrator looks at. */
 export function History({ address }: { address?: string }) {

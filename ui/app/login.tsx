@@ -8,12 +8,12 @@ import { attempt } from '../shared/toast';
 import { accountIn, otherAccounts, switchTo } from './known-accounts';
 import { endThis } from './log-out';
 
-export default function AppLogin(props: LoginProps) {
+export default function AppLogin({ address, ...props }: LoginProps) {
   const others = otherAccounts();
   const ended = others.length ? accountIn(slot) : undefined;
 
   return (
-    <UserLogin page="mail" address={ended?.address} {...props}>
+    <UserLogin page="mail" address={address ?? ended?.address} {...props}>
       {others.map((other) => (
         <button key={other.slot} onClick={() => switchTo(other.slot)}>
           <span class="truncate">{t('Continue as {address}', { address: other.address })}</span>

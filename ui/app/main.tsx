@@ -1,7 +1,7 @@
 // The app for mail, calendar, contacts and files: its login, and the events of the window.
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { connection, readSession, reconnect } from '../jmap/client';
+import { connection, readSession, reconnect, session } from '../jmap/client';
 import { request, statusOf } from '../shared/api';
 import { APP_PAGES } from '../shared/app-pages';
 import { readBranding } from '../shared/brand';
@@ -18,18 +18,15 @@ import { onKey } from './keys';
 import { applyPreferences } from './preferences';
 import { Shell } from './shell';
 import { failure, isStarted, restart, start } from './start';
-import { store, stored } from './storage';
+import { wipeCopies } from './storage';
 
 const Login = lazy(() => import('./login'));
 const FactorSetup = lazy(() => import('../shared/factor-setup'));
 
 const resume = (): Promise<unknown> => (isStarted ? readSession() : start());
 
-/** Whoever is shown the login must not get past it by going offline. The name stays, to tell the next user from this one. */
 function Locked({ onOverdue }: { onOverdue: (user: User) => void }) {
-  useLayoutEffect(() => {
-    void stored<{ username: string }>('session').then((kept) => kept && store('session', { username: kept.username }));
-  }, []);
+  useLayoutEffect(wipeCopies, []);
 
   // The server refuses a session that is overdue with a required second factor like one that has ended.
   useLayoutEffect(() => {
@@ -44,6 +41,7 @@ function Locked({ onOverdue }: { onOverdue: (user: User) => void }) {
   const refusal = failure && statusOf(failure) === 403 ? sentence(failure.message) : undefined;
   return (
     <Login
+      address={isStarted ? session.username : undefined}
       notice={isStarted ? t('Your session has ended. Log in to continue.') : refusal}
       onLogIn={(user) => (user.totp_overdue ? onOverdue(user) : resume())}
     />

@@ -1,8 +1,10 @@
 // Starts the service worker, and tells it of new mail: from this tab while it is open, and else by Web Push (RFC 8620 §7.2).
-import { call, session, set } from '../jmap/client';
+import { call, session } from '../jmap/client';
 import { onChange } from '../jmap/push';
+import { removeSubscriptionNote, RENEW_MS, renewSubscription } from '../jmap/subscription';
 import { language, locale, t } from '../shared/language';
-import { local, slot } from '../shared/slot';
+import { ownRegistration, SCOPE } from '../shared/registration';
+import { local, slot, storageName } from '../shared/slot';
 import { toast } from '../shared/toast';
 import { preferences } from './preferences';
 
@@ -20,7 +22,7 @@ const WORKER = new URL('worker.js', import.meta.url).href;
 /** The id of this browser, while notifications are on. */
 const KEY = 'notifications';
 
-const TYPES = ['EmailDelivery', 'Reminder'];
+const NOTES = storageName('notes');
 
 /** Whether a message of the server has reached this browser through its push service. */
 let isVerified = false;
@@ -34,19 +36,8 @@ export const isNotifying = (): boolean =>
 const policy =
   typeof trustedTypes === 'undefined' ? null : trustedTypes.createPolicy('worker', { createScriptURL: () => WORKER });
 
-/**
- * A registration has one push subscription, so each further account has its own, with a scope that no page is in. The one at
- * "/" also keeps the pages of all accounts for offline use.
- */
-const SCOPE = slot ? `/mail/slot-${slot}/` : '/';
-
 const register = (scope: string): Promise<ServiceWorkerRegistration> =>
   navigator.serviceWorker.register(policy?.createScriptURL('') ?? WORKER, { scope });
-
-export async function ownRegistration(): Promise<ServiceWorkerRegistration | undefined> {
-  const registration = await navigator.serviceWorker?.getRegistration(SCOPE);
-  return registration?.scope === location.origin + SCOPE ? registration : undefined;
-}
 
 async function activeRegistration(): Promise<ServiceWorkerRegistration> {
   if (!slot) return navigator.serviceWorker.ready;
@@ -75,32 +66,28 @@ export async function startWorker(): Promise<void> {
     wording: { locale, hourCycle: preferences.hourCycle ?? undefined, noTitle: t('Reminder') },
   });
 
-  // Where Web Push does not work, the user was told when turning notifications on.
-  if (isNotifying()) subscribe().catch(() => {});
+  // A subscription ends with its session, which a new password or a new login replaces, and otherwise after some time.
+  renew();
+  addEventListener('new-session', renew);
+  setInterval(renew, RENEW_MS);
 }
 
-/** A subscription ends with its session or after some days, so each page renews it. */
-async function subscribe(): Promise<unknown> {
+/** Where Web Push does not work, the user was told when turning notifications on. */
+function renew(): void {
+  if (isNotifying()) subscribe().catch(() => (isVerified = false));
+}
+
+async function subscribe(): Promise<void> {
   const { pushManager } = await activeRegistration();
   const deviceClientId = local.getItem(KEY);
-  const current = await pushManager.getSubscription();
-  const { list } = await call('PushSubscription/get', {
-    ids: null,
-    properties: ['deviceClientId', 'verificationCode'],
-  });
+  if (!deviceClientId) return;
 
-  const known = list.filter((subscription) => subscription.deviceClientId === deviceClientId);
-  isVerified = Boolean(current && known[0]?.verificationCode);
-  if (isVerified) return set('PushSubscription', { update: { [known[0].id]: { expires: null, types: TYPES } } });
-
-  await current?.unsubscribe();
-  const { applicationServerKey } = session.capabilities['urn:ietf:params:jmap:webpush-vapid'];
-  const { endpoint: url, keys } = (
-    await pushManager.subscribe({ userVisibleOnly: true, applicationServerKey })
-  ).toJSON();
-  return set('PushSubscription', {
-    create: { subscription: { deviceClientId, url, keys, types: TYPES } },
-    destroy: known.map(({ id }) => id),
+  isVerified = await renewSubscription({
+    deviceClientId,
+    session,
+    pushManager,
+    notes: NOTES,
+    call: (name, args) => call(name, args, { isBackground: true }),
   });
 }
 
@@ -110,7 +97,13 @@ async function silence(registration?: ServiceWorkerRegistration): Promise<void> 
   (await registration?.getNotifications?.())?.forEach((notification) => notification.close());
 }
 
-export const unsubscribe = async (): Promise<void> => silence(await ownRegistration());
+export async function unsubscribe(): Promise<void> {
+  const registration = await ownRegistration();
+
+  // With the note, the worker would subscribe again.
+  if (registration) await removeSubscriptionNote(NOTES);
+  await silence(registration);
+}
 
 export async function unsubscribeAll(): Promise<void> {
   for (const registration of (await navigator.serviceWorker?.getRegistrations()) ?? []) await silence(registration);

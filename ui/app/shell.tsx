@@ -12,6 +12,7 @@ import { t } from '../shared/language';
 import type { Maybe } from '../shared/lists';
 import { connect } from '../shared/live';
 import { Busy, Empty } from '../shared/parts';
+import { ProofDialog } from '../shared/proof-dialog';
 import { go } from '../shared/route';
 import { isLoggedIn, user } from '../shared/session';
 import { attempt, undoToast } from '../shared/toast';
@@ -57,7 +58,7 @@ function Rail({ current, openPalette }: { current: Page; openPalette: () => void
   );
 
   // Outside of `web.console` the server gives every session the role of an owner.
-  const isAdministrator = isLoggedIn() && user.role !== 'owner';
+  const isAdministrator = isLoggedIn() && (user.lapsed_role ?? user.role) !== 'owner';
   return (
     <nav class="rail" aria-label={t('Pages')}>
       {PAGES.filter(({ parent }) => !parent).map(link)}
@@ -175,6 +176,7 @@ export function Shell() {
       {isShown && hasPalette && <Palette onClose={() => setPalette(false)} />}
       {isShown && <Menu />}
       {isShown && <Dialog />}
+      {isShown && <ProofDialog />}
     </>
   );
 }

@@ -1,6 +1,6 @@
 // What the browser keeps for the user, in IndexedDB: values such as drafts and waiting actions, and copies for reading offline.
 // It is not encrypted: offline, the key would have to be stored next to it.
-import { isTemporary } from '../jmap/client';
+import { connection, isTemporary } from '../jmap/client';
 import { local, SLOTS, storageName } from '../shared/slot';
 
 const NAME = 'mail';
@@ -78,6 +78,9 @@ export async function copyInstead<T>(key: string, error: unknown): Promise<T> {
 
 /** The oldest copies make room. If the disk is full there is no copy, and the page says so when it needs it. */
 export function keepCopy(key: string, value: unknown): void {
+  // The hidden app still has mail in memory, which must not come back after `wipeCopies`.
+  if (connection === 'ended') return;
+
   transact('copies', 'readwrite', (table) => {
     if (written++ % TRIM_EVERY === 0) {
       const keys = table.index('at').getAllKeys();
@@ -85,6 +88,23 @@ export function keepCopy(key: string, value: unknown): void {
     }
     return table.put({ value, at: Date.now() }, key);
   }).catch(() => {});
+}
+
+/**
+ * For every page that shows a login: whoever sees it must not get past it by going offline. Drafts and waiting actions stay,
+ * and so does the user's name, which tells the next user from this one.
+ */
+export function wipeCopies(): void {
+  const keepOnlyName = (table: IDBObjectStore): IDBRequest => {
+    const reading = table.get('session');
+    reading.onsuccess = () => reading.result && table.put({ username: reading.result.username }, 'session');
+    return reading;
+  };
+
+  Promise.all([
+    transact('copies', 'readwrite', (table) => table.clear()),
+    transact('values', 'readwrite', keepOnlyName),
+  ]).catch((error: unknown) => console.warn('the offline copies could not be removed', error));
 }
 
 /** Removes all of this account, and stores nothing more until the page is loaded again. */

@@ -1,5 +1,5 @@
 // Reminds of events while the app is open: with a toast, and with a notification unless the server pushes one.
-import { getsPushes, isNotifying, ownRegistration } from '../app/notifications';
+import { getsPushes, isNotifying } from '../app/notifications';
 import { preferences, setPreferences } from '../app/preferences';
 import { isTemporary, limit, session } from '../jmap/client';
 import { withQuery } from '../shared/api';
@@ -7,6 +7,7 @@ import { ZONE } from '../shared/days';
 import { day, hour, isToday, timeText } from '../shared/format';
 import { t } from '../shared/language';
 import { follow } from '../shared/live';
+import { ownRegistration } from '../shared/registration';
 import { local, storageName } from '../shared/slot';
 import { toast } from '../shared/toast';
 import { type Alert, dayOf, inDays, type Instance, queryEvents } from './instances';

@@ -1,10 +1,12 @@
 // The login of the console: also through the identity provider, or with a link.
+import { useLayoutEffect } from 'preact/hooks';
+import { wipeCopies } from '../app/storage';
 import { API } from '../shared/api';
 import { useJson } from '../shared/live';
 import { ENDED, ForgotLink, Login, type LoginMethods } from '../shared/login';
 import { Failure } from '../shared/parts';
 import { parameter, setParameters } from '../shared/route';
-import { hasEnded, setUser, type User } from '../shared/session';
+import { hasEnded, lastAddress, setUser, type User } from '../shared/session';
 
 const FAILURES = new Map([
   ['expired', 'This link has been used or has expired.'],
@@ -17,6 +19,8 @@ function onLogIn(user: User): void {
 }
 
 export default function ConsoleLogin() {
+  useLayoutEffect(wipeCopies, []);
+
   const methods = useJson<LoginMethods>('/session/methods');
   const footer = (
     <>
@@ -25,7 +29,12 @@ export default function ConsoleLogin() {
   );
 
   return (
-    <Login notice={hasEnded ? ENDED : FAILURES.get(parameter('login'))} footer={footer} onLogIn={onLogIn}>
+    <Login
+      address={lastAddress}
+      notice={hasEnded ? ENDED : FAILURES.get(parameter('login'))}
+      footer={footer}
+      onLogIn={onLogIn}
+    >
       <Failure error={methods.error} />
       {methods.data?.oidc && (
         <a class="button" href={`${API}/session/oidc`}>

@@ -5,13 +5,17 @@ import { asError } from '../shared/api';
 import { brandName, readBranding } from '../shared/brand';
 import { ask, Dialog } from '../shared/dialog';
 import { lazy, type LazyComponent } from '../shared/lazy';
-import { connect } from '../shared/live';
+import { connect, follow, refresh } from '../shared/live';
 import { Empty, Failure } from '../shared/parts';
+import { wantedProof } from '../shared/proof';
+import { ProofDialog } from '../shared/proof-dialog';
 import { useRedraw } from '../shared/redraw';
+import { askWorkerToSubscribe } from '../shared/registration';
 import { APP_PAGES, handleLinks } from '../shared/route';
 import { can, isLoggedIn, readUser, user } from '../shared/session';
 import { showError, Toast, toast } from '../shared/toast';
 import { handleKeys } from './keys';
+import { LapsedRole } from './lapsed-role';
 import { Page } from './page';
 import { PAGES } from './pages';
 // Not loaded at its first use: keys typed meanwhile would go to the page, and could press a button there.
@@ -52,13 +56,18 @@ const NotFound = () => (
 );
 
 function checkSession(): void {
-  if (!isLoggedIn()) return;
+  // A new link ends the session before its cookie arrives, which must not look like a logout. The dialog reads the new one.
+  const awaitsLink = wantedProof?.proofs.includes('link');
+  if (!isLoggedIn() || awaitsLink) return;
+
   readUser().catch(() => {
     // The page says already that the connection is lost.
   });
 }
 
+/** While the role has lapsed the console is only hidden, so that nothing typed is lost. */
 function Console() {
+  const isLapsed = Boolean(user.lapsed_role);
   const [hasPalette, setPalette] = useState(false);
   const pages = PAGES.filter((page) => can(...page.needs));
   const id = location.pathname.split('/')[1];
@@ -68,7 +77,13 @@ function Console() {
   useLayoutEffect(() => {
     document.title = title;
   }, [title]);
-  useLayoutEffect(() => connect(checkSession), [user.id]);
+  useLayoutEffect(() => connect(checkSession), [user.id, isLapsed]);
+
+  // The role may have lapsed while updates were paused, and some pages would then show an owner's part without a refusal.
+  useLayoutEffect(() => follow(checkSession, {}), []);
+
+  // What was refused while the role had lapsed is read again.
+  useLayoutEffect(() => (isLapsed ? refresh : undefined), [isLapsed]);
   useLayoutEffect(() => handleKeys(() => setPalette(true)), []);
 
   // The next user of this tab must not see them.
@@ -82,7 +97,7 @@ function Console() {
 
   return (
     <>
-      <div class="console">
+      <div class="console" hidden={isLapsed}>
         <Sidebar pages={pages} current={current} openPalette={() => setPalette(true)} />
         {current ? <Content key={location.pathname} view={current.view} /> : <NotFound />}
       </div>
@@ -94,7 +109,17 @@ function Console() {
 
 function Screen() {
   if (user.totp_overdue) return <FactorSetup address={user.name} onDone={readUser} onLogOut={readUser} />;
-  return isLoggedIn() ? <Console /> : <Content view={Login} />;
+  if (!isLoggedIn()) return <Content view={Login} />;
+
+  // A page that was loaded after the role had lapsed knows only the rights of an owner, and waits for the proof.
+  const knowsRights = !user.lapsed_role || user.role !== 'owner';
+  return (
+    <>
+      {knowsRights && <Console />}
+      {user.lapsed_role && <LapsedRole role={user.lapsed_role} />}
+      <ProofDialog />
+    </>
+  );
 }
 
 function Root() {
@@ -109,6 +134,8 @@ function Root() {
 
 handleLinks((address) => !APP_PAGES.test(address) && !OTHER_PAGES.test(address));
 addEventListener('unauthorized', checkSession);
+addEventListener('unproved', () => user.lapsed_role ?? checkSession());
+addEventListener('new-session', askWorkerToSubscribe);
 
 Promise.all([readUser(), readBranding().catch(showError)]).then(
   () => render(<Root />, document.body),

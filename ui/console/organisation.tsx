@@ -1,5 +1,5 @@
-// What applies to everybody: the second factor, the signature, directories, public folders, rules about senders and recipients,
-// and the Sieve scripts of the server.
+// What applies to everybody: the second factor, staying logged in, the signature, directories, public folders, rules about
+// senders and recipients, and the Sieve scripts of the server.
 import { Senders } from '../account/mail';
 import { Action, change } from '../shared/action';
 import { get, path, type Row, withQuery } from '../shared/api';
@@ -15,6 +15,7 @@ import { addressField, DURATION, tenantField } from './list';
 import { Page } from './page';
 import { isOperator } from './roles';
 import { SecondFactorRule } from './second-factor';
+import { SessionPolicy } from './session-policy';
 import { SignatureTemplate } from './signature';
 
 const STAGES = {
@@ -206,6 +207,7 @@ export default function Organisation() {
     <Page title="Organisation" summary="What applies to all accounts." line="sender list">
       <div class="content narrow">
         <SecondFactorRule tenant={tenant} />
+        <SessionPolicy tenant={tenant} />
         <SignatureTemplate tenant={tenant} />
         <Senders at="/senders" scope="domains:write" />
         <InboundPolicy tenant={tenant} />

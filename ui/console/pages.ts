@@ -39,7 +39,7 @@ export const PAGES: PageEntry[] = [
   { group: 'Directory', id: 'domains', name: 'Domains', icon: 'domain', needs: ['domains:read', 'domain'],
     view: lazy(() => import('./domains')), topics: 'DNS, DKIM, DMARC and branding' },
   { group: 'Directory', id: 'organisation', name: 'Organisation', icon: 'funnel', needs: ['accounts:write', 'tenant'],
-    view: lazy(() => import('./organisation')), topics: 'Required second factor, signature, blocked senders and recipients, public folders, Sieve and LDAP' },
+    view: lazy(() => import('./organisation')), topics: 'Required second factor, staying logged in, signature, blocked senders and recipients, public folders, Sieve and LDAP' },
   { group: 'Directory', id: 'tenants', name: 'Tenants', icon: 'tenant', needs: ['tenants:read', 'tenant'],
     view: lazy(() => import('./tenants')) },
 

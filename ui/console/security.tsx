@@ -1,6 +1,7 @@
 // Security: the user's own password, second factor, passkeys and app passwords, and web sessions.
 import { MailAccess } from '../account/credentials';
-import { LogIn, Sessions } from '../account/security';
+import { LogIn } from '../account/security';
+import { Sessions } from '../account/sessions';
 import { userName } from '../shared/format';
 import { can, user } from '../shared/session';
 import { Page } from './page';

@@ -1,5 +1,5 @@
 // The JMAP client (RFC 8620): the session, method calls, blobs, and whether the server can be reached.
-import { failedWith, Problem, statusOf, unreachable } from '../shared/api';
+import { failedWith, Problem, statusOf, unreachable, withProof } from '../shared/api';
 import { t } from '../shared/language';
 import { redraw } from '../shared/redraw';
 import { whenRenewed } from '../shared/session';
@@ -15,7 +15,7 @@ const LAST_RETRY_MS = 15_000;
 const THROTTLED_TRIES = 3;
 
 export interface Options {
-  /** Such a request does not keep the session alive. */
+  /** Such a request does not keep the session alive, and never asks the user for a proof. */
   isBackground?: boolean;
   signal?: AbortSignal;
 }
@@ -31,6 +31,7 @@ export class Refusal extends Problem {
       status: 400,
       detail: reason.description ?? t('The server refused it: {reason}.', { reason: words }),
       field: reason.properties?.[0],
+      proofs: reason.proofs,
     });
   }
 }
@@ -189,8 +190,10 @@ export async function request<const Calls extends readonly Call[]>(
   return results as ResultsOf<Calls>;
 }
 
+/** A sensitive method must be called with this, alone: repeating a request after a proof would repeat its other calls too. */
 export async function call<M extends Method>(name: M, args: object = {}, options?: Options): Promise<Results[M]> {
-  const [result] = await request([[name, args]], options);
+  const sendCall = () => request([[name, args]], options);
+  const [result] = await (options?.isBackground ? sendCall() : withProof(sendCall));
   return result as Results[M];
 }
 

@@ -194,6 +194,8 @@ export interface Invitation {
 export type Filter = Record<string, unknown>;
 
 export interface SetError {
+  /** On the method error `forbidden`: the call needs one of these proofs, and has changed nothing. */
+  proofs?: ('password' | 'passkey' | 'provider' | 'link')[];
   type: string;
   description?: string | null;
   properties?: string[];

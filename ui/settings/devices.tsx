@@ -1,6 +1,7 @@
-// Setting up a phone, and the phones that use the account.
+// Setting up a phone, and the browsers and phones that use the account.
 import { encode } from 'uqr';
 import { DeviceList } from '../account/devices';
+import { Sessions } from '../account/sessions';
 import { withQuery } from '../shared/api';
 import { t } from '../shared/language';
 import { facts, Section } from '../shared/parts';
@@ -40,6 +41,7 @@ export function Devices() {
         </div>
         {facts({ [t('Server')]: user.hostname, [t('User name')]: address })}
       </Section>
+      <Sessions />
       <Section title={t('Phones')}>
         <DeviceList address={address} />
       </Section>

@@ -2,7 +2,8 @@
 import type { FunctionComponent } from 'preact';
 import { MailAccess } from '../account/credentials';
 import { DeletedMail, Exports, Forwarding, Quarantine, Senders } from '../account/mail';
-import { History, LogIn, Sessions } from '../account/security';
+import { History, LogIn } from '../account/security';
+import { Sessions } from '../account/sessions';
 import { AccountsButton } from '../app/accounts';
 import { logOut } from '../app/log-out';
 import { Icon, type IconName } from '../shared/icons';

@@ -1,6 +1,7 @@
 // Requests to the REST API. The types of its answers come from its own description (see README.md).
 import type { operations } from '../generated/openapi';
 import { t } from './language';
+import { askForProof, type Proof, proofsGiven } from './proof';
 import { authenticated } from './slot';
 
 export const API = '/api/v1';
@@ -23,6 +24,8 @@ export interface ProblemDetails {
   field?: string;
   /** The report of a check or an import. */
   answer?: unknown;
+  /** The request was refused for want of one of these. */
+  proofs?: Proof[];
 }
 
 /** An error of the API. RFC 9457 */
@@ -30,12 +33,14 @@ export class Problem extends Error {
   status: number;
   field?: string;
   answer?: unknown;
+  proofs?: Proof[];
 
-  constructor({ status, detail, field, answer }: ProblemDetails) {
+  constructor({ status, detail, field, answer, proofs }: ProblemDetails) {
     super(detail);
     this.status = status;
     this.field = field;
     this.answer = answer;
+    this.proofs = proofs;
   }
 }
 
@@ -74,8 +79,23 @@ export async function problemOf(response: Response): Promise<Problem> {
   return details?.detail ? new Problem(details) : failedWith(response.status);
 }
 
-/** The answer as JSON. A file is sent as it is. Throws a `Problem`; after a 401 the window also gets the event `unauthorized`. */
-export async function request<T = unknown>(method: string, address: string, body: object = {}): Promise<T> {
+/** If the server refuses a request for want of a proof, this asks the user for one, and sends the request again. */
+export async function withProof<T>(sendRequest: () => Promise<T>): Promise<T> {
+  const givenBefore = proofsGiven;
+  try {
+    return await sendRequest();
+  } catch (error) {
+    if (!(error instanceof Problem) || !error.proofs?.length) throw error;
+
+    // The user may have given a proof for another request while this refusal was on its way.
+    const isProved = proofsGiven > givenBefore || (await askForProof(error.proofs));
+    if (!isProved)
+      throw new Problem({ status: 403, detail: t('This was not done, because you have not confirmed it.') });
+    return sendRequest();
+  }
+}
+
+async function send<T>(method: string, address: string, body: object = {}): Promise<T> {
   const isFile = body instanceof Blob;
   const headers = { 'Content-Type': isFile ? 'application/octet-stream' : 'application/json' };
   const options = method === 'GET' ? {} : { method, headers, body: isFile ? body : JSON.stringify(body) };
@@ -83,6 +103,20 @@ export async function request<T = unknown>(method: string, address: string, body
   const response = await fetch(authenticated(API + address), options).catch(() => Promise.reject(unreachable()));
   if (!response.ok) throw await problemOf(response);
   return (response.status === 204 ? null : await response.json()) as T;
+}
+
+/** The answer as JSON. A file is sent as it is. Throws a `Problem`; after a 401 the window also gets the event `unauthorized`. */
+export const request = <T = unknown>(method: string, address: string, body: object = {}): Promise<T> =>
+  withProof(() => send<T>(method, address, body));
+
+/** A read that the user has not asked for. It never opens the dialog for a proof; the window gets the event `unproved` instead. */
+export async function readInBackground<T>(address: string): Promise<T> {
+  try {
+    return await send<T>('GET', address);
+  } catch (error) {
+    if (error instanceof Problem && error.proofs) dispatchEvent(new Event('unproved'));
+    throw error;
+  }
 }
 
 export const get = <K extends Operation>(address: string): Promise<Answer<K>> => request('GET', address);

@@ -1,7 +1,7 @@
 // Data that stays current: hooks read from the API, and read again when the event stream says that something has changed.
 // Events are not applied to the data, so each figure has one source, and a missed event needs no code of its own.
 import { useLayoutEffect, useMemo } from 'preact/hooks';
-import { type Answer, API, asError, type Operation, request, type Row, statusOf, withQuery } from './api';
+import { type Answer, API, asError, type Operation, readInBackground, type Row, statusOf, withQuery } from './api';
 import { redraw, useRedraw } from './redraw';
 import { authenticated } from './slot';
 
@@ -105,7 +105,7 @@ export class Resource<T> {
   }
 
   protected async read(): Promise<void> {
-    this.data = await request<T>('GET', this.address);
+    this.data = await readInBackground<T>(this.address);
   }
 }
 
@@ -119,7 +119,7 @@ export async function readAll<K extends Operation>(address: string): Promise<Row
   const rows: Row<K>[] = [];
   let after: string | null = null;
   do {
-    const page: Page<Row<K>> = await request('GET', withQuery(address, { limit: 1000, after }));
+    const page: Page<Row<K>> = await readInBackground(withQuery(address, { limit: 1000, after }));
     rows.push(...page.items);
     after = page.next;
   } while (after);
@@ -173,8 +173,7 @@ export class List<T> extends Resource<T[]> {
       !last || (last.next && last.end <= this.#visible.to && pages.length < most);
       last = pages.at(-1)
     ) {
-      const page = await request<Page<T>>(
-        'GET',
+      const page = await readInBackground<Page<T>>(
         withQuery(this.address, { limit: last ? LATER_PAGES : FIRST_PAGE, after: last?.next }),
       );
       pages.push({ ...page, end: (last?.end ?? 0) + page.items.length, version });

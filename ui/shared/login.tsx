@@ -3,13 +3,14 @@ import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { API, asError, request } from './api';
 import { Brand, brandName } from './brand';
-import { type Field, Form, type Texts } from './form';
+import { Check, type Field, Form, type Texts } from './form';
 import { t } from './language';
 import { useJson } from './live';
 import { Failure, Notice, type Parent } from './parts';
 import { hasPasskeys, logInWithPasskey } from './passkeys';
 import { parameter } from './route';
 import type { User } from './session';
+import { toast } from './toast';
 
 export const ENDED = t('Your session has ended. Log in to continue.');
 
@@ -35,10 +36,12 @@ export const CODE: Field = {
   attributes: { autocomplete: 'one-time-code' },
 };
 
-const credentialFields = (address?: string): Field[] => [
-  { ...ADDRESS, value: address },
-  { name: 'password', label: t('Password'), type: 'password', attributes: { autocomplete: 'current-password' } },
-];
+const PASSWORD: Field = {
+  name: 'password',
+  label: t('Password'),
+  type: 'password',
+  attributes: { autocomplete: 'current-password' },
+};
 
 export const ForgotLink = () => <a href={FORGOT_PAGE}>{t('Forgot your password?')}</a>;
 
@@ -50,10 +53,10 @@ export interface LoginProps extends Parent {
   onLogIn: (user: User) => unknown;
 }
 
-function PasskeyButton({ onLogIn }: Pick<LoginProps, 'onLogIn'>) {
+function PasskeyButton({ remember, onLogIn }: Pick<LoginProps, 'onLogIn'> & { remember: boolean }) {
   const [error, setError] = useState<Error | null>(null);
   const logIn = (): Promise<unknown> =>
-    logInWithPasskey()
+    logInWithPasskey(remember)
       .then(onLogIn)
       .catch((cause: unknown) => setError(asError(cause)));
   return (
@@ -67,16 +70,31 @@ function PasskeyButton({ onLogIn }: Pick<LoginProps, 'onLogIn'>) {
 /** The children are other ways to log in. */
 export function Login({ address, notice, footer, onLogIn, children }: LoginProps) {
   const [credentials, setCredentials] = useState<Texts | null>(null);
+  const [remember, setRemember] = useState(false);
   useLayoutEffect(() => {
     document.title = `${t('Log in')} · ${brandName()}`;
-    document.querySelector<HTMLElement>('.login input')?.focus();
+    const first = address && !credentials ? '.login input[type="password"]' : '.login input';
+    document.querySelector<HTMLElement>(first)?.focus();
   }, [credentials]);
 
-  async function submit(values: Texts): Promise<void> {
-    const answer = await request<LoginAnswer>('POST', '/session', { ...credentials, ...values });
-    if ('code_required' in answer) setCredentials(values);
-    else await onLogIn(answer);
+  async function finish(user: User): Promise<void> {
+    await onLogIn(user);
+    if (remember && !user.remembered)
+      toast({ text: t('Your organisation does not let devices stay logged in.'), isError: true });
   }
+
+  async function submit(values: Texts): Promise<void> {
+    const answer = await request<LoginAnswer>('POST', '/session', { ...credentials, ...values, remember });
+    if ('code_required' in answer) setCredentials(values);
+    else await finish(answer);
+  }
+
+  // The choice is no value of the form, because the passkey needs it too.
+  const choice = <Check label={t('Stay logged in on this device')} isOn={remember} set={setRemember} />;
+  const credentialFields = [
+    { ...ADDRESS, value: address },
+    { ...PASSWORD, below: () => choice },
+  ];
 
   return (
     <main class="login">
@@ -84,14 +102,14 @@ export function Login({ address, notice, footer, onLogIn, children }: LoginProps
       <div class="card">
         <h1>{credentials ? t('Enter your code') : t('Log in')}</h1>
         {notice && !credentials && <Notice level="warning">{notice}</Notice>}
-        <Form fields={credentials ? [CODE] : credentialFields(address)} action={t('Log in')} submit={submit}>
+        <Form fields={credentials ? [CODE] : credentialFields} action={t('Log in')} submit={submit}>
           {credentials && (
             <button type="button" onClick={() => setCredentials(null)}>
               {t('Back')}
             </button>
           )}
         </Form>
-        {!credentials && hasPasskeys() && <PasskeyButton onLogIn={onLogIn} />}
+        {!credentials && hasPasskeys() && <PasskeyButton remember={remember} onLogIn={finish} />}
         {!credentials && children}
       </div>
       {footer && <p class="secondary">{footer}</p>}

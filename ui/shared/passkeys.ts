@@ -64,7 +64,7 @@ export async function proveWithPasskey(): Promise<object> {
   return answerOf(navigator.credentials.get({ publicKey }));
 }
 
-export async function logInWithPasskey(): Promise<User> {
+export async function logInWithPasskey(remember: boolean): Promise<User> {
   const credential = await proveWithPasskey();
-  return request('PUT', '/session/passkey-login', { credential });
+  return request('PUT', '/session/passkey-login', { credential, remember });
 }

@@ -1,5 +1,6 @@
 // Who is logged in, and what they may do. Hiding a button is a courtesy: the server checks every request.
 import { API, path, problemOf, request, unreachable } from './api';
+import type { Proof } from './proof';
 import { redraw } from './redraw';
 import { slotValue } from './slot';
 
@@ -20,6 +21,14 @@ export interface User {
   totp_deadline?: string | null;
   /** Whether that time has come, so that the session can do nothing else. */
   totp_overdue?: boolean;
+  /** Whether the session outlasts the browser. */
+  remembered: boolean;
+  /** The administrative role that the session has lost with time, and gets back with a proof. */
+  lapsed_role: string | null;
+  /** The ways in which this session can give a proof. */
+  proofs: Proof[];
+  /** Until when the last proof holds. The login is not counted. */
+  proved_until: string | null;
 }
 
 const LEVELS = ['account', 'domain', 'tenant', 'server'] as const;
@@ -35,6 +44,10 @@ const NOBODY: User = {
   domains: [],
   hostname: '',
   totp: false,
+  remembered: false,
+  lapsed_role: null,
+  proofs: [],
+  proved_until: null,
 };
 
 export let user = NOBODY;
@@ -42,11 +55,27 @@ export let user = NOBODY;
 /** Whether a session has ended while this page was open. */
 export let hasEnded = false;
 
+/** The address of the last user of this page, for the login after the end of a session. */
+export let lastAddress: string | undefined;
+
 export const isLoggedIn = (): boolean => user !== NOBODY;
 
+/** A page keeps the rights that it was drawn with while the role has lapsed, so that its forms keep what was typed. */
+function withKeptRights(next: User): User {
+  if (!next.lapsed_role || next.id !== user.id) return next;
+
+  const { role, scopes, tenant, domains } = user;
+  return { ...next, role, scopes, tenant, domains };
+}
+
+/** The window gets the event `new-session` for the first session of the page, and for each that replaces it. */
 export function setUser(next: User | null): void {
+  const isNewSession = next !== null && next.id !== user.id;
   hasEnded = !next && (hasEnded || isLoggedIn());
-  user = next ?? NOBODY;
+  if (next) lastAddress = next.address ?? undefined;
+  user = next ? withKeptRights(next) : NOBODY;
+
+  if (isNewSession) dispatchEvent(new Event('new-session'));
   redraw();
 }
 

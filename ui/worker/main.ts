@@ -1,9 +1,11 @@
 // The service worker: it keeps the app and its files for use without a network, and shows notifications. It never stores mail.
 // Its address changes with the files, so each version has a worker and a cache of its own.
 import { APP_PAGES } from '../shared/app-pages';
-import { announce, jmap } from './new-mail';
+import { jmap } from './jmap';
+import { announce } from './new-mail';
 import { keepWording, remind, type Reminder, type Wording } from './reminders';
 import { inSlot, slot, tabs } from './slot';
+import { subscribe, subscribeIfDue } from './subscription';
 
 declare const self: ServiceWorkerGlobalScope;
 
@@ -82,13 +84,16 @@ self.onfetch = (event) => {
     event.respondWith(answerOrCopy(request, PAGE));
 };
 
-self.onmessage = (event) => {
-  const message = event.data as 'begin' | 'announce' | { language: string; wording?: Wording };
-  event.waitUntil(
-    typeof message === 'object'
-      ? keepLanguage(message.language, message.wording)
-      : announce({ isSilent: message === 'begin' }),
-  );
-};
+type Message = 'begin' | 'announce' | 'subscribe' | { language: string; wording?: Wording };
 
-self.onpush = (event) => event.waitUntil(takePush(event));
+function takeMessage(message: Message): Promise<unknown> {
+  if (typeof message === 'object') return keepLanguage(message.language, message.wording);
+  if (message === 'subscribe') return subscribe();
+  return announce({ isSilent: message === 'begin' });
+}
+
+self.onmessage = (event) => event.waitUntil(takeMessage(event.data));
+
+// A push is the only thing that wakes the worker of a device on which the app is not opened.
+self.onpush = (event) => event.waitUntil(takePush(event).finally(subscribeIfDue));
+self.onpushsubscriptionchange = (event) => event.waitUntil(subscribe());

@@ -1,34 +1,14 @@
 // Finds the mail that is new, and shows a notification for it.
-import type { Email, Session } from '../jmap/types';
-import { inSlot, NOTES, tabs } from './slot';
+import type { Email } from '../jmap/types';
+import { jmap } from './jmap';
+import { NOTES, tabs } from './slot';
 
 declare const self: ServiceWorkerGlobalScope;
 
 /** The entry of the notes that says which mail is not new. */
 const ANNOUNCED = '/mail/announced';
 
-const MAIL = 'urn:ietf:params:jmap:mail';
 const MAX_NOTIFICATIONS = 3;
-
-async function send<T>(address: string, options?: RequestInit): Promise<T | null> {
-  const headers = { 'Content-Type': 'application/json', 'X-Background': '1' };
-  const response = await fetch(inSlot(address), { headers, ...options }).catch(() => null);
-  return response?.ok ? response.json() : null;
-}
-
-/** The results of method calls; none if the session has ended or the server is away. */
-export async function jmap<T>(callsFor: (accountId: string) => [string, object][]): Promise<T[]> {
-  const session = await send<Session>('/jmap/session');
-  if (!session) return [];
-
-  const methodCalls = callsFor(session.primaryAccounts[MAIL]).map((call, index) => [...call, String(index)]);
-  const body = JSON.stringify({ using: ['urn:ietf:params:jmap:core', MAIL], methodCalls });
-  const answer = await send<{ methodResponses: [string, T][] }>(new URL(session.apiUrl, location.href).pathname, {
-    method: 'POST',
-    body,
-  });
-  return answer?.methodResponses.map(([, result]) => result) ?? [];
-}
 
 async function newestInInbox(): Promise<Email[] | undefined> {
   const [mailboxes] = await jmap<{ ids: string[] }>((accountId) => [
