@@ -2,6 +2,8 @@
 import './stories/login.mjs';
 import './stories/organisation-rules.mjs';
 import './stories/passkeys.mjs';
+import './stories/proof.mjs';
+import './stories/devices.mjs';
 import './stories/directory.mjs';
 import './stories/people.mjs';
 import './stories/person.mjs';

@@ -7,6 +7,9 @@ import { PASSWORD, PATIENCE_MS } from './server.mjs';
 const require = createRequire(import.meta.url);
 const AXE = require('node:fs').readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
 
+/** What is loading or being sent. A form below the dialog for a proof waits for the user, and does not count. */
+export const BUSY = ':is(body:not(:has(dialog.asks-proof)), dialog.asks-proof) [aria-busy="true"]';
+
 export const PHONE = { viewport: { width: 390, height: 780 }, isMobile: true, hasTouch: true };
 
 /** With this path of a Firefox the stories run in it, by WebDriver BiDi. */
@@ -113,7 +116,7 @@ export class Tab {
 
   async loaded() {
     await this.page.locator('main').waitFor();
-    await this.page.locator('[aria-busy="true"]').first().waitFor({ state: 'detached' });
+    await this.page.locator(BUSY).first().waitFor({ state: 'detached' });
   }
 
   /** Fails on a finding of axe-core in light or dark, on a value that is missing, and on content wider than the screen. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
-import { activate } from './browser.mjs';
+import { activate, BUSY } from './browser.mjs';
 import { PASSWORD } from './server.mjs';
 
 export const USER = 'nora@localhost';
@@ -126,7 +126,7 @@ export function webmail(tab, user = USER) {
     },
     async loaded() {
       await page.locator('.app:not([hidden]), .login').first().waitFor();
-      await page.locator('[aria-busy="true"]').first().waitFor({ state: 'detached' });
+      await page.locator(BUSY).first().waitFor({ state: 'detached' });
     },
     deliver: ({ text = 'Hello.', ...message }) => server.send({ to: user, rest: `\r\n${text}`, ...message }),
     add: async (messages) => (await jmap()).add(messages),

@@ -12,7 +12,7 @@ export function trustProvider(context) {
   mkdirSync(DIRECTORY);
   context.after(() => rmSync(DIRECTORY, { recursive: true }));
 
-  const request = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=provider -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE';
+  const request = 'req -x509 -newkey rsa:2048 -nodes -days 365 -subj /CN=provider -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE';
   execFileSync('openssl', [...request.split(' '), '-out', CERTIFICATE, '-keyout', KEY], { stdio: 'pipe' });
   return [`webhooks.ca_file=${CERTIFICATE}`, 'webhooks.allowed_networks=127.0.0.1/32'];
 }

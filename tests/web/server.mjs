@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtemp, rm, symlink } from 'node:fs/promises';
+import { existsSync, readdirSync } from 'node:fs';
+import { mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { createServer, request } from 'node:http';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -16,6 +17,9 @@ import { promisify } from 'node:util';
 
 export const PASSWORD = 'correct horse battery';
 export const PATIENCE_MS = 1000 * Number(process.env.PATIENCE_SECONDS ?? 90);
+export const MINUTE = 60_000;
+export const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
 
 const { ANGARIUM, WEB_ASSETS } = process.env;
 const SETTINGS = [
@@ -45,6 +49,13 @@ function dnsAnswer(query, records) {
   return Buffer.from([query[0], query[1], 0x85, 0x80, 0, 1, 0, data ? 1 : 0, 0, 0, 0, 0, ...query.subarray(12, end + 5), ...record]);
 }
 
+/** The variables with which libfaketime adds the seconds in a file to a program's wall clock. */
+function movedClock(file) {
+  const library = readdirSync('/usr/lib').map((name) => `/usr/lib/${name}/faketime/libfaketimeMT.so.1`).find(existsSync);
+  assert(library, 'install libfaketime');
+  return { LD_PRELOAD: library, FAKETIME_TIMESTAMP_FILE: file, FAKETIME_NO_CACHE: '1', FAKETIME_DONT_FAKE_MONOTONIC: '1' };
+}
+
 export class Server {
   /** TXT records by name. */
   records = new Map();
@@ -53,6 +64,13 @@ export class Server {
   #process;
   #exit;
   #token;
+  #movesClock;
+  #aheadMs = 0;
+
+  /** With `movesClock`, `advanceClock` can be used. */
+  constructor({ movesClock = false } = {}) {
+    this.#movesClock = movesClock;
+  }
 
   /** `data` is a data directory that exists, and stays. */
   async start(settings = [], data = undefined) {
@@ -62,7 +80,9 @@ export class Server {
     this.#dns.on('message', (query, { port }) => this.#dns.send(dnsAnswer(query, this.records), port, '127.0.0.1'));
     await once(this.#dns.bind(0, '127.0.0.1'), 'listening');
     const all = [...SETTINGS, `outbound.dns=["127.0.0.1:${this.#dns.address().port}"]`, ...settings];
-    this.#process = spawn(ANGARIUM, ['serve', '--data', `${this.directory}/data`, ...all.map((setting) => `--set=${setting}`)]);
+    if (this.#movesClock) await this.advanceClock(0);
+    const env = { ...process.env, ...(this.#movesClock && movedClock(`${this.directory}/clock`)) };
+    this.#process = spawn(ANGARIUM, ['serve', '--data', `${this.directory}/data`, ...all.map((setting) => `--set=${setting}`)], { env });
     this.#process.stderr.on('data', (text) => (this.log = (this.log + text).slice(-4000)));
     this.#exit = once(this.#process, 'close');
     const [ready] = await Promise.race([once(createInterface(this.#process.stdout), 'line'), this.#exit]);
@@ -71,6 +91,18 @@ export class Server {
     this.origin = `http://127.0.0.1:${this.ports.web}`;
     if (!data) this.#token = (await this.shell('token', 'add', 'provisioning')).token;
   }
+
+  /** Moves the wall clock of the server, but not that of the browser. */
+  async advanceClock(ms) {
+    assert(this.#movesClock, 'the story needs the option movesClock');
+    this.#aheadMs += ms;
+
+    // The server reads the file at any time, and must not find it empty.
+    await writeFile(`${this.directory}/next-clock`, `+${this.#aheadMs / 1000}\n`);
+    await rename(`${this.directory}/next-clock`, `${this.directory}/clock`);
+  }
+
+  now = () => Date.now() + this.#aheadMs;
 
   async kill() {
     this.#process?.kill('SIGKILL');

@@ -9,10 +9,10 @@ const TIME_LIMIT_MS = 600_000;
 let browser;
 after(async () => (await browser)?.close());
 
-/** `run` gets the tab and the server. Options other than the server's `settings` are those of the tab. A function for `settings` gets the test's context. */
-export function story(name, run, { settings, ...options } = {}) {
+/** `run` gets the tab and the server. Options other than the server's `settings` and `movesClock` are those of the tab. A function for `settings` gets the test's context. */
+export function story(name, run, { settings, movesClock, ...options } = {}) {
   test(name, { timeout: TIME_LIMIT_MS }, async (context) => {
-    const server = new Server();
+    const server = new Server({ movesClock });
     context.after(() => server.end());
     await server.start(typeof settings === 'function' ? await settings(context) : settings);
     const tab = await Tab.open(await (browser ??= launch()), server, options);

@@ -48,6 +48,7 @@ story('an owner changes the password, sets up a second factor, and logs in with 
   await server.post('/accounts/alice@localhost/suspend');
   // The page learns of it by itself, from the end of its event stream.
   await tab.see('Your session has ended.');
+  assert.equal(await tab.page.getByLabel('Email address').inputValue(), 'alice@localhost');
 });
 
 story('the links to the app and to the API load their own pages', async (tab, server) => {

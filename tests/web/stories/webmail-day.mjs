@@ -156,6 +156,7 @@ mailStory('the next user of the browser finds no mail of the last one', async (m
   await page.evaluate(() => dispatchEvent(new Event('online')));
   await mail.see('Your session has ended.');
   await until(async () => !(await inStorage('stored', 'session')).accounts);
+  assert.deepEqual(await inStorage('readCopies', ''), []);
   mail.expectFailed(/net::ERR_/);
   link.cut();
   await page.reload();
