@@ -20,6 +20,7 @@ runner           run      build    the runner of these steps notices each kind o
 tests            run      tests    cargo test --workspace
 console          run      servers  the main stories of the app and the console in Chromium
 postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
+revocation       run      servers  each credential, event and protocol: on one node, in a cluster whose link drops, and on PostgreSQL
 shards           run      servers  nodes that share databases: moves, outages and the console
 shard-nodes      run      servers  which of those nodes delivers and searches; their settings; a start while a shard is down
 adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
@@ -50,6 +51,7 @@ attacks          run      alone    hostile clients beside honest ones
 soak             release  -        cargo test --workspace with a new seed, more rounds, more kills and more data
 model            release  -        the store against its model with five new seeds, on each engine
 cluster-all      release  -        each fault once in the cluster, and power cuts, with a new seed
+revocation-all   release  -        the whole table of credentials and events, also in a cluster and on PostgreSQL
 database-faults  release  -        each fault of PostgreSQL and of shards, with a new seed
 edge-faults      release  -        ledger through 200 faults of the link, the edges and home, with a new seed
 upgrade-node     release  -        a node is upgraded under load from each earlier release, which this builds
@@ -381,6 +383,17 @@ step_guards() {
     need_tools
     need_programs
     interop interop/{strangers.py,end_of_access.py,credentials.py,budgets.py}
+}
+
+step_revocation() {
+    need_debian "${DIRECTORIES[@]}" postgresql
+    need_clients jmap
+    interop 'interop/revocation.py '{in_a_cluster,on_a_shared_database,without_a_leader,without_the_database} \
+        'interop/revocation.py the_table_has_every_pair on_one_node on_postgres'
+}
+
+step_revocation_all() {
+    REVOCATION_PAIRS=all step_revocation
 }
 
 step_adoption() {

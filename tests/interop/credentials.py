@@ -95,7 +95,7 @@ def password(site, user, secret):
     return works
 
 
-def scram(site, user):
+def scram_answers(user):
     first = f"n={user},r=nonce"
 
     def final(challenge):
@@ -106,7 +106,11 @@ def scram(site, user):
         signature = hmac.digest(hashlib.sha256(key).digest(), f"{first},{challenge},{bare}".encode(), "sha256")
         return f"{bare},p=" + encode(bytes(a ^ b for a, b in zip(key, signature, strict=True)))
 
-    return lambda protocol: protocol in SASL and sasl(site, protocol, "SCRAM-SHA-256", ["n,," + first, final, ""])
+    return ["n,," + first, final, ""]
+
+
+def scram(site, user):
+    return lambda protocol: protocol in SASL and sasl(site, protocol, "SCRAM-SHA-256", scram_answers(user))
 
 
 def certificate(site, user):

@@ -4,6 +4,7 @@ import contextlib
 import socket
 import threading
 import time
+import weakref
 
 
 class Relay:
@@ -15,6 +16,8 @@ class Relay:
         self.is_passable.set()
         # The next request with these bytes is lost, or its reply is. Its connection ends then.
         self.lose_request = self.lose_reply = None
+        self.clients = weakref.WeakSet()
+        self.lock = threading.Lock()
         self.listener = socket.create_server((host, 0), backlog=1024)
         self.name = f"{host}:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
@@ -23,10 +26,26 @@ class Relay:
         while True:
             threading.Thread(target=self.serve, args=[self.listener.accept()[0]], daemon=True).start()
 
+    @contextlib.contextmanager
+    def down(self):
+        """Ends all connections, and refuses new ones meanwhile. What was on its way is lost."""
+        with self.lock:
+            target, self.target = self.target, None
+            for client in self.clients:
+                with contextlib.suppress(OSError):
+                    client.shutdown(socket.SHUT_RDWR)
+        try:
+            yield
+        finally:
+            self.target = target
+
     def serve(self, client):
-        if not self.target:
+        with self.lock:
+            target = self.target
+            self.clients.add(client)
+        if not target:
             return client.close()
-        with contextlib.suppress(OSError), client, socket.create_connection(self.target) as server:
+        with contextlib.suppress(OSError), client, socket.create_connection(target) as server:
             is_reply_lost = threading.Event()
             replies = threading.Thread(target=self.copy, args=[server, client, lambda _: not is_reply_lost.is_set()], daemon=True)
             replies.start()
