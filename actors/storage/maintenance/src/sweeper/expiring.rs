@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ::directory::credentials::made::is_orphan;
 use message::{AccountId, TenantId, time::Timestamp};
 use store::{
     command::{Batch, ChangeUploads, Command, Save},
@@ -11,6 +12,7 @@ use store::{
         access::CREDENTIALS,
         api::IDEMPOTENT_REQUESTS,
         collection::{DEVICES, LOCKS, PUSH_SUBSCRIPTIONS, RESOURCES},
+        credential::{ACCESS_EPOCHS, PROVENANCES, SESSION_DETAILS},
         directory::HELD_POSTS,
         dmarc::DMARC_REPORTS,
         fetching::{CONNECTED_ACCOUNTS, FETCH_PROGRESS, FETCHED_MESSAGES},
@@ -137,6 +139,23 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
     |view, search, _| {
         first(view, search, &PROFILE_DETAILS, |name, _| {
             is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &ACCESS_EPOCHS, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &SESSION_DETAILS, |id, _| {
+            matches!(view.get(&CREDENTIALS.named(search.tenant, id)), Ok(None))
+        })
+    },
+    |view, search, now| {
+        first(view, search, &PROVENANCES, |name, it| {
+            it.expires.is_some_and(|end| end < now)
+                || is_of_deleted_account(view, search, name)
+                || is_orphan(view, search.tenant, name)
         })
     },
     mask_owners,
