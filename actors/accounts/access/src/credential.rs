@@ -1,8 +1,10 @@
 //! The secrets of tokens and sessions, and a credential that a client has presented.
 
+mod session;
+mod uses;
+
 use std::net::IpAddr;
 
-use config::Config;
 use data_encoding::HEXLOWER;
 use directory::{
     Directory, DirectorySnapshot,
@@ -13,33 +15,25 @@ use directory::{
         connections::CredentialEnd,
         factor_rule,
         rights::{Rights, chain, require_tenants},
-        roles::role_of,
-        sessions::{self, is_within},
     },
 };
 use message::{address::EmailAddress, time::Timestamp};
 use operation_schema::{Problem, Role, Scopes};
 use runtime::{
-    admin::{AdminContext, Caller, Reach, Sensitivity},
+    admin::{AdminContext, Caller, Reach},
     clock::Clock,
 };
 use store::{
     command::{Command, Save},
-    key::{SYSTEM_TENANT, access::CREDENTIALS, credential::SESSION_DETAILS},
+    key::{SYSTEM_TENANT, access::CREDENTIALS},
     record::{
         access::{CredentialKind, Grant, Maker, StoredCredential},
-        credential::SessionDetails,
         directory::Protocol,
     },
 };
 
-use crate::{
-    grants::{GrantDetails, RoleName},
-    proof::{self, ProofKind},
-};
-
-/// The last use is written once in each period of so many seconds.
-const USE_PERIOD: u64 = 5 * 60;
+use self::session::keeps_role;
+use crate::grants::{GrantDetails, RoleName};
 
 /// The secret of a token, a session or a link.
 pub struct CredentialSecret(pub String);
@@ -211,7 +205,7 @@ impl Credential {
         };
         let (caller, grant) = caller(&snapshot, found, circumstances, now)?;
         if !(is_cookie && is_background) {
-            note_use(context, found, now)?;
+            uses::note_use(context, found, now);
         }
         Ok(Some(Self {
             caller,
@@ -224,75 +218,6 @@ impl Credential {
             directory: directory.clone(),
             clock: context.clock,
         }))
-    }
-
-    /// The same session with the cookie of a [proof], which may bring back its role. A cookie of another session is ignored.
-    #[must_use]
-    pub fn with_proof(mut self, cookie: &CredentialSecret) -> Self {
-        let snapshot = self.directory.snapshot();
-        self.circumstances.proved = proof::open(&snapshot, &self.id, cookie);
-
-        if let Some(found) = snapshot.access.credentials.get(&self.id)
-            && let Ok((caller, grant)) = caller(&snapshot, found, self.circumstances, self.clock.timestamp())
-        {
-            self.caller = caller;
-            self.grant = grant;
-        }
-        self
-    }
-
-    /// Refuses a sensitive request of a session that has no recent proof. `account` is the one that the request is about.
-    /// A token needs no proof, because making it has needed one.
-    ///
-    /// # Errors
-    /// A [`proof::refusal`].
-    pub fn require_proof(
-        &self,
-        sensitivity: Sensitivity,
-        account: Option<&EmailAddress>,
-    ) -> Result<(), Problem> {
-        if !self.is_session || sensitivity == Sensitivity::Ordinary || self.proved_until().is_some() {
-            return Ok(());
-        }
-
-        let snapshot = self.directory.snapshot();
-        let target = account.and_then(|address| snapshot.account(&address.lookup_key()));
-        let is_own_account = self.caller.account.is_some_and(|(_, own)| Some(own) == target);
-        let login_counts = match sensitivity {
-            Sensitivity::Sensitive => true,
-            Sensitivity::CriticalForOwnAccount => !is_own_account,
-            // A session from `angarium web` has no other proof to give.
-            _ => self.caller.account.is_none(),
-        };
-
-        let login = snapshot
-            .access
-            .credentials
-            .get(&self.id)
-            .map(|found| found.record.created);
-        if login_counts
-            && login.is_some_and(|login| is_within(proof::LIFETIME, login, self.clock.timestamp()))
-        {
-            return Ok(());
-        }
-        Err(proof::refusal("a session alone is not enough for this"))
-    }
-
-    /// Until when the last proof of this session allows sensitive operations, if it still does.
-    #[must_use]
-    pub fn proved_until(&self) -> Option<Timestamp> {
-        let proved = self.circumstances.proved?;
-        is_within(proof::LIFETIME, proved, self.clock.timestamp()).then(|| proved + proof::LIFETIME)
-    }
-
-    /// The proofs that the user of this session can give; none for a token.
-    #[must_use]
-    pub fn proofs(&self, config: &Config) -> Vec<ProofKind> {
-        let snapshot = self.directory.snapshot();
-        match snapshot.access.credentials.get(&self.id) {
-            Some(session) if self.is_session => proof::kinds(&snapshot, config, session),
-            _ => Vec::new(),
-        }
     }
 
     /// Begins to watch this token or session, for a stream.
@@ -313,56 +238,6 @@ impl Credential {
             },
             Protocol::Web,
         )
-    }
-
-    /// Whether it is the session of a remembered device.
-    #[must_use]
-    pub fn is_remembered(&self) -> bool {
-        let snapshot = self.directory.snapshot();
-        let found = snapshot.access.credentials.get(&self.id);
-        found.is_some_and(|found| sessions::remembered_for(&snapshot, found).is_some())
-    }
-
-    /// The administrative role that a proof would bring back to this session.
-    #[must_use]
-    pub fn lapsed_role(&self) -> Option<RoleName> {
-        let snapshot = self.directory.snapshot();
-        let session = snapshot.access.credentials.get(&self.id)?;
-        let role = RoleName::of(&role_of(&snapshot, session.record.grant.account()?)?);
-
-        let could_have_role = self.is_session && self.circumstances.is_console && role != RoleName::Owner;
-        let has_lapsed = !keeps_role(&snapshot, session, self.circumstances, self.clock.timestamp());
-        (could_have_role && has_lapsed).then_some(role)
-    }
-
-    /// Notes that this session has used its administrative role, which then lasts another hour.
-    ///
-    /// # Errors
-    /// When the record cannot be encoded.
-    pub fn note_administration(&self, context: &AdminContext) -> Result<(), Problem> {
-        let snapshot = self.directory.snapshot();
-        let session = snapshot
-            .access
-            .credentials
-            .get(&self.id)
-            .filter(|_| !self.is_background);
-        let Some((session, details)) =
-            session.and_then(|session| Some((session, snapshot.session_details(session)?)))
-        else {
-            return Ok(());
-        };
-
-        let now = self.clock.timestamp();
-        if is_same_period(session.touch_role(now), now) {
-            return Ok(());
-        }
-        let administered = SessionDetails {
-            last_administered: Some(now),
-            ..details.clone()
-        };
-        let save = Save::new(&SESSION_DETAILS, session.tenant, &session.id, &administered)?;
-        save_in_background(context, save.replacing(Some(details))?);
-        Ok(())
     }
 
     /// Whether it is the session of a browser.
@@ -445,18 +320,6 @@ fn is_cut_off(directory: &Directory, snapshot: &DirectorySnapshot, credential: &
     })
 }
 
-fn keeps_role(
-    snapshot: &DirectorySnapshot,
-    session: &IndexedCredential,
-    circumstances: Circumstances,
-    now: Timestamp,
-) -> bool {
-    let mut proofs = [Some(session.record.created), circumstances.proved]
-        .into_iter()
-        .flatten();
-    proofs.any(|proved| sessions::keeps_role(snapshot, session, proved, now))
-}
-
 fn caller(
     snapshot: &DirectorySnapshot,
     credential: &IndexedCredential,
@@ -518,34 +381,4 @@ fn caller(
         peer: Some(peer),
     };
     Ok((caller, rights.grant))
-}
-
-/// The write is a compare and swap, so that it cannot bring back a credential that is deleted at the same time.
-fn note_use(context: &AdminContext, credential: &IndexedCredential, now: Timestamp) -> Result<(), Problem> {
-    if is_same_period(credential.touch(now), now) {
-        return Ok(());
-    }
-    let IndexedCredential {
-        id, tenant, record, ..
-    } = credential;
-    let used = StoredCredential {
-        last_used: Some(now),
-        ..record.clone()
-    };
-    let save = Save::new(&CREDENTIALS, *tenant, id, &used)?.replacing(Some(record))?;
-    save_in_background(context, save);
-    Ok(())
-}
-
-const fn is_same_period(one: Timestamp, other: Timestamp) -> bool {
-    one.as_secs() / USE_PERIOD == other.as_secs() / USE_PERIOD
-}
-
-fn save_in_background(context: &AdminContext, save: Save) {
-    let node = context.node.clone();
-    tokio::spawn(async move {
-        if let Err(why) = node.propose(Command::Save(save)).await {
-            tracing::debug!(target: "angarium::web", %why, "cannot save the last use of a token or session");
-        }
-    });
 }

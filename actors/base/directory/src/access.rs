@@ -11,6 +11,7 @@ use message::{
     time::Timestamp,
 };
 use operation_schema::Problem;
+use parking_lot::Mutex;
 use rpds::{HashTrieMapSync, HashTrieSetSync};
 use runtime::admin::AdminContext;
 use store::{
@@ -23,6 +24,7 @@ use store::{
     read::{self, ReadError},
     record::{
         access::{Grant, StoredCredential},
+        credential::RoleUse,
         recovery::Recovery,
     },
     view::View,
@@ -53,22 +55,20 @@ pub struct IndexedCredential {
     uses: Arc<Uses>,
 }
 
-/// When a credential was last used in this process, in milliseconds; 0 if it was not.
+/// The last uses of a credential in this process.
 #[derive(Default)]
 struct Uses {
+    /// In milliseconds; 0 if there was none.
     any: AtomicU64,
-    administrative: AtomicU64,
-}
-
-fn time_of(millis: &AtomicU64) -> Option<Timestamp> {
-    let millis = millis.load(Relaxed);
-    (millis > 0).then(|| Timestamp::from_millis(millis))
+    administrative: Mutex<Option<RoleUse>>,
 }
 
 impl IndexedCredential {
     /// When it was last used, here or on another node.
     pub fn last_used(&self) -> Option<Timestamp> {
-        time_of(&self.uses.any).max(self.record.last_used)
+        let millis = self.uses.any.load(Relaxed);
+        let here = (millis > 0).then(|| Timestamp::from_millis(millis));
+        here.max(self.record.last_used)
     }
 
     /// Notes a use in memory, and returns the time of the one before.
@@ -76,14 +76,14 @@ impl IndexedCredential {
         Timestamp::from_millis(self.uses.any.swap(now.as_millis(), Relaxed))
     }
 
-    /// When a session last used its administrative role in this process.
-    pub(crate) fn administered_here(&self) -> Option<Timestamp> {
-        time_of(&self.uses.administrative)
+    /// The last use of a session's administrative role in this process.
+    pub(crate) fn administered_here(&self) -> Option<RoleUse> {
+        *self.uses.administrative.lock()
     }
 
-    /// Notes in memory that a session uses its administrative role, and returns the time of the use before.
-    pub fn touch_role(&self, now: Timestamp) -> Timestamp {
-        Timestamp::from_millis(self.uses.administrative.swap(now.as_millis(), Relaxed))
+    /// Notes in memory that a session uses its administrative role, and returns the use before.
+    pub fn touch_role(&self, used: RoleUse) -> Option<RoleUse> {
+        self.uses.administrative.lock().replace(used)
     }
 
     /// Deletes it. It is refused when this returns.

@@ -77,7 +77,7 @@ impl Invocation {
             client.credential.require_proof(sensitivity, account.as_ref())?;
         }
         if caller.reach.level() > Level::Account {
-            client.credential.note_administration(&client.context)?;
+            client.credential.note_administration(&client.context);
         }
         self.input.check(&self.endpoint.fields)?;
 

@@ -90,7 +90,16 @@ pub struct SessionDetails {
     /// Whether the user has asked to stay logged in on this device.
     pub is_remembered: bool,
     /// The last request that used the account's administrative role; written at most every few minutes.
-    pub last_administered: Option<Timestamp>,
+    pub last_administered: Option<RoleUse>,
+}
+
+/// A request of a web session that has used an administrative role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoleUse {
+    /// When the request came.
+    pub at: Timestamp,
+    /// The time of the login or the proof that it came with. It keeps the role only for browsers that have this one, or a later one.
+    pub proved: Timestamp,
 }
 
 /// What a tenant has decided about the web sessions of its accounts.

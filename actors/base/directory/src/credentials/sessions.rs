@@ -72,10 +72,16 @@ pub fn keeps_role(
         return true;
     };
 
-    let mut uses = [Some(proved), *last_administered, session.administered_here()]
+    // Work after a later proof does not count: this request may come with a copy of the cookie from before that proof.
+    let role_uses = [*last_administered, session.administered_here()]
         .into_iter()
         .flatten();
-    is_within(ROLE_LIFETIME, proved, now) && uses.any(|used| is_within(ROLE_IDLE, used, now))
+    let mut times = role_uses
+        .filter(|used| used.proved <= proved)
+        .map(|used| used.at)
+        .chain([proved]);
+
+    is_within(ROLE_LIFETIME, proved, now) && times.any(|time| is_within(ROLE_IDLE, time, now))
 }
 
 /// Whether something has happened lately. A time far in the future, from a clock that was wrong, does not count.

@@ -1,0 +1,142 @@
+//! What only the credential of a web session has: a proof, a role that can lapse, and a device that may be remembered.
+
+use config::Config;
+use directory::{
+    DirectorySnapshot,
+    access::IndexedCredential,
+    credentials::{
+        roles::role_of,
+        sessions::{self, is_within},
+    },
+};
+use message::{EmailAddress, Timestamp};
+use operation_schema::Problem;
+use runtime::admin::{AdminContext, Sensitivity};
+use store::record::credential::RoleUse;
+
+use super::{Circumstances, Credential, CredentialSecret, caller, uses};
+use crate::{
+    grants::RoleName,
+    proof::{self, ProofKind},
+};
+
+impl Credential {
+    /// The same session with the cookie of a [proof], which may bring back its role. A cookie of another session is ignored.
+    #[must_use]
+    pub fn with_proof(mut self, cookie: &CredentialSecret) -> Self {
+        let snapshot = self.directory.snapshot();
+        self.circumstances.proved = proof::open(&snapshot, &self.id, cookie);
+
+        if let Some(found) = snapshot.access.credentials.get(&self.id)
+            && let Ok((caller, grant)) = caller(&snapshot, found, self.circumstances, self.clock.timestamp())
+        {
+            self.caller = caller;
+            self.grant = grant;
+        }
+        self
+    }
+
+    /// Refuses a sensitive request of a session that has no recent proof. `account` is the one that the request is about.
+    /// A token needs no proof, because making it has needed one.
+    ///
+    /// # Errors
+    /// A [`proof::refusal`].
+    pub fn require_proof(
+        &self,
+        sensitivity: Sensitivity,
+        account: Option<&EmailAddress>,
+    ) -> Result<(), Problem> {
+        if !self.is_session || sensitivity == Sensitivity::Ordinary || self.proved_until().is_some() {
+            return Ok(());
+        }
+
+        let snapshot = self.directory.snapshot();
+        let target = account.and_then(|address| snapshot.account(&address.lookup_key()));
+        let is_own_account = self.caller.account.is_some_and(|(_, own)| Some(own) == target);
+        let login_counts = match sensitivity {
+            Sensitivity::Sensitive => true,
+            Sensitivity::CriticalForOwnAccount => !is_own_account,
+            // A session from `angarium web` has no other proof to give.
+            _ => self.caller.account.is_none(),
+        };
+
+        let login = snapshot
+            .access
+            .credentials
+            .get(&self.id)
+            .map(|found| found.record.created);
+        if login_counts
+            && login.is_some_and(|login| is_within(proof::LIFETIME, login, self.clock.timestamp()))
+        {
+            return Ok(());
+        }
+        Err(proof::refusal("a session alone is not enough for this"))
+    }
+
+    /// Until when the last proof of this session allows sensitive operations, if it still does.
+    #[must_use]
+    pub fn proved_until(&self) -> Option<Timestamp> {
+        let proved = self.circumstances.proved?;
+        is_within(proof::LIFETIME, proved, self.clock.timestamp()).then(|| proved + proof::LIFETIME)
+    }
+
+    /// The proofs that the user of this session can give; none for a token.
+    #[must_use]
+    pub fn proofs(&self, config: &Config) -> Vec<ProofKind> {
+        let snapshot = self.directory.snapshot();
+        match snapshot.access.credentials.get(&self.id) {
+            Some(session) if self.is_session => proof::kinds(&snapshot, config, session),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether it is the session of a remembered device.
+    #[must_use]
+    pub fn is_remembered(&self) -> bool {
+        let snapshot = self.directory.snapshot();
+        let found = snapshot.access.credentials.get(&self.id);
+        found.is_some_and(|found| sessions::remembered_for(&snapshot, found).is_some())
+    }
+
+    /// The administrative role that a proof would bring back to this session.
+    #[must_use]
+    pub fn lapsed_role(&self) -> Option<RoleName> {
+        let snapshot = self.directory.snapshot();
+        let session = snapshot.access.credentials.get(&self.id)?;
+        let role = RoleName::of(&role_of(&snapshot, session.record.grant.account()?)?);
+
+        let could_have_role = self.is_session && self.circumstances.is_console && role != RoleName::Owner;
+        let has_lapsed = !keeps_role(&snapshot, session, self.circumstances, self.clock.timestamp());
+        (could_have_role && has_lapsed).then_some(role)
+    }
+
+    /// Notes that this session has used its administrative role, which then lasts another hour.
+    pub fn note_administration(&self, context: &AdminContext) {
+        let snapshot = self.directory.snapshot();
+        let Some(session) = snapshot.access.credentials.get(&self.id) else {
+            return;
+        };
+        if self.is_background || snapshot.session_details(session).is_none() {
+            return;
+        }
+
+        let used = RoleUse {
+            at: self.clock.timestamp(),
+            proved: self.circumstances.proved.unwrap_or(session.record.created),
+        };
+        uses::note_role_use(context, session, used);
+    }
+}
+
+/// Whether the login of a session, or the proof that has come with the request, still gives its role.
+pub(super) fn keeps_role(
+    snapshot: &DirectorySnapshot,
+    session: &IndexedCredential,
+    circumstances: Circumstances,
+    now: Timestamp,
+) -> bool {
+    let mut proofs = [Some(session.record.created), circumstances.proved]
+        .into_iter()
+        .flatten();
+    proofs.any(|proved| sessions::keeps_role(snapshot, session, proved, now))
+}
