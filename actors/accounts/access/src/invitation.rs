@@ -171,6 +171,25 @@ fn needs_known_maker(snapshot: &DirectorySnapshot, account: AccountId) -> bool {
     snapshot.access.roles.contains_key(&account) && snapshot.password_fingerprint(account).is_some()
 }
 
+/// Ends the invitation of an account that is about to get a role, unless its maker is recorded. Returns whether it has.
+pub(crate) async fn end_if_maker_is_unknown(
+    context: &AdminContext,
+    address: &EmailAddress,
+) -> Result<bool, Problem> {
+    let account = accounts::find(context, address).await?;
+    let mut set = profiles::edit(context, &account).await?;
+    let Some(invitation) = set.after.invitation.take() else {
+        return Ok(false);
+    };
+
+    let maker = provenance::read(context, account.tenant, &name_of_maker(account.id, &invitation)).await?;
+    if maker.is_some() || invitation.expires <= context.clock.timestamp() {
+        return Ok(false);
+    }
+    commit(context, profiles::command(set)).await?;
+    Ok(true)
+}
+
 /// Whether the maker of an invitation could still set the password of its account.
 ///
 /// # Errors

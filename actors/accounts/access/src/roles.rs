@@ -16,6 +16,7 @@ use store::{
 
 use crate::{
     grants::{GrantDetails, RoleName, grant},
+    invitation,
     rights::Principal,
 };
 
@@ -64,9 +65,18 @@ impl Operation for RoleSet {
                 .map(|domain| format!(" --domain {domain}")),
         );
         let at = context.clone();
+        let target = address.clone();
         let work = async move {
+            let mut notes = Vec::new();
+            if role != RoleName::Owner && invitation::end_if_maker_is_unknown(&at, &target).await? {
+                notes.push(format!(
+                    "its invitation has ended, because it is not known who made it; make another with `account invite {}`",
+                    quoted(&target.to_string())
+                ));
+            }
+
             commit(&at, Command::Save(save)).await?;
-            Ok(Notes::default())
+            Ok(Notes::from(notes))
         };
         let change = call.change(format!("give {} the role {}", address.shown(), role.word()));
         change.undone_by(undo).make(context, work).await

@@ -203,7 +203,7 @@ fn is_made_by(snapshot: &DirectorySnapshot, call: &Call, account: &FoundAccount)
 /// Ends all that the credentials of an account have opened or made, also those that others issue. Returns a note if it cannot.
 async fn begin_epoch(context: &AdminContext, account: &FoundAccount) -> Result<Option<String>, Problem> {
     if !provenance::can_be_recorded(context).await? {
-        let note = "a node is not upgraded, so the account's links and what it has made for others still work; run this again after the upgrade";
+        let note = "a node is not upgraded, so the account's public links, its access tokens, and the invitations and recovery addresses that it has made for others still work; end them by hand (`audit list`)";
         return Ok(Some(note.to_owned()));
     }
 
