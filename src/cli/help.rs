@@ -187,6 +187,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "secret" => "Show whether the secrets of the configuration can be read",
         "sender" => "Allow and deny senders for the server or a tenant",
         "session" => "List and end sessions of the web console",
+        "session policy" => "Manage how long the devices of a tenant stay logged in",
         "setting" => "Show and change the usual settings",
         "sieve" => "Manage Sieve scripts",
         "sieve global" => "Manage the Sieve scripts of the server",

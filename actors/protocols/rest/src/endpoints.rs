@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use operation_schema::{HttpRoute, Level, Problem, Scope, command::Field, protocol::MAX_TEXT};
 use percent_encoding::percent_decode_str;
-use runtime::admin::Registered;
+use runtime::admin::{Registered, Sensitivity};
 
 use super::paging::Paging;
 
@@ -165,6 +165,16 @@ impl Resource {
 }
 
 impl Target {
+    /// Whether a session may need a proof for it.
+    pub(crate) fn may_be_sensitive(&self) -> bool {
+        match self {
+            Self::Operation(endpoint) => {
+                endpoint.operation.sensitivity(&serde_json::Map::new()) != Sensitivity::Ordinary
+            }
+            Self::Command | Self::Undo(_) => true,
+        }
+    }
+
     fn method(&self) -> &'static str {
         match self {
             Self::Operation(endpoint) => endpoint.route.method,

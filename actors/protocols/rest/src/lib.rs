@@ -31,7 +31,10 @@ use hyper::{
     header::{ALLOW, CONTENT_TYPE, ETAG},
 };
 use operation_schema::{Problem, ProblemKind, protocol::MAX_REQUEST};
-use runtime::{admin::AdminContext, keyed_semaphore::KeyedSemaphore};
+use runtime::{
+    admin::{AdminContext, Sensitivity},
+    keyed_semaphore::KeyedSemaphore,
+};
 use store::read::directory::find_tenant;
 
 use self::{
@@ -174,6 +177,13 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
     }
     let body = request.read(limit).await?;
     let key = IdempotencyKey::of(&client.credential, &request, &body)?;
+    // The stored answer may have a new token, and is repeated without running the operation.
+    if key.is_some()
+        && target.may_be_sensitive()
+        && let Err(refusal) = client.credential.require_proof(Sensitivity::Sensitive, None)
+    {
+        return login::ask_for_proof(site, &client.credential, refusal);
+    }
 
     // In a task, so that a change is finished and its response remembered when the client goes away.
     let change = tokio::spawn(async move {
