@@ -127,7 +127,9 @@ impl Writer<'_> {
             step.commands.splice(..0, renaming.await?);
         }
 
-        if !matches!(step.password, GivenPassword::None) {
+        if !matches!(step.password, GivenPassword::None)
+            && !step.password.is_current(self.context, account).await?
+        {
             let (password, _) = mem::take(&mut step.password).stored(self.context).await?;
             step.commands.push(Command::SetPassword(SetPassword {
                 tenant,
@@ -182,8 +184,11 @@ impl Writer<'_> {
         if steps.is_empty() {
             return Ok(());
         }
-        let commands = steps.iter().flat_map(|step| step.commands.iter().cloned());
-        commit(self.context, Command::Batch(Batch(commands.collect()))).await?;
+        // There are none if a provider has only sent the current password again.
+        let commands = Vec::from_iter(steps.iter().flat_map(|step| step.commands.iter().cloned()));
+        if !commands.is_empty() {
+            commit(self.context, Command::Batch(Batch(commands))).await?;
+        }
 
         for step in steps {
             self.report.count(step.effect, &step.what);

@@ -83,6 +83,30 @@ impl NewPassword {
 }
 
 impl GivenPassword {
+    /// Whether an account has this password already. Setting it again would end its connections and log its devices out.
+    ///
+    /// # Errors
+    /// When the directory is not loaded.
+    pub async fn is_current(&self, context: &AdminContext, account: AccountId) -> Result<bool, Problem> {
+        let snapshot = crate::current_snapshot(context).await?;
+        let Some(current) = snapshot
+            .credentials(account)
+            .and_then(|known| known.password.clone())
+        else {
+            return Ok(false);
+        };
+
+        match self {
+            // An imported hash is better replaced.
+            Self::Clear(password) if !current.is_imported() => {
+                let prepared = auth::saslprep::for_hash(password.clone());
+                Ok(tokio::task::spawn_blocking(move || current.verify(&prepared)).await?)
+            }
+            Self::Imported(hash) => Ok(hash.to_phc() == current.to_phc()),
+            Self::Clear(_) | Self::None => Ok(false),
+        }
+    }
+
     /// A password as its owner would type it.
     ///
     /// # Errors
