@@ -323,8 +323,10 @@ impl IoTask {
                 TLS_HANDSHAKES_MADE.count(1);
                 TLS_HANDSHAKES_TIME.took(started.elapsed());
                 self.note(&format!("TLS: {} {}", handshake.version, handshake.cipher));
-                self.state
-                    .set_tls(handshake, self.stream.client_certificate_expires());
+                self.state.set_tls(handshake);
+                if let Some(expires) = self.stream.client_certificate_expires() {
+                    self.state.certificate_expires.get_or_init(|| expires);
+                }
                 Ok(())
             }
             Err(why) => {

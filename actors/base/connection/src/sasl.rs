@@ -399,8 +399,8 @@ impl Sasl {
         }
         let why = match accounts.as_slice() {
             [(account, name)] => {
-                let expires = self.connection.certificate_expires().unwrap_or(Timestamp::EPOCH);
-                let source = CredentialSource::Certificate(expires);
+                let expires = self.connection.certificate_expires.get().copied();
+                let source = CredentialSource::Certificate(expires.unwrap_or(Timestamp::EPOCH));
                 let credential = self.logins.directory.snapshot().credential_of(*account, source);
                 return self.accept(credential, name, mechanism, None);
             }

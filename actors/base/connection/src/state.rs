@@ -31,7 +31,9 @@ pub struct ConnectionState {
     pub id: ConnectionId,
     /// The address of the client.
     pub peer: SocketAddr,
-    tls: OnceLock<Box<Tls>>,
+    tls: OnceLock<Box<Handshake>>,
+    /// The end of the validity of the client's certificate, if it has one.
+    pub(crate) certificate_expires: OnceLock<Timestamp>,
     turns: Mutex<Turns>,
     /// Here, because a login outlasts a crash of the session.
     login: Mutex<Option<AccountPermit>>,
@@ -41,12 +43,6 @@ pub struct ConnectionState {
     close_calls: AtomicU32,
     drain: Notify,
     wake: Notify,
-}
-
-struct Tls {
-    handshake: Handshake,
-    /// The end of the validity of the client's certificate, if it has one.
-    certificate_expires: Option<Timestamp>,
 }
 
 #[derive(Default)]
@@ -66,6 +62,7 @@ impl ConnectionState {
             peer,
             id,
             tls: OnceLock::new(),
+            certificate_expires: OnceLock::new(),
             turns: Mutex::default(),
             login: Mutex::default(),
             credential: Mutex::default(),
@@ -91,7 +88,7 @@ impl ConnectionState {
     /// The TLS handshake, if the connection uses TLS.
     #[must_use]
     pub fn tls(&self) -> Option<&Handshake> {
-        self.tls.get().map(|tls| &tls.handshake)
+        self.tls.get().map(Box::as_ref)
     }
 
     /// Whether the connection has TLS and a client certificate.
@@ -173,17 +170,8 @@ impl ConnectionState {
         self.credential.lock()
     }
 
-    pub(crate) fn set_tls(&self, handshake: Handshake, certificate_expires: Option<Timestamp>) {
-        self.tls.get_or_init(|| {
-            Box::new(Tls {
-                handshake,
-                certificate_expires,
-            })
-        });
-    }
-
-    pub(crate) fn certificate_expires(&self) -> Option<Timestamp> {
-        self.tls.get()?.certificate_expires
+    pub(crate) fn set_tls(&self, tls: Handshake) {
+        self.tls.get_or_init(|| Box::new(tls));
     }
 
     pub(crate) fn is_ready(&self, input: &[u8]) -> bool {

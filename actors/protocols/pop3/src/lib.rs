@@ -27,9 +27,6 @@ use supervision::{ActorError, Inspection};
 
 use self::retrieve::Retrieval;
 
-/// The reason for closing the session of an account that was suspended.
-const LOGIN_ENDED: &str = "your log-in has ended";
-
 /// The settings of the sessions of a listener.
 #[must_use]
 pub fn settings(config: &Config, listener: &Listener, security: &Security) -> SessionSettings<Pop3Settings> {
@@ -146,7 +143,7 @@ impl Session for Pop3Session {
         match input {
             Input::Continue if self.has_lost_login() => return Ok(Turn::hang_up(now)),
             Input::Bytes(_) | Input::Wake if self.has_lost_login() => {
-                self.state.server.shut_down(LOGIN_ENDED)
+                self.state.server.shut_down(self.reason_to_end())
             }
             Input::Start | Input::Drain | Input::Wake | Input::Gone => {}
             Input::Bytes(bytes) => consumed = self.state.server.receive(&bytes, now),
@@ -158,14 +155,8 @@ impl Session for Pop3Session {
             self.answer(event).await?;
         }
         self.count_offences(before);
-        let has_lost_login = self.has_lost_login();
-        let server = &mut self.state.server;
-        if self.connection.is_draining() && !server.has_more() {
-            server.shut_down(match (self.state.lease.is_revoked(), has_lost_login) {
-                (true, _) => "the mailbox is gone",
-                (false, true) => LOGIN_ENDED,
-                (false, false) => "shutting down",
-            });
+        if self.connection.is_draining() && !self.state.server.has_more() {
+            self.state.server.shut_down(self.reason_to_end());
         }
         if self.state.server.has_ended() {
             self.release();
@@ -218,6 +209,24 @@ impl Pop3Session {
         let (limits, peer) = (&self.parts.logins.limits, self.connection.peer.ip());
         limits.offences(peer, Offence::UnknownCommand, unknown);
         limits.offences(peer, Offence::ErrorReply, errors);
+    }
+
+    /// What the client is told when the server ends its session.
+    fn reason_to_end(&self) -> &'static str {
+        // The directory may know of a deleted account before the mailbox's actor does.
+        let directory = self.parts.logins.directory.snapshot();
+        let is_deleted = self
+            .state
+            .opened
+            .is_some_and(|opened| directory.tenant(opened.account).is_none());
+
+        if is_deleted || self.state.lease.is_revoked() {
+            "the mailbox is gone"
+        } else if self.has_lost_login() {
+            "your log-in has ended"
+        } else {
+            "shutting down"
+        }
     }
 
     fn has_lost_login(&self) -> bool {

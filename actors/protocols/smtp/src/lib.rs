@@ -44,7 +44,7 @@ use connection::{
     trace::TracedProtocol,
 };
 use directory::{DirectorySnapshot, Routes};
-use message::{DomainName, HeaderLimits, MessageId, TenantId};
+use message::{DomainName, HeaderLimits, MessageId, TenantId, Tick};
 use refusals::Refusals;
 use runtime::node::Node;
 use sender_checks::{ClientChecks, Screener};
@@ -162,6 +162,8 @@ pub struct SmtpSession {
     sasl: Sasl,
     body: Option<body::Body>,
     attempt: log::Attempt,
+    /// When the session has noticed that its credential ended in the middle of a message.
+    lost_login_at: Option<Tick>,
     /// In a session without a connection: the credential of the client that has asked for the message.
     direct_credential: Option<Box<directory::credentials::CredentialRef>>,
 }
@@ -210,6 +212,7 @@ impl Session for SmtpSession {
             sasl,
             direct_credential: None,
             body: None,
+            lost_login_at: None,
             attempt: log::Attempt::default(),
         }
     }
@@ -217,6 +220,14 @@ impl Session for SmtpSession {
     async fn turn(&mut self, ctx: &SessionContext, input: Input) -> Result<Turn, ActorError> {
         let now = self.parts.node.clock.tick();
         let before = self.state.server.counters();
+        if matches!(input, Input::Wake) && self.has_outstayed_login(now) {
+            let output = table::LOGIN_ENDED.wire().into();
+            return Ok(Turn {
+                output,
+                ..Turn::hang_up(now + login::MESSAGE_GRACE)
+            });
+        }
+
         let mut consumed = 0;
         self.look_up_relay().await;
         self.assume_relay_login();

@@ -1,13 +1,16 @@
 //! The log-ins of an SMTP session, and the addresses from which a client may send.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use auth::{Login, LoginName};
 use directory::{DirectorySnapshot, LocalUsers, SenderRight};
-use message::{Domain, TenantId, address::ReversePath};
+use message::{Domain, TenantId, Tick, address::ReversePath};
 use smtp::{Xclient, reply::table};
 
 use super::{Parts, SmtpSession};
+
+/// How long a client whose credential has ended may take to finish its message, and hear that it is refused.
+pub(super) const MESSAGE_GRACE: Duration = Duration::from_secs(4);
 
 impl Parts {
     /// The rules for users of this machine.
@@ -81,6 +84,15 @@ impl SmtpSession {
         self.login().is_some_and(|login| {
             logins.has_ended(&self.connection) || logins.directory.is_suspended(login.account)
         })
+    }
+
+    /// Whether the client is still in a message, although its credential ended [a while](MESSAGE_GRACE) ago. The directory wakes
+    /// such a session every few seconds.
+    pub(super) fn has_outstayed_login(&mut self, now: Tick) -> bool {
+        if self.state.server.is_between_commands() || !self.has_lost_login() {
+            return false;
+        }
+        now.since(*self.lost_login_at.get_or_insert(now)) >= MESSAGE_GRACE
     }
 
     /// Whether the client may send from this address: its own, one of its identities, or the null reverse-path. Clients that

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use auth::sasl::{Bindings, Mechanism, ScramClient};
 use directory::{
     DirectorySnapshot,
