@@ -5,6 +5,7 @@
 //! text is kept of the replies to a message with such a link, and its connection carries no further mail. Any other reply loses its
 //! text if it [quotes a link](quotes_link) in a form that can be recognised.
 
+use directory::lists::LINK_PREFIX;
 use message::{MessageId, ReversePath, TenantId};
 use smtp::client::{ClientError, ClientEvent, DeliveryFailure, ServerReply};
 use store::{
@@ -47,14 +48,22 @@ pub(crate) fn has_secret_link(view: &View, tenant: TenantId, id: MessageId, mess
     arrival.protocol == LINK_PROTOCOL || arrival.verdicts.iter().any(|verdict| verdict == MODERATOR_LINK)
 }
 
-/// Whether a text has a link that opens an account.
+/// Whether a text has a link that opens an account, or that decides on the post of a list.
 pub(crate) fn quotes_link(text: &str) -> bool {
-    if !text.contains(['#', '%']) {
+    if !text.contains(['#', '%', '/']) {
         return false;
     }
 
     let text = text.to_ascii_lowercase();
-    LINK_MARKS.iter().any(|mark| text.contains(mark))
+    LINK_MARKS.iter().any(|mark| text.contains(mark)) || quotes_moderator_link(&text)
+}
+
+/// A moderator may forward the notice with such a link, and that copy is not marked. Its path is `/list/ADDRESS/TOKEN/MESSAGE`.
+fn quotes_moderator_link(text: &str) -> bool {
+    text.split(LINK_PREFIX).skip(1).any(|rest| {
+        let path = Vec::from_iter(rest.split_whitespace().next().unwrap_or_default().split('/'));
+        matches!(path[..], [list, _token, _message, ..] if list.contains('@') || list.contains("%40"))
+    })
 }
 
 /// Removes the text of those replies in an event that may quote a link: of all, if the session `has_secret_link`.
@@ -89,4 +98,29 @@ pub(crate) fn without_text(reply: &ServerReply) -> ServerReply {
     words.extend(known_words(reply));
     words.push(NOT_SHOWN);
     reply.with_text(&words.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::quotes_link;
+
+    #[test]
+    fn the_link_of_a_moderator_is_secret_and_other_links_are_not() {
+        for (text, is_secret) in [
+            (
+                "spam url https://mail.example.org/list/team@example.org/0a1b/2c3d here",
+                true,
+            ),
+            (
+                "spam url https://mail.example.org/list/team@example.org/0a1b and a/b",
+                false,
+            ),
+            (
+                "listed, see https://blocklist.example/list/ip/192.0.2.1/details",
+                false,
+            ),
+        ] {
+            assert_eq!(quotes_link(text), is_secret, "{text}");
+        }
+    }
 }
