@@ -4,6 +4,7 @@
 mod administration;
 mod adopted;
 mod conversations;
+mod credentials;
 mod encryption;
 mod enforced;
 mod keys;

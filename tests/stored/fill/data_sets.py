@@ -7,6 +7,7 @@ import random
 import secrets
 import shutil
 import signal
+import smtplib
 import socket
 import subprocess
 import tempfile
@@ -21,7 +22,7 @@ import users
 from providers import make_certificate
 from reports import tls_report
 from server import PASSWORD, until
-from writer import ALICE, BOB, Writer, letter
+from writer import ALICE, BOB, FRIEND, Writer, letter
 
 # The counts for TLS and DMARC reports are saved five minutes after a start, and no command shows them.
 REPORT_SECONDS = 5 * 60 + 15
@@ -370,6 +371,66 @@ def passkeys(writer: Writer) -> None:
     basics.accounts(writer)
     writer.start(*NETWORK)
     administration.passkey(writer)
+
+    writer.note_inboxes(ALICE)
+    writer.back_up()
+    writer.stop()
+
+
+def invite(writer: Writer, maker: dict[str, str], address: str) -> str:
+    """Returns the code of a new invitation."""
+    answer = writer.json("POST", f"/api/v1/accounts/{address}/invitation", maker, {"valid": "90d"})
+    return answer["link"].split("=")[1]
+
+
+def invited(writer: Writer) -> None:
+    """Alice is the help desk, and has a session. She has invited Bob, who has since become an operator, and Carol, who has no password."""
+    basics.accounts(writer)
+    writer.start(*NETWORK)
+    writer.run_all(f"""
+        account add carol@example.org --no-password
+        role set {ALICE} help-desk
+    """)
+
+    session = administration.log_in(writer, ALICE)
+    writer.facts["cookie"] = session["cookie"]
+    writer.facts["invitations"] = {"bob": invite(writer, session, BOB), "carol": invite(writer, session, "carol@example.org")}
+    writer.run(f"role set {BOB} operator")
+
+    writer.note_inboxes(ALICE)
+    writer.back_up()
+    writer.stop()
+
+
+def credentials(writer: Writer) -> None:
+    """Alice is an administrator who was secured once, and has a remembered device. Each kind of credential has left something."""
+    basics.accounts(writer)
+    writer.start(*NETWORK)
+    writer.run_all(f"""
+        account add carol@example.org
+        account add dave@example.org
+        account invite erin@example.org
+        role set {ALICE} tenant-admin
+        account secure {ALICE}
+        account password {ALICE}
+        session policy set 30
+    """)
+
+    headers, _ = writer.http("POST", "/api/v1/session", {}, {"address": ALICE, "password": PASSWORD, "remember": True})
+    session = {"cookie": headers["set-cookie"].split(";")[0]}
+    token = {"authorization": "Bearer " + writer.json("POST", "/api/v1/tokens", session, {"name": "script"})["token"]}
+    writer.facts["cookie"] = session["cookie"]
+    writer.facts["invitations"] = {
+        "carol": invite(writer, session, "carol@example.org"),
+        "dave": invite(writer, token, "dave@example.org"),
+    }
+
+    app_password = writer.run(f"account app-password add {ALICE} scheduler")["app_password"]
+    for subject, password in [("With the password", PASSWORD), ("With the app password", app_password)]:
+        with smtplib.SMTP("127.0.0.1", writer.ports["submission"], "client.example.org") as client:
+            client.starttls()
+            client.login(ALICE, password)
+            client.sendmail(ALICE, FRIEND, letter(subject, ALICE, FRIEND), ["HOLDFOR=3600"])
 
     writer.note_inboxes(ALICE)
     writer.back_up()

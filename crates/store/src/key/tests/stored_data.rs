@@ -13,8 +13,8 @@ use serde::{
 use crate::{
     backup::restore,
     key::{
-        Key, KeyPart, KeyRange, Keyspace, Table, TableId, access, all_tables, blob, collection, directory,
-        filter, once, outbound, outbox, spool, tenant, trail, webhook,
+        Key, KeyPart, KeyRange, Keyspace, Table, TableId, access, all_tables, blob, collection, credential,
+        directory, filter, once, outbound, outbox, spool, tenant, trail, webhook,
     },
     open::format::{FORMAT, FORMAT_4},
     options::Options,
@@ -129,6 +129,7 @@ fn every_variant_has_stored_data() {
         missing_variants(records(&access::ROLES).chain(records(&access::CREDENTIALS).map(|it| it.grant))),
         missing_variants(records(&collection::COLLECTIONS).map(|it| it.kind)),
         missing_variants(records(&collection::ITEMS).map(|it| it.content)),
+        missing_variants(records(&credential::PROVENANCES).map(|it| it.credential.source)),
         missing_variants(records(&directory::ACCOUNTS).flat_map(|it| it.identities)),
         missing_variants(records(&directory::ADDRESSES).map(|it| it.owner)),
         missing_variants(records(&directory::BANS).map(|it| it.origin)),
@@ -147,6 +148,9 @@ fn every_variant_has_stored_data() {
     let not_stored = [
         // Only a login at an OpenID provider writes it, and the script has none. It has no fields.
         "CredentialKind::ProviderUser",
+        // The script has neither an authority for client certificates nor an OpenID provider.
+        "CredentialSource::Certificate",
+        "CredentialSource::External",
         // A server that continued this job would write to the stored path, outside of the test's directory.
         "MaintenanceTask::Backup",
         // In a small store it ends at once.
