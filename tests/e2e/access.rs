@@ -2,11 +2,15 @@
 
 mod factor_rule;
 mod image_proxy;
+pub(crate) mod makers;
 mod oidc;
 pub(crate) mod passkeys;
 mod permissions;
+mod proof;
 mod recovery;
+mod remembered;
 mod roles;
+mod sensitivity;
 mod sessions;
 mod signature;
 mod slots;

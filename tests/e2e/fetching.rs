@@ -190,7 +190,7 @@ async fn a_tier_limits_sources_and_a_deleted_tenant_stops_them() -> Result<()> {
     .await?;
     node.add_acme("--tier enterprise").await?;
     let owner = node
-        .api("owner --account carol@acme.example --scope mail:write --expires 1d")
+        .api("owner --account carol@acme.example --scope mail:read --scope mail:write --scope mail:send --expires 1d")
         .await?;
     let sources = "/api/v1/accounts/carol@acme.example/connected-accounts";
 

@@ -234,3 +234,40 @@ async fn the_provider_stands_in_for_a_required_second_factor() -> Result<()> {
     assert_eq!(status(&alice).await?, 401);
     setup.node.stop().await
 }
+
+#[tokio::test]
+async fn a_new_login_of_the_same_user_at_the_provider_is_a_proof() -> Result<()> {
+    let setup = Setup::start().await?;
+    let (web, path) = setup.authorize("email", json!("desk@elsewhere.test"), 1).await?;
+    let session = web.get(&path).await?.cookie().context("no cookie")?.to_owned();
+    let page = web.header("sec-fetch-site", "same-origin").cookie(&session);
+    setup.node.advance_clock(proof::STALE);
+    let refusal = page.post(TOKENS, json!({"name": "x"})).await?.expect(403)?;
+    assert_eq!(refusal["proofs"], json!(["provider"]));
+
+    for (claim, value, outcome) in [
+        ("sub", json!("8"), "failed"),
+        ("auth_time", json!(1), "failed"),
+        ("sub", json!("7"), "done"),
+    ] {
+        let (web, path) = setup.authorize_with("?proof=true", claim, value, 1).await?;
+        let asked = setup.pending.lock().unwrap().as_ref().unwrap().0.clone();
+        assert_eq!(
+            (asked["prompt"].as_str(), asked["max_age"].as_str()),
+            ("login", "0")
+        );
+
+        let response = web.with_another_cookie(&session).get(&path).await?;
+        assert_eq!(
+            response.header("location").unwrap(),
+            format!("/account?proof={outcome}")
+        );
+        let proved = page.with_another_cookie(response.cookie().unwrap_or("none=none"));
+        let expected = if outcome == "done" { 201 } else { 403 };
+        proved
+            .post(TOKENS, json!({"name": "x"}))
+            .await?
+            .expect(expected)?;
+    }
+    setup.node.stop().await
+}

@@ -3,6 +3,8 @@
 mod address;
 mod form;
 mod link;
+mod quoted;
+mod setter;
 
 use std::time::Duration;
 

@@ -118,10 +118,13 @@ async fn a_session_ends_on_request_by_suspension_and_with_a_new_password() -> Re
 }
 
 #[tokio::test]
-async fn idle_sessions_end_those_of_administrators_sooner() -> Result<()> {
+async fn a_session_ends_after_twelve_idle_hours_and_one_without_an_account_after_one() -> Result<()> {
     let node = Node::new(&[]).await?;
     node.run(&format!("role set {ALICE} help-desk")).await?;
-    let (alice, bob) = (browser(&node, ALICE).await?, browser(&node, BOB).await?);
+    let alice = browser(&node, ALICE).await?;
+    let by_link = node.web()?.get(&link(&node).await?).await?;
+    let operator = node.web()?.cookie(by_link.cookie().unwrap());
+
     for (minutes, expected) in [
         (50, (200, 200)),
         (50, (200, 200)),
@@ -131,7 +134,7 @@ async fn idle_sessions_end_those_of_administrators_sooner() -> Result<()> {
     ] {
         node.advance_clock(Duration::from_mins(minutes));
         assert_eq!(
-            (status(&alice).await?, status(&bob).await?),
+            (status(&operator).await?, status(&alice).await?),
             expected,
             "{minutes}"
         );

@@ -69,6 +69,15 @@ impl Http {
         self.header("cookie", cookie)
     }
 
+    /// The same client, which sends this cookie besides those that it has.
+    #[must_use]
+    pub fn with_another_cookie(&self, cookie: &str) -> Self {
+        match self.headers.iter().find(|(name, _)| name == "cookie") {
+            Some((_, others)) => self.cookie(&format!("{others}; {cookie}")),
+            None => self.cookie(cookie),
+        }
+    }
+
     /// The same with TLS.
     #[must_use]
     pub fn tls(&self, trust: &Trust) -> Self {
