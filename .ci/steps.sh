@@ -71,7 +71,7 @@ secrets          release  -        secrets from Vault and from an imitation of A
 monitoring       release  -        alerts, also at Prometheus, and traces at a collector
 documentation    release  -        cargo doc
 rust-api         release  -        the public Rust items of 1.0.0 are kept, and the check finds planted breaks
-rust-api-latest  release  -        those of the latest release are kept
+rust-api-latest  release  -        those of each later release are kept
 release          release  -        cargo build --release, and the first steps of the README with that program
 dist-libraries   release  -        the first half of the dist build
 dist             release  -        its second half, and the first steps with that program
@@ -83,7 +83,7 @@ cargo-install    release  -        cargo install of the last commit, and the fir
 '
 
 # The commits from which an upgrade is tested, the oldest first.
-RELEASES=(89d9491d 84412482)
+RELEASES=(89d9491d 84412482 a9b79e85)
 
 # Runs these scripts of tests/ against the server; a name may be followed by arguments. Each starts a server of its own, so all run
 # at the same time.
@@ -544,7 +544,7 @@ step_console() {
 }
 
 step_console_all() {
-    need_debian openssl:openssl gpg:gpg gpg-agent:gpg-agent
+    need_debian openssl:openssl gpg:gpg gpg-agent:gpg-agent libfaketime
     need_chromium
     stories all.mjs
 }
@@ -635,7 +635,9 @@ step_rust_api() {
 
 step_rust_api_latest() {
     need_debian python3:python3 rsync:rsync
-    .ci/rust-api/check.py 84412482 "$CACHE/rust-api"
+    for commit in "${RELEASES[@]:1}"; do
+        .ci/rust-api/check.py "$commit" "$CACHE/rust-api"
+    done
 }
 
 step_api() {
