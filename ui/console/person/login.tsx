@@ -15,16 +15,23 @@ type Listed = Row<'account_list'>;
 
 const isPast = (time: string): boolean => Date.parse(time) <= Date.now();
 
-export function stateOf({ suspended, invited, invitation_expires: expires }: Listed): ComponentChildren {
+export function stateOf({
+  suspended,
+  invited,
+  invitation_expires: expires,
+  invitation_void: isVoid,
+}: Listed): ComponentChildren {
   if (suspended) return badge('Suspended', 'warning');
   if (!invited) return 'Active';
+  if (isVoid) return badge('Link void', 'warning');
   return expires && isPast(expires) ? badge('Link expired', 'warning') : 'Invited';
 }
 
 export const secondFactorOf = (account: Listed): string => (account.second_factor ? 'On' : 'Off');
 
-function invitationOf({ invitation_expires: expires }: Account): string | null {
+function invitationOf({ invitation_expires: expires, invitation_void: isVoid }: Account): string | null {
   if (!expires) return null;
+  if (isVoid) return 'Does not work: whoever made it has lost the right to. Invite them again.';
   return isPast(expires) ? `Expired unused on ${dateTime(expires)}` : `Not used yet; works until ${dateTime(expires)}`;
 }
 

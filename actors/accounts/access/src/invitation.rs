@@ -2,17 +2,17 @@
 //!
 //! The code is in the fragment of the link, so that no proxy logs it, and a mail scanner that follows the link does not use it up.
 //!
-//! A link is worth as much as the password, so it works only while its maker could set that password: see [`Purpose::Takeover`].
+//! A link is worth as much as the password, so it works only while its maker could set that password: see [`end_by_maker`].
 
 use std::time::Duration;
 
 use directory::{
-    DirectorySnapshot,
     accounts::{self, FoundAccount},
     commit,
     credentials::{
-        CredentialRef, Ended, Fingerprint, Purpose,
-        provenance::{self, provenance_name},
+        CredentialRef, Ended,
+        invitations::{end_by_maker, name_of_maker, needs_known_maker},
+        provenance,
     },
     current_snapshot, discovery,
     new_password::chosen_by_owner,
@@ -160,17 +160,6 @@ pub async fn commit_invitation(
     Ok(link)
 }
 
-/// The name of the record that says who has made an invitation.
-#[must_use]
-pub fn name_of_maker(account: AccountId, invitation: &Invitation) -> String {
-    provenance_name(account, "invitation", Fingerprint::of(&invitation.hash))
-}
-
-/// An invitation without a known maker may be that of a help desk, from before its target became an administrator.
-fn needs_known_maker(snapshot: &DirectorySnapshot, account: AccountId) -> bool {
-    snapshot.access.roles.contains_key(&account) && snapshot.password_fingerprint(account).is_some()
-}
-
 /// Ends the invitation of an account that is about to get a role, unless its maker is recorded. Returns whether it has.
 pub(crate) async fn end_if_maker_is_unknown(
     context: &AdminContext,
@@ -200,16 +189,16 @@ async fn is_backed_by_maker(
     invitation: &Invitation,
     now: Timestamp,
 ) -> Result<bool, Problem> {
-    let maker = provenance::read(context, account.tenant, &name_of_maker(account.id, invitation)).await?;
     let snapshot = current_snapshot(context).await?;
-    let Some(maker) = maker else {
-        return Ok(!needs_known_maker(&snapshot, account.id));
-    };
+    let owner = (account.tenant, account.id);
+    let invitation = invitation.clone();
+    let ended =
+        context.try_read(move |store| end_by_maker(&store.snapshot(), &snapshot, owner, &invitation, now));
 
-    match snapshot.check_credential(&maker, Purpose::Takeover(account.id), now) {
-        Ok(()) => Ok(true),
-        Err(Ended::NotLoaded) => Err(directory::still_loading()),
-        Err(reason) => {
+    match ended.await? {
+        None => Ok(true),
+        Some(Ended::NotLoaded) => Err(directory::still_loading()),
+        Some(reason) => {
             tracing::warn!(target: "angarium::security", account = %account.record.address, %reason, "an invitation was refused because of its maker");
             Ok(false)
         }

@@ -34,7 +34,7 @@ use store::{
 use super::{
     argument, commit, current_snapshot, deleted, dkim_keys, find_domain, has_format_level,
     listing::{AddressSource, Listing},
-    login_state::{LoginState, is_shell_reader},
+    login_state::{LoginState, Viewer, is_shell_reader},
     new_password::NewPassword,
     profiles::{self, FullName},
     require_format_level,
@@ -496,6 +496,7 @@ impl Operation for AccountList {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let caller = call.caller.clone();
+        let viewer = Viewer::new(context, &caller);
         let source = AddressSource::new(context, &[AddressKind::Account]).await;
         let read = move |store: &Store| {
             let view = store.snapshot();
@@ -520,7 +521,7 @@ impl Operation for AccountList {
                         _ => return Ok(None),
                     };
                     Ok(Some(AccountRow {
-                        login: LoginState::read(&view, &caller, (tenant, id), &account, &profile)?,
+                        login: LoginState::read(&view, &viewer, (tenant, id), &account, &profile)?,
                         address: account.address.shown().to_string(),
                         messages: state.usage.messages,
                         size: Octets(state.usage.octets),
@@ -600,7 +601,7 @@ impl Operation for AccountShow {
     type Answer = AccountDetails;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<AccountDetails, Problem> {
-        let caller = call.caller.clone();
+        let viewer = Viewer::new(context, &call.caller);
         let read = move |store: &Store| {
             let (found, view) = (find_in(store, &self.address)?, store.snapshot());
             let name = directory::tenant(&view, found.tenant)?.map(|tenant| tenant.name);
@@ -608,7 +609,7 @@ impl Operation for AccountShow {
             let scripts = script::script_list(&view, found.tenant, found.id)?;
             let rules = script::mail_rules(&view, found.tenant, found.id)?;
             let profile = people::profile(&view, found.tenant, found.id)?;
-            let login = LoginState::read(&view, &caller, (found.tenant, found.id), &found.record, &profile)?;
+            let login = LoginState::read(&view, &viewer, (found.tenant, found.id), &found.record, &profile)?;
             Ok::<_, Problem>((found, name, mailboxes, scripts, rules, profile, login))
         };
         let (found, name, mailboxes, scripts, rules, profile, login) = context.read(read).await?;

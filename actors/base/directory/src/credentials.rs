@@ -16,6 +16,7 @@
 
 pub mod connections;
 pub mod factor_rule;
+pub mod invitations;
 pub mod long_requests;
 pub mod made;
 pub mod provenance;

@@ -1,8 +1,10 @@
 //! How a person gets into an account, for `account list` and `account show`.
 
-use message::{AccountId, TenantId};
+use std::sync::Arc;
+
+use message::{AccountId, TenantId, Timestamp};
 use operation_schema::{Role, Time};
-use runtime::admin::Caller;
+use runtime::admin::{AdminContext, Caller};
 use schemars::JsonSchema;
 use serde::Serialize;
 use store::{
@@ -12,6 +14,29 @@ use store::{
     record::{directory::Account, people::Profile},
     view::View,
 };
+
+use crate::{
+    Directory, DirectorySnapshot,
+    credentials::{Ended, invitations::end_by_maker},
+};
+
+/// Who asks for the state of accounts, and when.
+pub(crate) struct Viewer {
+    caller: Caller,
+    /// A server that does not run has none, and accepts no invitations.
+    directory: Option<Arc<DirectorySnapshot>>,
+    now: Timestamp,
+}
+
+impl Viewer {
+    pub(crate) fn new(context: &AdminContext, caller: &Caller) -> Self {
+        Self {
+            caller: caller.clone(),
+            directory: context.service::<Directory>().ok().map(Directory::snapshot),
+            now: context.clock.timestamp(),
+        }
+    }
+}
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct LoginState {
@@ -24,13 +49,15 @@ pub(crate) struct LoginState {
     passkeys: usize,
     /// With any protocol, to within an hour. Null if none is recorded, and for readers of the shell.
     last_login: Option<Time>,
+    /// What has happened to the maker of an unused invitation, if its link does not work because of that.
+    invitation_void: Option<String>,
 }
 
 impl LoginState {
     /// Blocks.
     pub(crate) fn read(
         view: &View,
-        caller: &Caller,
+        viewer: &Viewer,
         (tenant, id): (TenantId, AccountId),
         account: &Account,
         profile: &Profile,
@@ -42,13 +69,23 @@ impl LoginState {
         let logins = history.0.iter().filter(|entry| entry.by.is_none());
         let last_login = logins.map(|entry| entry.last).max();
 
+        let ended = match (&profile.invitation, &viewer.directory) {
+            (Some(invitation), Some(directory)) => {
+                end_by_maker(view, directory, (tenant, id), invitation, viewer.now)?
+            }
+            _ => None,
+        };
+
         Ok(Self {
             invited: profile.invitation.is_some() && account.password.is_none(),
             invitation_expires: profile.invitation.as_ref().map(|it| Time(it.expires)),
             // A damaged record counts, as it does at a login.
             second_factor: view.get(&SECOND_FACTORS.named(tenant, &name))?.is_some(),
             passkeys: passkeys.keys.len(),
-            last_login: last_login.filter(|_| !is_shell_reader(caller)).map(Time),
+            last_login: last_login.filter(|_| !is_shell_reader(&viewer.caller)).map(Time),
+            invitation_void: ended
+                .filter(|ended| *ended != Ended::NotLoaded)
+                .map(|ended| ended.to_string()),
         })
     }
 }

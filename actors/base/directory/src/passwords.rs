@@ -21,7 +21,7 @@ use super::{
     profiles,
 };
 
-/// Set the password of an account; its web sessions end, connections of mail programs continue
+/// Set the password of an account; the web sessions and connections of the old one end
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountPassword {
     /// Address of the account

@@ -1,8 +1,8 @@
 //! Ways into other accounts that an account has made as an administrator. They work only while their maker's credential holds, so
 //! `account secure` ends them without a command.
 
-use access::{invitation::name_of_maker, recovery::setter::setter_of};
-use directory::credentials::{CredentialRef, CredentialSource, rights::chain};
+use access::recovery::setter::setter_of;
+use directory::credentials::{CredentialRef, CredentialSource, invitations::name_of_maker, rights::chain};
 use message::AccountId;
 use operation_schema::Problem;
 use store::{read::recovery::all_recoveries, record::access::Maker};

@@ -105,7 +105,7 @@ pub(super) async fn accept_invitation(site: &Site, request: &mut Request) -> Res
             site,
             request.peer,
             "invitation",
-            "the invitation was used or has expired",
+            "the invitation was used or has expired, or is no longer valid; ask for a new one",
         )),
     }
 }
