@@ -53,6 +53,8 @@ async fn the_invitation_of_a_help_desk_ends_with_its_power_over_the_account() ->
         desk.delete(SESSION).await?.expect(204)?;
 
         node.run(&command).await?;
+        let shown = node.run(&format!("account show {BOB}")).await?;
+        assert_eq!(shown["invitation_void"].is_string(), expected == 401, "{command}");
         assert_eq!(accept(&node, &code).await?, expected, "{command}");
         node.stop().await?;
     }
@@ -88,6 +90,8 @@ async fn the_exposure_of_an_administrator_has_the_invitations_until_it_is_secure
             expected,
             "{answer}"
         );
+        let names_the_rest = answer.contains("check these with the owner: changes as an administrator");
+        assert_eq!(names_the_rest, command == "secure", "{answer}");
     }
     node.stop().await
 }

@@ -137,6 +137,7 @@ async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Resu
         commit(&context, Command::Batch(Batch(part.to_vec()))).await?;
     }
 
+    notes.extend(openings::left_by_securing(&found, &argument(address)));
     let mut secured = Secured {
         link: None,
         notes,

@@ -11,7 +11,7 @@ mod masks;
 mod organisation;
 mod sending;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use config::Config;
 use directory::{DirectorySnapshot, accounts::FoundAccount, argument, current_snapshot};
@@ -103,6 +103,19 @@ impl Opening {
             ..self
         }
     }
+}
+
+/// A note that names what `account secure` has left to the owner. A narrow terminal cuts the table that has the details.
+pub(crate) fn left_by_securing(openings: &[Opening], address: &str) -> Option<String> {
+    let left = openings.iter().filter(|opening| opening.by_hand.is_some());
+    let kinds = BTreeSet::from_iter(left.map(|opening| opening.kind));
+    if kinds.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "not ended, so check these with the owner: {} (`account exposure {address} --json`)",
+        Vec::from_iter(kinds).join(", ")
+    ))
 }
 
 /// The openings of an account.
