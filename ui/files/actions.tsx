@@ -193,7 +193,9 @@ function showLink(entry: Entry, link: string): void {
 
   ask({
     title: t('Public link to “{name}”', about([entry])),
-    text: t('Anyone who has this link can download the file, until it is moved, renamed or replaced.'),
+    text: entry.isLinkPaused
+      ? undefined
+      : t('Anyone who has this link can download the file, until it is moved, renamed or replaced.'),
     body: (
       <div class="file-link">
         <Copyable text={link} what={t('link')} />

@@ -6,6 +6,7 @@ import { Preview, type ShownFile } from '../mail/reader/preview';
 import { shortTime, size, withoutControls } from '../shared/format';
 import { Icon } from '../shared/icons';
 import { t } from '../shared/language';
+import { badge } from '../shared/parts';
 import type { Maybe } from '../shared/lists';
 import { go, parameter, setParameters } from '../shared/route';
 import { askForLink, askToDelete, askToMove, askToRename, download } from './actions';
@@ -82,7 +83,7 @@ function Row({ entry, mayWrite, isSearch, selection, toggle, preview }: RowProps
         </small>
       </span>
       {entry.secret && <Icon name="link" label={t('Has a public link')} />}
-      {entry.isLinkPaused && <small class="muted">{t('Link paused')}</small>}
+      {entry.isLinkPaused && badge(t('Link paused'), 'warning')}
     </>
   );
 

@@ -112,11 +112,15 @@ function IdentityForm({
 
     // Saving the organisation's signature unchanged would make it the user's own, which no longer follows the template.
     const isEdited = !isLocked && signature !== initial;
+    // The server asks for a proof whenever these lists are sent with an address in them.
+    const changedList = (field: 'replyTo' | 'bcc', text = ''): Partial<Identity> =>
+      text === (identity[field]?.map(written).join(', ') ?? '') ? {} : { [field]: addressesOf(field, text) };
+
     await onSave({
       name,
       ...(!identity.id && { email }),
-      replyTo: addressesOf('replyTo', replyTo),
-      bcc: addressesOf('bcc', bcc),
+      ...changedList('replyTo', replyTo),
+      ...changedList('bcc', bcc),
       ...(isEdited && { textSignature, htmlSignature }),
     });
     onClose();

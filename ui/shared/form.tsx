@@ -1,6 +1,6 @@
 // Forms from a list of fields.
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { asError, Problem } from './api';
 import { classes } from './classes';
 import { t } from './language';
@@ -158,7 +158,13 @@ export function Form<V = Texts>({ fields = [], action, isDangerous, submit, chil
   );
   const values: Values = { ...Object.fromEntries(initial), ...edits };
   const shown = all.filter(({ when }) => !when || when(values));
-  const edit = (changes: Values): void => setEdits((before) => ({ ...before, ...changes }));
+
+  // A password manager fills in the form and submits it before it is drawn again.
+  const latestEdits = useRef(edits);
+  function edit(changes: Values): void {
+    latestEdits.current = { ...latestEdits.current, ...changes };
+    setEdits(latestEdits.current);
+  }
 
   async function onSubmit(event: Event): Promise<void> {
     event.preventDefault();
@@ -167,7 +173,7 @@ export function Form<V = Texts>({ fields = [], action, isDangerous, submit, chil
     setBusy(true);
     setError(null);
     try {
-      await submit(filledIn(shown, values) as V);
+      await submit(filledIn(shown, { ...values, ...latestEdits.current }) as V);
     } catch (problem) {
       setError(asError(problem));
       if (problem instanceof Problem) document.getElementById(`field-${problem.field}`)?.focus();

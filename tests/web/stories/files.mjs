@@ -166,3 +166,20 @@ mailStory('on a phone, an attachment is saved to Files, shared files are read, a
   await mail.check();
   assert.deepEqual(foreign, []);
 }, { ...BRITISH, ...PHONE });
+
+mailStory('a link pauses with its app password, says so in the list, and is resumed', async (mail, server) => {
+  const { app_password: password } = await server.shell('account', 'app-password', 'add', USER, 'phone');
+  const headers = { Authorization: `Basic ${btoa(`${USER}:${password}`)}`, 'Content-Type': 'application/xml' };
+  const link = `<propertyupdate xmlns="DAV:"><set><prop><link xmlns="urn:angarium">${'ab'.repeat(16)}</link></prop></set></propertyupdate>`;
+  await dav(server, 'PUT', `${HOME}Plan.txt`, 'mine');
+  await dav(server, 'PROPPATCH', `${HOME}Plan.txt`, link, { headers });
+  await server.shell('account', 'app-password', 'remove', USER, 'phone');
+
+  await mail.start('/files');
+  await mail.see('Link paused', row(mail, 'Plan.txt'));
+  await mail.check();
+  await choose(mail, 'Plan.txt', /public link/i);
+  await mail.click('Resume link', mail.dialog);
+  await mail.see('Anyone who has this link', mail.dialog);
+  await mail.page.getByText('Link paused').waitFor({ state: 'detached' });
+});

@@ -107,3 +107,18 @@ for (const [role, pages] of Object.entries(PAGES)) {
     await tab.see('There is no such page for your role');
   });
 }
+
+story('a form that is filled in and submitted at once, as by a password manager, sends its fields', async (tab, server) => {
+  await server.addAccount('alice@localhost');
+  await tab.page.goto(server.origin);
+  await tab.page.getByRole('heading', { name: 'Log in' }).waitFor();
+
+  await tab.page.locator('.login form').evaluate((form, values) => {
+    form.querySelectorAll('input:not([type="checkbox"])').forEach((input, place) => {
+      input.value = values[place];
+      input.dispatchEvent(new Event('input', { bubbles: true }));
+    });
+    form.requestSubmit();
+  }, ['alice@localhost', PASSWORD]);
+  await tab.page.getByRole('button', { name: 'Log out' }).waitFor();
+});
