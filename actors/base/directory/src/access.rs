@@ -3,7 +3,10 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU64, Ordering::Relaxed},
+    atomic::{
+        AtomicU64,
+        Ordering::{Relaxed, SeqCst},
+    },
 };
 
 use message::{
@@ -11,7 +14,6 @@ use message::{
     time::Timestamp,
 };
 use operation_schema::Problem;
-use parking_lot::Mutex;
 use rpds::{HashTrieMapSync, HashTrieSetSync};
 use runtime::admin::AdminContext;
 use store::{
@@ -55,12 +57,13 @@ pub struct IndexedCredential {
     uses: Arc<Uses>,
 }
 
-/// The last uses of a credential in this process.
+/// The last uses of a credential in this process, in milliseconds; 0 if there was none.
 #[derive(Default)]
 struct Uses {
-    /// In milliseconds; 0 if there was none.
     any: AtomicU64,
-    administrative: Mutex<Option<RoleUse>>,
+    /// The parts of a [`RoleUse`]. The proof is written first and read last, so that no use appears with an earlier proof than its own.
+    role_at: AtomicU64,
+    role_proved: AtomicU64,
 }
 
 impl IndexedCredential {
@@ -78,12 +81,20 @@ impl IndexedCredential {
 
     /// The last use of a session's administrative role in this process.
     pub(crate) fn administered_here(&self) -> Option<RoleUse> {
-        *self.uses.administrative.lock()
+        let at = self.uses.role_at.load(SeqCst);
+        let proved = self.uses.role_proved.load(SeqCst);
+        (at > 0).then(|| RoleUse {
+            at: Timestamp::from_millis(at),
+            proved: Timestamp::from_millis(proved),
+        })
     }
 
     /// Notes in memory that a session uses its administrative role, and returns the use before.
     pub fn touch_role(&self, used: RoleUse) -> Option<RoleUse> {
-        self.uses.administrative.lock().replace(used)
+        let before = self.administered_here();
+        self.uses.role_proved.store(used.proved.as_millis(), SeqCst);
+        self.uses.role_at.store(used.at.as_millis(), SeqCst);
+        before
     }
 
     /// Deletes it. It is refused when this returns.
