@@ -10,7 +10,7 @@ import tempfile
 import ldap_servers
 from ldap_servers import BASE, SECRET, OpenLdap, Samba, person
 from organisation import Organisation, at
-from server import run_checks, until
+from server import PASSWORD, run_checks, until
 
 # More than one page, and more than slapd sends by default.
 CROWD = 600
@@ -110,6 +110,19 @@ def a_newcomer_does_not_get_the_mail_of_a_leaver(site):
     assert site.logs_in("p0", "new")
 
 
+def the_session_of_a_local_password_ends_when_the_directory_takes_over(site):
+    site.run(f"account add {at('dora')}")
+    status, _, headers = site.http("POST", "/api/v1/session", {"address": at("dora"), "password": PASSWORD, "remember": True})
+    assert status == 200
+    cookie = {"cookie": headers["set-cookie"].split(";")[0]}
+    assert site.http("GET", "/api/v1/session", headers=cookie)[0] == 200
+
+    site.openldap.change(person("dora", f"mail: {at('dora')}", "userPassword: dates"))
+    site.run("directory sync staff")
+    assert site.logs_in("dora", "dates")
+    assert site.http("GET", "/api/v1/session", headers=cookie)[0] == 401
+
+
 def many_leavers_at_once_need_force(site):
     site.openldap.change(delete(*(f"p{number}" for number in range(1, 101))))
     assert "100 of" in site.fails("directory sync staff") and suspended(site) == []
@@ -206,6 +219,7 @@ CHECKS = [
     a_group_with_a_mistyped_address_keeps_its_members,
     a_partial_answer_suspends_nobody,
     a_newcomer_does_not_get_the_mail_of_a_leaver,
+    the_session_of_a_local_password_ends_when_the_directory_takes_over,
     many_leavers_at_once_need_force,
     mail_flows_while_the_directory_is_down,
     the_store_is_whole,

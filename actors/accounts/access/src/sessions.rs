@@ -75,6 +75,7 @@ impl SessionUser {
             password: password_digest(snapshot, account),
             details: Some(SessionDetails {
                 epoch: snapshot.epoch_number(account),
+                password: snapshot.password_fingerprint(account),
                 passkey: None,
                 is_remembered: false,
                 last_administered: None,

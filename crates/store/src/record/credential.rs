@@ -85,6 +85,8 @@ pub struct AccessEpoch {
 pub struct SessionDetails {
     /// The account's [epoch](AccessEpoch::number) at the login.
     pub epoch: u64,
+    /// The account's password at the login, here or in an LDAP directory, whether or not the login has used it.
+    pub password: Option<Fingerprint>,
     /// The passkey of the login, by the fingerprint of its id. The session ends when that passkey is removed.
     pub passkey: Option<Fingerprint>,
     /// Whether the user has asked to stay logged in on this device.

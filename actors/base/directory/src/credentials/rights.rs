@@ -187,6 +187,11 @@ fn check_login(
     let Some(details) = snapshot.session_details(session) else {
         return Ok(());
     };
+    // The digest above knows only the local hash, which stays when an LDAP directory takes over the account.
+    require(
+        details.password == snapshot.password_fingerprint(account),
+        "the password was changed",
+    )?;
     require(
         details.epoch == snapshot.epoch_number(account),
         "the account was secured after a break-in",
