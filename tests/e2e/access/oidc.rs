@@ -269,5 +269,12 @@ async fn a_new_login_of_the_same_user_at_the_provider_is_a_proof() -> Result<()>
             .await?
             .expect(expected)?;
     }
+
+    let (web, path) = setup
+        .authorize_with("?proof=true", "groups", json!([]), 1)
+        .await?;
+    let response = web.with_another_cookie(&session).get(&path).await?;
+    assert_eq!(response.header("location"), Some("/account?proof=failed"));
+    assert_eq!(status(&page).await?, 401, "the user has left the group");
     setup.node.stop().await
 }

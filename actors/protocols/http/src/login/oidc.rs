@@ -12,6 +12,7 @@ use access::{
 };
 use auth::LoginName;
 use aws_lc_rs::digest::{SHA256, digest};
+use config::GroupRole;
 use connection::sasl::OpenIdProvider;
 use data_encoding::BASE64URL_NOPAD;
 use directory::credentials::sessions::is_within;
@@ -197,11 +198,7 @@ async fn log_in(
         return log_in_to_account(site, request, slot, claim, &claims).await;
     }
 
-    let is_member = |group: &str| match claims.get(&oidc.groups_claim) {
-        Some(Value::Array(groups)) => groups.iter().any(|name| name == group),
-        name => name.is_some_and(|name| name == group),
-    };
-    let role = oidc.roles.iter().find(|role| is_member(&role.group));
+    let role = role_in(site, &claims);
     let name = text("email").or(text("preferred_username")).unwrap_or(&subject);
     let user = SessionUser::of_provider(&site.admin, &identity, name, role).await;
     match (user, &oidc.account_claim) {
@@ -211,6 +208,16 @@ async fn log_in(
         }
         (Err(why), _) => Err(Problem::failed(format!("{name:.200}: {why}"))),
     }
+}
+
+/// The first entry of `oidc.roles` whose group the user is in.
+fn role_in<'s>(site: &'s Site, claims: &Value) -> Option<&'s GroupRole> {
+    let oidc = &site.config.oidc;
+    let is_member = |group: &str| match claims.get(&oidc.groups_claim) {
+        Some(Value::Array(groups)) => groups.iter().any(|name| name == group),
+        name => name.is_some_and(|name| name == group),
+    };
+    oidc.roles.iter().find(|role| is_member(&role.group))
 }
 
 /// Accepts a login as a proof, if it is a new one of the user who has the session.
@@ -243,6 +250,18 @@ async fn accept_proof(
             "another user than that of the session has logged in at the provider",
         ));
     }
+
+    // As at a login, the role of an administrator without an account follows the groups. The session may end with that.
+    if credential.caller.account.is_none() {
+        SessionUser::of_provider(
+            &site.admin,
+            identity,
+            &credential.caller.name,
+            role_in(site, claims),
+        )
+        .await?;
+    }
+    let credential = session_in(slot, Credential::verify, site, request)?;
     proof::accept(site, request, slot, credential, "oidc")
 }
 
