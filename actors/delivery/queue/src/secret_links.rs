@@ -22,8 +22,10 @@ pub(crate) const MODERATOR_LINK: &str = "secret-link=moderation";
 /// Stands for the text of a reply.
 pub(crate) const NOT_SHOWN: &str = "(text not shown: it may quote a secret link)";
 
-/// What precedes the code in the links that open an account, as it is written and within another URL.
-const LINK_MARKS: [&str; 6] = [
+/// What precedes the code in the links that open an account, a calendar or a file, as it is written and within another URL.
+const LINK_MARKS: [&str; 8] = [
+    "/dav/public/",
+    "%2fdav%2fpublic%2f",
     "account#reset=",
     "account#recovery=",
     "account#invitation=",
@@ -48,7 +50,7 @@ pub(crate) fn has_secret_link(view: &View, tenant: TenantId, id: MessageId, mess
     arrival.protocol == LINK_PROTOCOL || arrival.verdicts.iter().any(|verdict| verdict == MODERATOR_LINK)
 }
 
-/// Whether a text has a link that opens an account, or that decides on the post of a list.
+/// Whether a text has a link that opens an account, a calendar or a file, or that decides on the post of a list.
 pub(crate) fn quotes_link(text: &str) -> bool {
     if !text.contains(['#', '%', '/']) {
         return false;
@@ -105,8 +107,9 @@ mod tests {
     use super::quotes_link;
 
     #[test]
-    fn the_link_of_a_moderator_is_secret_and_other_links_are_not() {
+    fn links_that_give_access_are_secret_and_others_are_not() {
         for (text, is_secret) in [
+            ("spam url https://mail.example.org/dav/public/0a1b.ics", true),
             (
                 "spam url https://mail.example.org/list/team@example.org/0a1b/2c3d here",
                 true,
