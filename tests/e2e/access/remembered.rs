@@ -34,6 +34,12 @@ async fn a_remembered_device_stays_for_ninety_idle_days_and_at_most_a_year() -> 
     assert_eq!((status(&used).await?, status(&borrowed).await?), (200, 401));
     node.advance_clock(days(2));
     assert_eq!(status(&forgotten).await?, 401);
+    let exposure = node.run(&format!("account exposure {ALICE}")).await?;
+    assert_eq!(
+        exposure.to_string().matches("\"session\"").count(),
+        1,
+        "{exposure}"
+    );
 
     for (later, expected) in [(80, 200), (80, 200), (80, 200), (33, 200), (2, 401)] {
         node.advance_clock(days(later));

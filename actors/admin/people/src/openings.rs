@@ -16,6 +16,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use config::Config;
 use directory::{DirectorySnapshot, accounts::FoundAccount, argument, current_snapshot};
 use managesieve_server::{forwarding, rules, vacation_html::replace_reply};
+use message::Timestamp;
 use operation_schema::Problem;
 use queue::admin::changes::hold_submitted;
 use runtime::admin::{AdminContext, Call};
@@ -138,6 +139,7 @@ struct Search<'s> {
     address: &'s str,
     /// Its messages that wait in the queue.
     queued: usize,
+    now: Timestamp,
     /// That of the way, unless its function knows better.
     while_suspended: WhileSuspended,
     found: &'s mut Found,
@@ -234,6 +236,7 @@ async fn search(
                 account: &account,
                 address: &address,
                 queued,
+                now,
                 while_suspended: way.while_suspended(),
                 found: &mut found,
             })?;

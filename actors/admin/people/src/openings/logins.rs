@@ -2,7 +2,11 @@
 
 use access::recovery::setter::name_of_setter;
 use directory::{
-    DirectorySnapshot, access::IndexedCredential, accounts::FoundAccount, argument, credentials::provenance,
+    DirectorySnapshot,
+    access::IndexedCredential,
+    accounts::FoundAccount,
+    argument,
+    credentials::{provenance, sessions::end_if_unused},
     profiles,
 };
 use operation_schema::Problem;
@@ -35,6 +39,9 @@ pub(crate) fn credentials<'s>(
 
 pub(super) fn tokens(search: &mut Search<'_>) -> Result<(), Problem> {
     for credential in credentials(search.snapshot, search.account) {
+        if has_expired(search, credential) {
+            continue;
+        }
         match &credential.record.kind {
             CredentialKind::Session { peer, client, .. } => {
                 search.ended("session", format!("from {peer}, {client}"))
@@ -45,10 +52,23 @@ pub(super) fn tokens(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
+/// The record of a remembered device stays for a year, also when it has long been logged out.
+fn has_expired(search: &Search<'_>, credential: &IndexedCredential) -> bool {
+    let record = &credential.record;
+    let end = if record.is_session() {
+        Some(end_if_unused(search.snapshot, credential, &record.grant))
+    } else {
+        record.expires
+    };
+    end.is_some_and(|end| end <= search.now)
+}
+
 pub(super) fn app_passwords(search: &mut Search<'_>) -> Result<(), Problem> {
     let account = search.account;
     for password in &account.record.app_passwords {
-        search.ended("app password", &password.name);
+        if password.expires.is_none_or(|end| search.now < end) {
+            search.ended("app password", &password.name);
+        }
         search
             .found
             .endings
