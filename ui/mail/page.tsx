@@ -46,6 +46,8 @@ function follow(listing: Listing): () => void {
   return () => {
     stops.forEach((stop) => stop());
     listing.leave();
+    // The user may have changed what the search finds, however soon they come back.
+    listing.readAt = 0;
   };
 }
 
