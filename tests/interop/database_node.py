@@ -20,6 +20,12 @@ SETTINGS = ["auth.argon2_memory=64KiB", "auth.argon2_iterations=1", "server.host
 SETTINGS += [f"listeners.{name}.bind=127.0.0.1:0" for name in "mx pop3 imap imaps sieve submission submissions web".split()]
 
 
+def has_older_store_format(program: str) -> bool:
+    """Whether an earlier release writes another format than this version. Only then is a store converted, and refused by it."""
+    version = subprocess.run([program, "--version"], check=True, capture_output=True, text=True).stdout
+    return version.split()[1] == "1.0.0"
+
+
 class Node(contextlib.AbstractContextManager):
     """It has a new data directory below the current one. Without a URL, its store is there."""
 

@@ -21,7 +21,7 @@ import time
 
 import bucket
 from database import Postgres
-from database_node import Node
+from database_node import Node, has_older_store_format
 from relay import Relay
 from server import PASSWORD, SEED, until
 
@@ -79,16 +79,17 @@ class Site:
 
 
 def upgrade(site, program):
-    """The spare first, as the manual says. Afterwards the earlier version must refuse the database."""
+    """The spare first, as the manual says. Afterwards a version with an older format must refuse the database."""
     site.spare.program = program
     site.take_over(signal.SIGTERM)
     assert site.spare.process.wait(180) == 0
     site.wait_for_mail()
 
     # It looks at the format only when it has the lock.
-    site.node.stop()
-    site.spare.refuses("serve", "run the version that wrote it")
-    site.serve(site.node.spawn())
+    if has_older_store_format(site.spare.program):
+        site.node.stop()
+        site.spare.refuses("serve", "run the version that wrote it")
+        site.serve(site.node.spawn())
     site.spare.program = program
     print("ok     the upgrade", flush=True)
 

@@ -12,7 +12,7 @@ import os
 import subprocess
 import tempfile
 
-from database_node import Node
+from database_node import Node, has_older_store_format
 from ledger_flows import Flow
 from relay import Relay
 from server import SEED, until
@@ -55,7 +55,8 @@ def run(program: str, previous: str, stack: contextlib.ExitStack) -> None:
 
     node.program = program
     verdict = subprocess.run(node.command("check", "upgrade"), check=True, capture_output=True, text=True).stdout
-    assert "will convert the store" in verdict, verdict
+    is_converted = has_older_store_format(previous)
+    assert ("will convert the store" if is_converted else "has the format of this version") in verdict, verdict
     node.stop()
     start(node, fronts)
     wait_for_mail(flow)
@@ -65,9 +66,10 @@ def run(program: str, previous: str, stack: contextlib.ExitStack) -> None:
     assert node.shell("check", "store")["findings"] == [] and node.shell("crash", "list") == []
 
     node.stop()
-    node.program = previous
-    node.refuses("serve", "format")
-    print("ok     the earlier version refuses the store")
+    if is_converted:
+        node.program = previous
+        node.refuses("serve", "format")
+        print("ok     the earlier version refuses the store")
     the_backup_is_restored(program, backup, stack)
 
 
