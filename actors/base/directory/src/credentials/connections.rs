@@ -1,7 +1,7 @@
 //! The credentials of open connections.
 //!
 //! A connection checks its credential in each turn, so a busy one needs nothing more. An idle one has no turns: the directory's
-//! actor [watches](watch) all credentials, and wakes the connections of those that have ended.
+//! actor watches all credentials, and wakes the connections of those that have ended.
 //!
 //! A node that is cut off from its cluster or its database cannot learn that a credential has ended. After [`CUT_OFF_LIMIT`] it
 //! closes the connections that it can no longer vouch for.
