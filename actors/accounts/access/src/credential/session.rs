@@ -53,21 +53,19 @@ impl Credential {
         let snapshot = self.directory.snapshot();
         let target = account.and_then(|address| snapshot.account(&address.lookup_key()));
         let is_own_account = self.caller.account.is_some_and(|(_, own)| Some(own) == target);
-        let login_counts = match sensitivity {
+        let recent_login_is_enough = match sensitivity {
             Sensitivity::Sensitive => true,
             Sensitivity::CriticalForOwnAccount => !is_own_account,
-            // A session from `angarium web` has no other proof to give.
+            // A critical request needs a proof. A session from `angarium web` has no account, so it can only show a recent login.
             _ => self.caller.account.is_none(),
         };
 
-        let login = snapshot
-            .access
-            .credentials
-            .get(&self.id)
-            .map(|found| found.record.created);
-        if login_counts
-            && login.is_some_and(|login| is_within(proof::LIFETIME, login, self.clock.timestamp()))
-        {
+        let now = self.clock.timestamp();
+        let session = snapshot.access.credentials.get(&self.id);
+        let login_is_recent =
+            session.is_some_and(|session| is_within(proof::LIFETIME, session.record.created, now));
+
+        if recent_login_is_enough && login_is_recent {
             return Ok(());
         }
         Err(proof::refusal("a session alone is not enough for this"))
