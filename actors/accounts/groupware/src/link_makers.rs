@@ -135,8 +135,8 @@ impl User {
         })
     }
 
-    /// The same user, as the holder of a credential. It becomes the maker of the user's links, and files stop flowing when it is no
-    /// longer good for `purpose`.
+    /// Binds this user to `credential`. The public links that the user makes record that credential as their maker, and file
+    /// transfers stop when it no longer holds for `purpose`.
     #[must_use]
     pub fn with_credential(mut self, credential: CredentialRef, purpose: Purpose) -> Self {
         let groupware = &self.groupware;

@@ -71,7 +71,7 @@ pub struct StoppedMail {
     tenant: TenantId,
     sender: AccountId,
     message: MessageId,
-    /// The value of its field Subject, not decoded.
+    /// The Subject header of the scheduled message, not decoded.
     subject: String,
     obstacle: Obstacle,
 }

@@ -63,7 +63,7 @@ impl RoleName {
         }
     }
 
-    /// The scopes of a session: none for the mail of other people, except that an auditor reads the archive.
+    /// The scopes of a session with this role. No role opens other people's mail, except that an auditor reads the archive.
     #[must_use]
     pub const fn scopes(self) -> Scopes {
         match self {

@@ -40,7 +40,7 @@ pub fn remembered_for(snapshot: &DirectorySnapshot, session: &IndexedCredential)
     (days > 0).then(|| DAY * days)
 }
 
-/// When a session ends unless it is used before. `role` is the current role of its user.
+/// The time at which a session expires if it stays idle. `role` is the current role of its user.
 #[must_use]
 pub fn end_if_unused(snapshot: &DirectorySnapshot, session: &IndexedCredential, role: &Grant) -> Timestamp {
     let record = &session.record;

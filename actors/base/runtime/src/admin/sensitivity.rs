@@ -1,4 +1,4 @@
-//! Which operations a stolen cookie must not be enough for.
+//! The mark of sensitive operations: those that need a recent login or proof, so that a stolen session cookie cannot run them.
 
 /// What a web session needs for a request, besides its rights. Tokens and the administration socket need nothing more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -92,7 +92,7 @@ const KNOWN: &[(Phases, &str, &str, Meaning)] = &[
     (All, "554 ", "is not authorized to perform", Wait),
 ];
 
-/// With one of these a refusal concerns the sender. Many servers keep such a refusal back until RCPT.
+/// Phrases which show that an SMTP reply refuses the sender, not the recipient. Many servers delay such a refusal until RCPT.
 const ABOUT_SENDER: [&str; 2] = ["sender address", "sender verif"];
 
 /// Words that decide nothing, but tell an administrator the usual causes of a refusal.
