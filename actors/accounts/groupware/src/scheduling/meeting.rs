@@ -125,12 +125,16 @@ impl Meeting {
     }
 
     /// Whether a sender has organized this meeting, or was confirmed by the user.
+    ///
+    /// A colleague counts with each address of the account. After two renames, the organizer's copy may have an address that was
+    /// kept as an alias, and that this copy has never seen.
     pub(crate) fn has_organizer(&self, sender: &EmailAddress) -> bool {
-        let mut proven = self
-            .organizers
-            .iter()
-            .filter_map(|it| EmailAddress::parse_utf8(it).ok());
-        proven.any(|organizer| organizer.lookup_key() == sender.lookup_key()) && !self.has_next_holder(sender)
+        let is_proven = self.organizers.iter().any(|organizer| {
+            let is_same_address =
+                EmailAddress::parse_utf8(organizer).is_ok_and(|it| it.lookup_key() == sender.lookup_key());
+            is_same_address || self.people.is_same_account(organizer, sender)
+        });
+        is_proven && !self.has_next_holder(sender)
     }
 
     /// Whether a calendar of the holder has had this meeting. A cancellation that came before any invitation does not count.

@@ -172,6 +172,12 @@ impl People {
             && matches!(self.directory.resolve(address), Resolution::Local(..))
     }
 
+    /// Whether `other` leads to the account that an address of the meeting stands for.
+    pub(super) fn is_same_account(&self, address: &str, other: &EmailAddress) -> bool {
+        let person = self.by_address.get(&hash(address));
+        person.is_some_and(|person| calendar_account(&self.directory, other) == Some(person.account))
+    }
+
     /// The present address of the account that an address stands for, if the address no longer leads there.
     pub(super) fn present_address(&self, address: &str) -> Option<String> {
         let account = self.by_address.get(&hash(address))?.account;
