@@ -298,7 +298,9 @@ async fn create_again(
         commit(&at, handover.batch_with(&at, commands).await?).await?;
         Ok(runtime::admin::Notes::from(handover.notes))
     };
-    call.change(what + " as it is in the backup")
+    // A dry run shows only this text, so the text names the access that comes back.
+    let revived = "with the passwords, second factor, forwarding and rules that it had then";
+    call.change(format!("{what} as it is in the backup, {revived}"))
         .make(context, work)
         .await
 }
