@@ -52,7 +52,9 @@ impl MailLocale {
             date_pattern: language.date,
             ..Self::default()
         };
-        if language.has_regional_clock && is_among(TWELVE_HOUR_REGIONS) {
+        // Canada has two clocks: twelve hours in English, and 24 in French.
+        let is_french_canadian = language.tag == "fr" && region == "CA";
+        if is_among(TWELVE_HOUR_REGIONS) && !is_french_canadian {
             locale.hour_cycle = HourCycle::Twelve;
         }
         if language.tag == ENGLISH.tag && is_among(MONTH_FIRST_REGIONS) {

@@ -39,7 +39,8 @@ fn dates_and_times_follow_language_and_region() {
         ("en", Some("GB"), "Monday, 4 January 2027, 15:05 – 16:05"),
         ("en", Some("AU"), "Monday, 4 January 2027, 3:05 PM – 4:05 PM"),
         ("en", None, "Monday, January 4, 2027, 3:05 PM – 4:05 PM"),
-        ("de", Some("US"), "Montag, 4. Januar 2027, 15:05 – 16:05"),
+        ("en", Some("IT"), "Monday, 4 January 2027, 15:05 – 16:05"),
+        ("de", Some("US"), "Montag, 4. Januar 2027, 3:05 PM – 4:05 PM"),
         ("es", None, "lunes, 4 de enero de 2027, 15:05 – 16:05"),
         (
             "es",

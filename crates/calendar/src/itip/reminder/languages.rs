@@ -7,8 +7,6 @@ pub(super) struct Language {
     pub(super) tag: &'static str,
     /// The region that a browser assumes for the tag alone.
     pub(super) usual_region: &'static str,
-    /// Whether the language counts twelve hours in [`TWELVE_HOUR_REGIONS`]. Others count 24 everywhere.
-    pub(super) has_regional_clock: bool,
     /// The pattern of a date.
     pub(super) date: &'static str,
     /// The separator between a date and its time.
@@ -33,7 +31,7 @@ pub(super) struct Language {
 pub(super) const TWELVE_HOUR_REGIONS: &str = "\
     AE AG AL AR AS AU BB BD BH BM BN BO BS BT CA CL CO CR CU CY DJ DM DO DZ EC EG EH ER ET FJ FM GD GH GM GR GT GU GY HK HN \
     IN IQ JM JO KH KI KN KP KR KW KY LB LC LR LS LY MH MO MP MR MW MX MY NA NI NZ OM PA PE PG PH PK PR PS PW PY QA SA SB SD \
-    SG SL SO SS SV SY SZ TC TD TN TO TT TW UM US UY VC VE VG VI VU WS YE ZM";
+    SG SL SO SS SV SY SZ TC TD TN TO TT TW UM US UY VC VE VG VI VU WS YE ZM 419";
 
 /// The regions whose English has the month before the day.
 pub(super) const MONTH_FIRST_REGIONS: &str = "AS CA GU MH MP PH PR UM US VI";
@@ -43,7 +41,6 @@ pub(super) const LANGUAGES: [&Language; 6] = [&ENGLISH, &ARABIC, &GERMAN, &SPANI
 pub(super) const ENGLISH: Language = Language {
     tag: "en",
     usual_region: "US",
-    has_regional_clock: true,
     date: "{weekday}, {day} {month} {year}",
     before_time: ", ",
     day_halves: ["{time} AM", "{time} PM"],
@@ -61,7 +58,6 @@ pub(super) const ENGLISH: Language = Language {
 const ARABIC: Language = Language {
     tag: "ar",
     usual_region: "EG",
-    has_regional_clock: true,
     date: "{weekday}، {day} {month} {year}",
     before_time: "، ",
     day_halves: ["{time} ص", "{time} م"],
@@ -79,7 +75,6 @@ const ARABIC: Language = Language {
 const GERMAN: Language = Language {
     tag: "de",
     usual_region: "DE",
-    has_regional_clock: false,
     date: "{weekday}, {day}. {month} {year}",
     before_time: ", ",
     day_halves: ["{time} AM", "{time} PM"],
@@ -97,7 +92,6 @@ const GERMAN: Language = Language {
 const SPANISH: Language = Language {
     tag: "es",
     usual_region: "ES",
-    has_regional_clock: true,
     date: "{weekday}, {day} de {month} de {year}",
     before_time: ", ",
     day_halves: ["{time} a. m.", "{time} p. m."],
@@ -115,7 +109,6 @@ const SPANISH: Language = Language {
 const FRENCH: Language = Language {
     tag: "fr",
     usual_region: "FR",
-    has_regional_clock: false,
     date: "{weekday} {day} {month} {year}",
     before_time: ", ",
     day_halves: ["{time} AM", "{time} PM"],
@@ -133,7 +126,6 @@ const FRENCH: Language = Language {
 const JAPANESE: Language = Language {
     tag: "ja",
     usual_region: "JP",
-    has_regional_clock: false,
     date: "{year}年{month}{day}日{weekday}",
     before_time: " ",
     day_halves: ["午前{time}", "午後{time}"],
