@@ -91,10 +91,12 @@ impl ImapClient {
     /// Connects and logs in.
     pub(crate) async fn connect(source: &Source) -> Result<Self> {
         let mut client = Self::greeted(source, BUFFER).await?;
-        client
-            .log_in(source)
-            .await
-            .map_err(|error| refusal_of("the log-in", error))?;
+        client.log_in(source).await.map_err(|error| match error {
+            RemoteError::Refused(reply) => Problem::failed(format!("the log-in failed: {reply}"))
+                .in_field("password")
+                .into(),
+            other => other,
+        })?;
         client.ask_capabilities().await?;
         client.show_all_messages().await?;
         Ok(client)

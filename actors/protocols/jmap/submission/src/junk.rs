@@ -15,12 +15,58 @@ use store::{
 
 use crate::email;
 
-pub(crate) async fn explain_junk(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
-    let email = email::require(&call, &args.require::<String>("id")?).await?;
-    Ok(json!({"reasons": call.read(move |call, store| reasons(call, store, &email)).await?}))
+/// A reason for programs, which word it in their user's language.
+#[derive(Clone, Copy)]
+enum Cause {
+    Moved,
+    Signs,
+    Forged,
+    FailedCheck,
+    LikeOwnJunk,
+    LikeOthersJunk,
+    Rule,
+    Unknown,
 }
 
-fn reasons(call: &JmapCall, store: &Store, email: &IndexedEmail) -> Result<Vec<String>> {
+impl Cause {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Moved => "moved",
+            Self::Signs => "signs",
+            Self::Forged => "forged",
+            Self::FailedCheck => "failedCheck",
+            Self::LikeOwnJunk => "likeOwnJunk",
+            Self::LikeOthersJunk => "likeOthersJunk",
+            Self::Rule => "rule",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// Why a message is in Junk. It is empty for a message in another folder.
+#[derive(Default)]
+struct Explanation {
+    causes: Vec<Cause>,
+    /// An English sentence for each cause, and then one for each sign of spam.
+    sentences: Vec<String>,
+}
+
+impl Explanation {
+    fn add(&mut self, cause: Cause, sentence: impl Into<String>) {
+        self.causes.push(cause);
+        self.sentences.push(sentence.into());
+    }
+}
+
+pub(crate) async fn explain_junk(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
+    let email = email::require(&call, &args.require::<String>("id")?).await?;
+    let explanation = call.read(move |call, store| explain(call, store, &email)).await?;
+
+    let causes: Vec<&str> = explanation.causes.into_iter().map(Cause::name).collect();
+    Ok(json!({"reasons": explanation.sentences, "causes": causes}))
+}
+
+fn explain(call: &JmapCall, store: &Store, email: &IndexedEmail) -> Result<Explanation> {
     let (view, tenant, account) = (store.snapshot(), call.tenant, call.account);
     let mut all = mailbox::mailboxes(&view, tenant, account)?.into_iter();
     let junk = all
@@ -31,7 +77,7 @@ fn reasons(call: &JmapCall, store: &Store, email: &IndexedEmail) -> Result<Vec<S
         .iter()
         .find(|copy| Some(copy.mailbox.mailbox) == junk)
     else {
-        return Ok(Vec::new());
+        return Ok(Explanation::default());
     };
     let delivered_to =
         trail::of_message(&view, tenant, email.id)?
@@ -47,40 +93,55 @@ fn reasons(call: &JmapCall, store: &Store, email: &IndexedEmail) -> Result<Vec<S
     let label = event(&view, ModelKey { tenant, account }, email.id)?.map(|it| it.label);
     let was_moved = label.is_some_and(|it| it.is_spam && it.source == LabelSource::Move)
         || delivered_to.is_some_and(|mailbox| Some(mailbox) != junk);
-    let mut reasons =
-        Vec::from_iter(was_moved.then(|| "You or your mail program moved it to Junk.".to_owned()));
+
+    let mut explanation = Explanation::default();
+    if was_moved {
+        explanation.add(Cause::Moved, "You or your mail program moved it to Junk.");
+    }
     let content = mailbox::content(&view, copy.mailbox, Uid::new(copy.row.uid))?;
     for (name, value) in content
         .iter()
         .flat_map(|content| search::decode::fields(&content.prefix))
     {
-        reasons.extend(finding(&name, value.trim()));
+        if let Some((cause, sentence)) = finding(&name, value.trim()) {
+            explanation.add(cause, sentence);
+        }
     }
 
     // Signals alone are no reason: most mail has some.
     let report = content.and_then(|content| Report::of_fields(&content.prefix));
-    if let Some(report) = report.filter(|_| !was_moved && !reasons.is_empty()) {
-        reasons.extend(report.reasons().into_iter().map(|reason| reason.sentence));
+    if let Some(report) = report.filter(|_| !was_moved && !explanation.causes.is_empty()) {
+        let signs = report.reasons().into_iter().map(|reason| reason.sentence);
+        explanation.sentences.extend(signs);
     }
-    if reasons.is_empty() {
-        reasons.push(String::from(match delivered_to {
-            Some(_) => "One of your rules or Sieve scripts put it in Junk.",
-            None => "No check is known to have failed. A rule put it in Junk, or it was moved there.",
-        }));
+    if explanation.causes.is_empty() {
+        match delivered_to {
+            Some(_) => explanation.add(Cause::Rule, "One of your rules or Sieve scripts put it in Junk."),
+            None => explanation.add(
+                Cause::Unknown,
+                "No check is known to have failed. A rule put it in Junk, or it was moved there.",
+            ),
+        }
     }
-    Ok(reasons)
+    Ok(explanation)
 }
 
-/// A sentence for a field that a delivery has put before the message.
-fn finding(name: &[u8], value: &str) -> Option<String> {
+/// The cause and its sentence for a field that a delivery has put before the message.
+fn finding(name: &[u8], value: &str) -> Option<(Cause, String)> {
     if name.eq_ignore_ascii_case(b"x-angarium-junk") {
         if Points::is_reason(value) {
-            return Some("It has several signs of spam.".to_owned());
+            return Some((Cause::Signs, "It has several signs of spam.".to_owned()));
         }
-        return Some(match value.contains("DMARC") || value.contains("SPF") {
-            true => format!("The sender's address may be forged: {value}."),
-            false => format!("It failed a check when it arrived: {value}."),
-        });
+        if value.contains("DMARC") || value.contains("SPF") {
+            return Some((
+                Cause::Forged,
+                format!("The sender's address may be forged: {value}."),
+            ));
+        }
+        return Some((
+            Cause::FailedCheck,
+            format!("It failed a check when it arrived: {value}."),
+        ));
     }
     let verdict = value
         .strip_prefix("junk;")
@@ -90,12 +151,12 @@ fn finding(name: &[u8], value: &str) -> Option<String> {
         .find_map(|part| part.strip_prefix("probability="))?
         .parse()
         .ok()?;
-    let whose = match parts.next() {
-        Some("model=server") => "others on this server have",
-        _ => "you have",
+    let (cause, whose) = match parts.next() {
+        Some("model=server") => (Cause::LikeOthersJunk, "others on this server have"),
+        _ => (Cause::LikeOwnJunk, "you have"),
     };
     let percent = (100.0 * probability).min(99.0);
-    Some(format!(
-        "It resembles mail that {whose} marked as junk: the spam filter is {percent:.0} % sure."
-    ))
+    let sentence =
+        format!("It resembles mail that {whose} marked as junk: the spam filter is {percent:.0} % sure.");
+    Some((cause, sentence))
 }
