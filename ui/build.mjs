@@ -42,7 +42,8 @@ async function languages() {
 
   /** @type {Record<string, string>} */
   const names = {};
-  for (const file of (await readdir(join(SOURCE, 'languages'))).sort()) {
+  const files = (await readdir(join(SOURCE, 'languages'))).filter((name) => name.endsWith('.json'));
+  for (const file of files.sort()) {
     names[basename(file, '.json')] = JSON.parse(await readFile(join(SOURCE, 'languages', file), 'utf8'))['@name'];
   }
   return names;

@@ -5,7 +5,7 @@ import { type Answer, type Operation, path, request, withQuery } from './api';
 import { ask } from './dialog';
 import type { Field, Fields, Texts } from './form';
 import { sentence } from './format';
-import { isTranslated, t } from './language';
+import { isConsole, t } from './language';
 import { refresh } from './live';
 import { outcomeOf, type Receipt } from './outcomes';
 import { can, type Level } from './session';
@@ -78,7 +78,7 @@ export function Action<V = Texts>({
   kind,
   title,
   text,
-  fields = isTranslated ? [] : [REASON],
+  fields = isConsole ? [REASON] : [],
   action = label,
 }: ActionProps<V>) {
   const [isBusy, setBusy] = useState(false);

@@ -1,5 +1,5 @@
 // Formats of numbers, times and sentences, the same on every page. Times are in the zone of the browser.
-import { isTranslated, locale } from './language';
+import { locale } from './language';
 
 type Time = string | number | Date;
 
@@ -37,7 +37,6 @@ export function size(bytes: number): string {
   let power = 0;
   while (bytes / 1000 ** power >= 999.95 && power < UNITS.length - 1) power++;
 
-  if (!power && !isTranslated) return `${bytes} B`;
   return (bytes / 1000 ** power).toLocaleString(locale, {
     style: 'unit',
     unit: UNITS[power],

@@ -17,8 +17,13 @@ const RIGHT_TO_LEFT = /^(ar|ckb|dv|fa|he|ps|sd|ug|ur|yi)\b/;
 
 export const languages: Record<string, string> = { en: 'English', ...LANGUAGES };
 
-/** The console is in English, like the answers of the server that it shows. */
-export const isTranslated = document.documentElement.hasAttribute('data-translated');
+/** The reference of the API is in English, like the description that it shows. */
+const isTranslated = document.documentElement.hasAttribute('data-translated');
+
+export const isConsole = document.documentElement.dataset.translated === 'console';
+
+/** The console has the app's texts too, because it uses parts of the app. The app does not load the console's. */
+const CATALOGUE_DIRECTORIES = isConsole ? ['languages', 'languages/console'] : ['languages'];
 
 const chosen = JSON.parse(local.getItem(KEY) ?? '{}') as Locale;
 
@@ -36,8 +41,14 @@ function tagOf(choice: Locale): string {
 
 async function readCatalogue(language: string): Promise<Record<string, string> | null> {
   if (language === 'en') return {};
-  const response = await fetch(new URL(`languages/${language}.json`, import.meta.url)).catch(() => null);
-  if (response?.ok) return response.json() as Promise<Record<string, string>>;
+
+  const parts = await Promise.all(
+    CATALOGUE_DIRECTORIES.map(async (directory) => {
+      const response = await fetch(new URL(`${directory}/${language}.json`, import.meta.url)).catch(() => null);
+      return response?.ok ? response.json() : null;
+    }),
+  );
+  if (parts.every(Boolean)) return Object.assign({}, ...parts);
 
   console.warn(`the texts in ${language} could not be loaded, so the page is in English`);
   return null;

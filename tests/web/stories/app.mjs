@@ -64,7 +64,7 @@ mailStory('each language can be chosen, and follows the user', async (mail) => {
   await mail.add([{ subject: 'Oak', at: Date.UTC(2020, 2, 9, 12) }]);
   await mail.start('/settings/general');
 
-  for (const tag of readdirSync(LANGUAGES).map((name) => name.replace('.json', ''))) {
+  for (const tag of readdirSync(LANGUAGES).filter((name) => name.endsWith('.json')).map((name) => name.replace('.json', ''))) {
     const texts = catalogueOf(tag);
     await page.locator('#preference-language').selectOption({ label: texts['@name'] });
     await page.locator(`html[lang="${tag}"]`).getByRole('heading', { name: texts['Language and formats'] }).waitFor();
