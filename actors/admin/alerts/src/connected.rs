@@ -51,7 +51,10 @@ fn summary(view: &View) -> Result<Option<String>, Problem> {
     }
     if with_stored_key > 0 && !view.is_encrypted()? {
         let passwords = counted(with_stored_key, "password", "passwords");
-        result += &format!("; backups have the key to {passwords}: set fetch.key");
+        result += &format!(
+            "; anybody who gets a backup can read {passwords} for other providers. \
+             To prevent that, set fetch.key to a key that is kept apart from the backups"
+        );
     }
     Ok(Some(result))
 }

@@ -37,7 +37,11 @@ pub(crate) fn add_to(report: &mut DailyReport, context: &AdminContext, checks: &
 fn add_heartbeat(report: &mut DailyReport, config: &Config, checks: &RoutineChecks) {
     let last_beat = checks.results().alerts.last_beat.clone();
     let (result, is_problem) = match last_beat {
-        _ if config.alerts.heartbeat.is_none() => ("none: set alerts.heartbeat".to_owned(), false),
+        _ if config.alerts.heartbeat.is_none() => {
+            let remedy =
+                "none, so this server cannot warn of its own failure. To send one, set alerts.heartbeat";
+            (remedy.to_owned(), false)
+        }
         LastBeat::NotTried => ("not sent by this node yet".to_owned(), false),
         LastBeat::Sent => ("is sent".to_owned(), false),
         LastBeat::Withheld(obstacle) => (format!("is withheld: {obstacle}"), true),
