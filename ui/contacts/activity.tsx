@@ -15,6 +15,8 @@ import { loaded, Section } from '../shared/parts';
 
 const MAX_ITEMS = 5;
 const MAX_ADDRESSES = 5;
+/** More than the files that are shown, because an invitation counts as a message with an attachment. */
+const MESSAGES_WITH_FILES = 30;
 
 async function recentMail(filter: Filter): Promise<Email[]> {
   const [, { list }] = await request([
@@ -30,7 +32,7 @@ async function recentMail(filter: Filter): Promise<Email[]> {
 async function readMail(emails: string[]) {
   const either = { operator: 'OR', conditions: emails.flatMap((email) => [{ from: email }, { to: email }]) };
   const filter = { operator: 'AND', conditions: [either, await outsideJunk()] };
-  const [messages, { files }] = await Promise.all([recentMail(filter), attachmentsOf(filter, 0, MAX_ITEMS)]);
+  const [messages, { files }] = await Promise.all([recentMail(filter), attachmentsOf(filter, 0, MESSAGES_WITH_FILES)]);
   return { messages, files: files.slice(0, MAX_ITEMS) };
 }
 

@@ -14,12 +14,17 @@ export interface Attached extends BodyPart {
 
 const PARTS_OF_THE_MESSAGE =
   /^application\/(pgp|(x-)?pkcs7)-signature$|^message\/(delivery-status|disposition-notification)$|^text\/rfc822-headers$/;
+const CALENDAR = /^(text\/calendar|application\/ics)$/;
 
-/** Without signatures, reports, and the logos in a text. */
-function isFile({ type, cid, disposition }: BodyPart & { disposition?: string | null }): boolean {
+/** Without signatures, reports, the logos in a text, and the part that makes a message an invitation. */
+function isFile({ type, name, cid, disposition }: BodyPart & { disposition?: string | null }): boolean {
   const isLogo = cid && disposition !== 'attachment' && type.startsWith('image/');
-  return !isLogo && !PARTS_OF_THE_MESSAGE.test(type);
+  const isInvitation = !name && CALENDAR.test(type);
+  return !isLogo && !isInvitation && !PARTS_OF_THE_MESSAGE.test(type);
 }
+
+const fileName = ({ name, type }: BodyPart): string =>
+  withoutControls(name ?? '') || (type === 'message/rfc822' ? t('Attached message') : t('Attachment'));
 
 export async function outsideJunk(): Promise<Filter> {
   const { list } = await call('Mailbox/get', { properties: ['role'] });
@@ -54,7 +59,7 @@ export async function attachmentsOf(
   const files = emails.flatMap((email) =>
     email.attachments
       .filter(isFile)
-      .map((part) => ({ ...part, name: withoutControls(part.name ?? '') || t('Attachment'), email })),
+      .map((part) => ({ ...part, name: fileName(part), email })),
   );
   return { files, hasMore: ids.length === limit };
 }
