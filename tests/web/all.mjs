@@ -22,6 +22,7 @@ import './stories/contacts.mjs';
 import './stories/files.mjs';
 import './stories/server.mjs';
 import './stories/configuration.mjs';
+import './stories/regions.mjs';
 import './stories/retention.mjs';
 import './stories/pages.mjs';
 import './stories/app.mjs';

@@ -2,7 +2,7 @@
 import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Row } from '../shared/api';
 import { classes } from '../shared/classes';
-import { addDays, addMinutes, DAY_MINUTES, daysFrom, hourOf, minutesBetween, startOf } from '../shared/days';
+import { addDays, addMinutes, DAY_MINUTES, daysFrom, hourOf, isWeekend, minutesBetween, startOf } from '../shared/days';
 import { isRightToLeft, t } from '../shared/language';
 import { useWholeList } from '../shared/live';
 import { Failure } from '../shared/parts';
@@ -42,12 +42,12 @@ function withoutSaved(person: Row<'event_busy'>, saved?: Saved): Person {
   return { ...person, own, busy: busy.flatMap(rest).filter(({ start, end }) => start < end) };
 }
 
-/** In the working hours of Monday to Friday. */
+/** In the working hours of the region's working days. */
 function nextFreeStart(people: Person[], { start, end }: Span): string | undefined {
   const length = minutesBetween(start, end);
   const busy = people.flatMap((person) => person.busy);
 
-  for (const day of daysFrom(start.slice(0, 10), SEARCHED_DAYS).filter((day) => startOf(day).getDay() % 6)) {
+  for (const day of daysFrom(start.slice(0, 10), SEARCHED_DAYS).filter((day) => !isWeekend(startOf(day)))) {
     for (let minute = WORK.from; minute + length <= WORK.to; minute += STEP_MINUTES) {
       const slot = { start: addMinutes(day, minute), end: addMinutes(day, minute + length) };
       if (slot.start > start && !busy.some((other) => overlaps(other, slot))) return slot.start;

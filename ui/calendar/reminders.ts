@@ -4,7 +4,7 @@ import { loadPreferences, type Preferences, preferences, setPreferences } from '
 import { isOnline, isTemporary, limit, session } from '../jmap/client';
 import { withQuery } from '../shared/api';
 import { ZONE } from '../shared/days';
-import { locale, t } from '../shared/language';
+import { language, region, t } from '../shared/language';
 import { follow } from '../shared/live';
 import { ownRegistration } from '../shared/registration';
 import { local, storageName } from '../shared/slot';
@@ -110,9 +110,10 @@ async function check(): Promise<void> {
 
 /** What the server needs for reminders, and does not have yet. */
 function untoldPreferences(): Preferences {
+  const shownLocale = `${language}-${region}`;
   return {
     ...(preferences.timeZone !== ZONE && { timeZone: ZONE }),
-    ...(preferences.shownLocale !== locale && { shownLocale: locale }),
+    ...(preferences.shownLocale !== shownLocale && { shownLocale }),
     ...(preferences.defaultReminder == null && { defaultReminder: FIRST_DEFAULT_REMINDER }),
   };
 }

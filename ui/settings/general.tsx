@@ -8,34 +8,10 @@ import { addDays, weekday } from '../shared/days';
 import { dateTime } from '../shared/format';
 import { language, languages, locale, t } from '../shared/language';
 import { Item, Section } from '../shared/parts';
+import { allRegions } from '../shared/regions';
 import { attempt } from '../shared/toast';
 
-/** Regions whose formats people may want with a language that is not the region's. */
-const REGIONS = [
-  'AE',
-  'AR',
-  'AT',
-  'AU',
-  'BE',
-  'CA',
-  'CH',
-  'DE',
-  'EG',
-  'ES',
-  'FR',
-  'GB',
-  'IE',
-  'IN',
-  'JP',
-  'MA',
-  'MX',
-  'NL',
-  'NZ',
-  'SA',
-  'SE',
-  'US',
-  'ZA',
-];
+const REGIONS = allRegions(locale);
 
 /** A Sunday. */
 const FIRST_WEEKDAY = '2023-01-01';
@@ -73,10 +49,6 @@ function Preference<Name extends keyof Preferences>({ name, label, detail, optio
 }
 
 function Formats() {
-  const names = new Intl.DisplayNames(locale, { type: 'region' });
-  const regions = REGIONS.map((code): [string, string] => [code, names.of(code) ?? code]).sort((a, b) =>
-    a[1].localeCompare(b[1], locale),
-  );
   const days = [1, 6, 0].map((day): [number, string] => [day, weekday(addDays(FIRST_WEEKDAY, day))]);
 
   return (
@@ -95,7 +67,7 @@ function Formats() {
           name="region"
           label={t('Dates and numbers')}
           detail={dateTime(Date.now())}
-          options={[[null, t('As the browser')], ...regions]}
+          options={[[null, t('As the browser')], ...REGIONS]}
         />
         <Preference
           name="hourCycle"

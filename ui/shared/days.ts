@@ -1,6 +1,7 @@
 // Days ("2027-03-01") and times ("2027-03-01T09:30") on the clock of the browser, as texts: they sort, and fit the fields of forms.
 import { dateFormat } from './format';
-import { locale } from './language';
+import { region } from './language';
+import { weekOf } from './regions';
 
 export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 export const DAY_MINUTES = 24 * 60;
@@ -27,11 +28,13 @@ export function addMonths(day: string, months: number): string {
 export const startOfWeek = (day: string, firstDay: number): string =>
   addDays(day, -((parse(day).getUTCDay() - firstDay + 7) % 7));
 
-/** With which day the week begins in the user's region. Browsers that do not know it begin with Monday. */
-export function usualFirstDay(): number {
-  const region: Intl.Locale & { getWeekInfo?: () => { firstDay: number } } = new Intl.Locale(locale);
-  return (region.getWeekInfo?.().firstDay ?? 1) % 7;
-}
+const WEEK = weekOf(region);
+
+/** With which day the week begins in the user's region. */
+export const usualFirstDay = (): number => WEEK.firstDay;
+
+/** Whether most people in the user's region have this day off. */
+export const isWeekend = (date: Date): boolean => WEEK.weekend.includes(date.getDay());
 
 export const daysFrom = (first: string, length: number): string[] =>
   Array.from({ length }, (_, index) => addDays(first, index));

@@ -1,6 +1,7 @@
 // Texts in the user's language. A message is its English text in ICU's format, which `languages/*.json` translate.
 // The catalogue is loaded before any module that imports this one runs, so another language takes a reload.
 import { IntlMessageFormat } from 'intl-messageformat';
+import { browserRegion, formatTag } from './regions';
 import { local } from './slot';
 
 /** The name of each language in itself, by its tag. The build takes them from the catalogues. */
@@ -32,12 +33,7 @@ function languageOf({ language }: Locale): string {
   return wanted.find((tag) => Object.hasOwn(languages, tag)) ?? 'en';
 }
 
-/** The tag for dates and numbers: the language, in the chosen region or in that of the browser. */
-function tagOf(choice: Locale): string {
-  const language = languageOf(choice);
-  if (choice.region) return new Intl.Locale(language, { region: choice.region }).toString();
-  return navigator.languages.find((tag) => tag.startsWith(`${language}-`)) ?? language;
-}
+const regionOf = ({ region }: Locale): string => region || browserRegion();
 
 async function readCatalogue(language: string): Promise<Record<string, string> | null> {
   if (language === 'en') return {};
@@ -57,7 +53,10 @@ async function readCatalogue(language: string): Promise<Record<string, string> |
 const catalogue = await readCatalogue(isTranslated ? languageOf(chosen) : 'en');
 
 export const language = isTranslated && catalogue ? languageOf(chosen) : 'en';
-export const locale = isTranslated && catalogue ? tagOf(chosen) : 'en-GB';
+export const region = isTranslated ? regionOf(chosen) : 'GB';
+
+/** The tag for formats of dates and numbers. Its region can be a stand-in for `region`. */
+export const locale = formatTag(language, region);
 export const isRightToLeft = RIGHT_TO_LEFT.test(language);
 
 document.documentElement.lang = language;
@@ -65,7 +64,7 @@ document.documentElement.dir = isRightToLeft ? 'rtl' : 'ltr';
 
 /** Notes the choice for the next page. Returns whether this page shows another. */
 export function rememberLocale(choice: Locale): boolean {
-  const isOther = tagOf(choice) !== tagOf(chosen);
+  const isOther = languageOf(choice) !== languageOf(chosen) || regionOf(choice) !== regionOf(chosen);
   if (choice.language || choice.region)
     local.setItem(KEY, JSON.stringify({ language: choice.language, region: choice.region }));
   else local.removeItem(KEY);
