@@ -1,6 +1,7 @@
 // What opens an account besides its password. Administrators see it on the person's page, the owner in the settings.
 import { Action, change } from '../shared/action';
 import { path } from '../shared/api';
+import { isForUsers } from '../shared/audience';
 import { showSecret } from '../shared/dialog';
 import type { Field, Texts } from '../shared/form';
 import { day, shortTime, userName } from '../shared/format';
@@ -37,6 +38,29 @@ export const EXPIRY: Field = {
   ],
 };
 
+/** By protocol. Its name is the one that the program asks for. */
+const USES: Record<string, string> = {
+  imap: t('Reading mail (IMAP)'),
+  smtp: t('Sending mail (SMTP)'),
+  pop3: t('Downloading mail (POP3)'),
+  dav: t('Calendars and contacts'),
+  activesync: t('Phone (Exchange)'),
+};
+
+/** What a token may do with the account, by its scope. */
+const RIGHTS: Record<string, string> = {
+  'mail:read': t('can read mail'),
+  'mail:write': t('can change mail'),
+  'mail:send': t('can send mail'),
+};
+
+const usesOf = (protocols: string[]): string => protocols.map((it) => USES[it] ?? it.toUpperCase()).join(', ');
+
+function rightsOf(scopes: string[]): string {
+  const rights = isForUsers ? scopes.map((scope) => RIGHTS[scope] ?? t('can manage the account')) : scopes;
+  return [...new Set(rights)].join(', ');
+}
+
 const APP_PASSWORD: Field[] = [
   { name: 'name', label: t('Name'), hint: t('The device or program, such as “phone”.') },
   {
@@ -44,13 +68,7 @@ const APP_PASSWORD: Field[] = [
     label: t('Only for'),
     type: 'several',
     hint: t('For all unless some are chosen.'),
-    options: [
-      ['imap', 'IMAP'],
-      ['smtp', 'SMTP'],
-      ['pop3', 'POP3'],
-      ['dav', 'CalDAV, CardDAV'],
-      ['activesync', 'ActiveSync'],
-    ],
+    options: Object.entries(USES),
   },
   EXPIRY,
 ];
@@ -89,7 +107,7 @@ export function AppPasswords({ address, scope = 'passwords:write' }: { address: 
           <Item
             key={name}
             title={name}
-            detail={`${protocols?.join(', ').toUpperCase() ?? t('All protocols')} · ${validity(expires)}`}
+            detail={`${protocols ? usesOf(protocols) : t('All protocols')} · ${validity(expires)}`}
           >
             <Action
               scope="passwords:write"
@@ -113,7 +131,7 @@ export function MailAccess({ address }: { address: string }) {
       {items(list, t('None.'), ({ name, made_by: maker, scopes, expires, last_used: used }) => (
         <Item
           title={t('{name}, made by {maker}', { name, maker: userName(maker) })}
-          detail={`${scopes.join(', ')} · ${validity(expires)} · ${used ? t('last used {time}', { time: shortTime(used) }) : t('never used')}`}
+          detail={`${rightsOf(scopes)} · ${validity(expires)} · ${used ? t('last used {time}', { time: shortTime(used) }) : t('never used')}`}
         />
       ))}
     </Section>

@@ -1,11 +1,18 @@
 // The phones and programs that use an account over ActiveSync. Administrators see them on the person's page.
 import { Action, change } from '../shared/action';
 import { path, type Row } from '../shared/api';
-import { capital, shortTime } from '../shared/format';
+import { isForUsers } from '../shared/audience';
+import { shortTime } from '../shared/format';
 import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { badge, Item, items } from '../shared/parts';
 import { can, user } from '../shared/session';
+
+const STATES: Record<string, string> = {
+  blocked: t('Blocked'),
+  'wipe requested': t('Wipe requested'),
+  wiped: t('Wiped'),
+};
 
 function Device({ address, device }: { address: string; device: Row<'device_list'> }) {
   const { id, kind, model, os, version, state } = device;
@@ -14,7 +21,7 @@ function Device({ address, device }: { address: string; device: Row<'device_list
   const detail = [
     model !== name && model,
     os,
-    `ActiveSync ${version}`,
+    !isForUsers && `ActiveSync ${version}`,
     t('last used {time}', { time: shortTime(device.last_use) }),
   ];
 
@@ -22,7 +29,7 @@ function Device({ address, device }: { address: string; device: Row<'device_list
     <Item
       title={
         <>
-          {name} {state !== 'allowed' && badge(state === 'blocked' ? t('Blocked') : capital(state), 'warning')}
+          {name} {state !== 'allowed' && badge(STATES[state] ?? state, 'warning')}
         </>
       }
       detail={detail.filter(Boolean).join(' · ')}

@@ -1,6 +1,8 @@
 // What an owner decides about mail outside of the mailbox: senders, forwarding, deleted mail, quarantine and exports.
 import { Action, change } from '../shared/action';
 import { type Answer, API, path, type Row } from '../shared/api';
+import { isForUsers } from '../shared/audience';
+import { Details } from '../shared/details';
 import { ask } from '../shared/dialog';
 import type { Field } from '../shared/form';
 import { sentence, shortTime, size } from '../shared/format';
@@ -124,11 +126,12 @@ export const previewOf = ({ from, subject, why, attachments, text }: Row<'mail_q
       [t('From')]: from,
       [t('Subject')]: subject,
       [t('Attachments')]: attachments.join(', '),
-      [t('Held because')]: sentence(why),
+      [t('Held because')]: !isForUsers && sentence(why),
     })}
     <p class="secondary" dir="auto">
       {text || t('It has no text.')}
     </p>
+    {isForUsers && <Details lines={[why]} />}
   </>
 );
 

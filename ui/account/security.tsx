@@ -1,9 +1,10 @@
 // What opens an account: its password, second factor and passkeys. The app, the account page and the console show these.
 import { Action } from '../shared/action';
 import { invalid, path, request, type Row } from '../shared/api';
+import { Details } from '../shared/details';
 import { ask, showSecret } from '../shared/dialog';
 import type { Field, Texts } from '../shared/form';
-import { capital, day, shortTime, userName } from '../shared/format';
+import { day, shortTime, userName } from '../shared/format';
 import { t } from '../shared/language';
 import { refresh, useJson, useList } from '../shared/live';
 import { Copyable, Item, items, Section } from '../shared/parts';
@@ -12,6 +13,7 @@ import { type Modules, QrCode } from '../shared/qr';
 import { ofUser, renewSession, user } from '../shared/session';
 import { toast } from '../shared/toast';
 import { AppPasswords, CURRENT_PASSWORD, NEW_PASSWORD } from './credentials';
+import { deedWords, loginWords } from './history-words';
 import { RecoveryAddress } from './recovery-address';
 import { browserOf } from './sessions';
 
@@ -32,18 +34,6 @@ const PASSWORDS: Field[] = [
 
 /** How the history names whoever has reset the password. */
 const RECOVERY_LINK = 'recovery link';
-
-const mailProgram = (protocol: string): string => t('Mail program ({protocol})', { protocol });
-const PROTOCOLS: Record<string, string> = {
-  imap: mailProgram('IMAP'),
-  pop3: mailProgram('POP3'),
-  smtp: mailProgram('SMTP'),
-  jmap: mailProgram('JMAP'),
-  web: t('Browser'),
-  managesieve: t('Rule editor (ManageSieve)'),
-  dav: t('Calendar or contacts (DAV)'),
-  activesync: t('Phone (ActiveSync)'),
-};
 
 async function changePassword({ repeated, ...values }: Texts): Promise<void> {
   if (repeated !== values.password) throw invalid('repeated', t('The two passwords differ.'));
@@ -164,31 +154,32 @@ export const LogIn = () => (
   </>
 );
 
+function Access({ by, what, peer, first, last }: Row<'account_history'>) {
+  const { text, rest } = by ? deedWords(what) : loginWords(what);
+  const isLink = by === RECOVERY_LINK;
+  const detail = [
+    by && !isLink ? t('An administrator or a token') : peer,
+    day(first) !== day(last) && t('since {day}', { day: day(first) }),
+  ];
+
+  const title = (
+    <>
+      {by && <b>{isLink ? t('Link for a forgotten password') : userName(by)}: </b>}
+      {text}
+      <Details lines={[rest]} />
+    </>
+  );
+  return (
+    <Item title={title} detail={detail.filter(Boolean).join(' · ')}>
+      <span class="muted">{shortTime(last)}</span>
+    </Item>
+  );
+}
+
 /** Of the user, or with an address of the account that an administrator looks at. */
 export function History({ address }: { address?: string }) {
   const list = useList<'account_history'>(address ? path`/accounts/${address}/history` : ofUser('/history'));
 
-  const line = ({ by, what, peer, first, last }: Row<'account_history'>) => (
-    <Item
-      title={
-        by ? (
-          <>
-            <b>{userName(by)}</b> {what}
-          </>
-        ) : (
-          capital(what.replace(/^\w+/, (word) => PROTOCOLS[word] ?? word))
-        )
-      }
-      detail={[
-        by && by !== RECOVERY_LINK ? t('An administrator or a token') : peer,
-        day(first) !== day(last) && t('since {day}', { day: day(first) }),
-      ]
-        .filter(Boolean)
-        .join(' · ')}
-    >
-      <span class="muted">{shortTime(last)}</span>
-    </Item>
-  );
   return (
     <Section title={t('Who had access')}>
       {!address && (
@@ -198,7 +189,9 @@ export function History({ address }: { address?: string }) {
           )}
         </p>
       )}
-      {items(list, t('Nobody in the last 90 days.'), line)}
+      {items(list, t('Nobody in the last 90 days.'), (entry) => (
+        <Access {...entry} />
+      ))}
     </Section>
   );
 }

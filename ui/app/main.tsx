@@ -5,7 +5,6 @@ import { connection, readSession, reconnect, session } from '../jmap/client';
 import { request, statusOf } from '../shared/api';
 import { APP_PAGES } from '../shared/app-pages';
 import { readBranding } from '../shared/brand';
-import { sentence } from '../shared/format';
 import { t } from '../shared/language';
 import { lazy } from '../shared/lazy';
 import { Failure } from '../shared/parts';
@@ -38,7 +37,7 @@ function Locked({ onOverdue }: { onOverdue: (user: User) => void }) {
     );
   }, []);
 
-  const refusal = failure && statusOf(failure) === 403 ? sentence(failure.message) : undefined;
+  const refusal = failure && statusOf(failure) === 403 ? t('This account may not use the app. Ask your administrator.') : undefined;
   return (
     <Login
       address={isStarted ? session.username : undefined}

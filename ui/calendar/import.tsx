@@ -1,8 +1,9 @@
 // Importing calendars, task lists and address books, from a file or from another server.
 import { useMemo } from 'preact/hooks';
 import { report } from '../shared/api';
+import { Details } from '../shared/details';
 import { ask } from '../shared/dialog';
-import { count, nameList, sentence } from '../shared/format';
+import { count, nameList } from '../shared/format';
 import { t } from '../shared/language';
 import { refresh, useWholeList } from '../shared/live';
 import { facts } from '../shared/parts';
@@ -42,20 +43,8 @@ async function runImport(address: string, body: object): Promise<void> {
           [t('Refused')]: count(refused),
           [t('Into')]: nameList(collections),
         })}
-        {refused > 0 && (
-          <ul class="items" aria-label={t('Refused')}>
-            {reasons.map((reason) => (
-              <li>{t('Refused: {reason}', { reason: sentence(reason) })}</li>
-            ))}
-          </ul>
-        )}
-        {notes.length > 0 && (
-          <ul class="items" aria-label={t('Changed or left out')}>
-            {notes.map((note) => (
-              <li>{sentence(note)}</li>
-            ))}
-          </ul>
-        )}
+        {notes.length > 0 && <p>{t('Some entries were changed or left out.')}</p>}
+        <Details lines={[...reasons, ...notes]} />
       </>
     ),
   });

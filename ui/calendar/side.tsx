@@ -46,7 +46,7 @@ export function Calendars({
             <button
               class="bare icon"
               aria-label={t('This subscription has a problem')}
-              title={calendar.problem}
+              title={t('This calendar could not be updated.')}
               onClick={() => select(COLLECTIONS)}
             >
               <Icon name="alert" />

@@ -1,8 +1,9 @@
 // Calendars that the server keeps equal to a feed.
 import { Action } from '../shared/action';
 import { path } from '../shared/api';
+import { Details } from '../shared/details';
 import type { Fields } from '../shared/form';
-import { dateTime, sentence } from '../shared/format';
+import { dateTime } from '../shared/format';
 import { t } from '../shared/language';
 import { Notice } from '../shared/parts';
 import { ofUser } from '../shared/session';
@@ -28,7 +29,12 @@ export const FeedState = ({ calendar: { feed, updated, problem } }: { calendar: 
       <bdi>{feed}</bdi>
     </p>
     {updated && <p class="muted">{t('Last updated: {time}', { time: dateTime(updated) })}</p>}
-    {problem && <Notice level="warning">{sentence(problem)}</Notice>}
+    {problem && (
+      <Notice level="warning">
+        {t('This calendar could not be updated.')}
+        <Details lines={[problem]} />
+      </Notice>
+    )}
   </>
 );
 

@@ -2,7 +2,7 @@
 import { announce } from '../jmap/push';
 import type { Address } from '../jmap/types';
 import { nameOf } from '../mail/address';
-import { path, report } from '../shared/api';
+import { path, Problem, report } from '../shared/api';
 import { t } from '../shared/language';
 import { readAll } from '../shared/live';
 import { ofUser } from '../shared/session';
@@ -42,12 +42,11 @@ export async function addCards(file: Blob): Promise<void> {
   announce(['ContactCard']);
 
   if (refused)
-    throw new Error(
-      t(
-        '{imported, plural, =0 {No contact} one {# contact} other {# contacts}} added, {refused, number} refused: {reason}',
-        { imported, refused, reason: reasons[0] ?? '' },
-      ),
-    );
+    throw new Problem({
+      status: 400,
+      detail: t('Contacts added: {imported, number}. Not added: {refused, number}.', { imported, refused }),
+      original: reasons[0],
+    });
   if (imported)
     return toast({ text: t('{count, plural, one {# contact added.} other {# contacts added.}}', { count: imported }) });
   if (!already_there) throw new Error(t('The file has no contacts.'));

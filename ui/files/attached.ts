@@ -57,9 +57,7 @@ export async function attachmentsOf(
 
   const emails = list.sort((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id));
   const files = emails.flatMap((email) =>
-    email.attachments
-      .filter(isFile)
-      .map((part) => ({ ...part, name: fileName(part), email })),
+    email.attachments.filter(isFile).map((part) => ({ ...part, name: fileName(part), email })),
   );
   return { files, hasMore: ids.length === limit };
 }

@@ -1,9 +1,10 @@
 // The JMAP client (RFC 8620): the session, method calls, blobs, and whether the server can be reached.
-import { failedWith, Problem, statusOf, unreachable, withProof } from '../shared/api';
+import { failedWith, Problem, refusedWith, statusOf, unreachable, withProof } from '../shared/api';
 import { t } from '../shared/language';
 import { redraw } from '../shared/redraw';
 import { whenRenewed } from '../shared/session';
 import { authenticated, inSlot } from '../shared/slot';
+import { refusalWords } from './refusal-words';
 import type { Results, Session, SetError, SetResult } from './types';
 
 export const MAIL = 'urn:ietf:params:jmap:mail';
@@ -25,11 +26,14 @@ export class Refusal extends Problem {
   /** Those of the calls before the one that failed. */
   results: unknown[] = [];
 
-  constructor(readonly reason: SetError) {
-    const words = reason.type.replace(/[A-Z]/g, ' $&').toLowerCase();
+  constructor(
+    readonly reason: SetError,
+    words = refusalWords(reason),
+  ) {
     super({
       status: 400,
-      detail: reason.description ?? t('The server refused it: {reason}.', { reason: words }),
+      detail: words,
+      original: reason.description ?? undefined,
       field: reason.properties?.[0],
       proofs: reason.proofs,
     });
@@ -79,7 +83,7 @@ function failure(status: number, body: unknown): Problem {
   else if ((!status || status >= 502) && connection !== 'ended') become('offline');
 
   const detail = (body as { detail?: string } | null)?.detail;
-  if (detail) return new Problem({ status, detail });
+  if (detail) return refusedWith({ status, detail });
   return status ? failedWith(status) : unreachable();
 }
 

@@ -237,6 +237,7 @@ export interface SetError {
   description?: string | null;
   properties?: string[];
   existingId?: string;
+  invalidRecipients?: string[];
   notFound?: string[];
 }
 
@@ -272,7 +273,7 @@ export interface Results {
   'Email/answerInvitation': { invitation: Invitation | null; isSent: boolean };
   'Email/declineProposal': { invitation: Invitation | null; isSent: boolean };
   'Email/enterInvitation': { invitation: Invitation | null };
-  'Email/explainJunk': { reasons: string[] };
+  'Email/explainJunk': { reasons: string[]; causes?: string[] };
   'Email/get': GetResult<Email & Content>;
   'Email/getInvitation': { invitation: Invitation | null };
   'Email/import': SetResult;

@@ -1,6 +1,7 @@
 // Changes of emails show at once, are stored in the browser, and are sent in order whenever the server can be reached.
 import { store, stored, storedBelow } from '../app/storage';
 import { call, client, isOnline, isTemporary, limit, Refusal } from '../jmap/client';
+import { refusalWords } from '../jmap/refusal-words';
 import { asError, statusOf } from '../shared/api';
 import { t } from '../shared/language';
 import { chunks } from '../shared/lists';
@@ -35,12 +36,11 @@ async function send({ accountId, ids, patch, until }: Change): Promise<void> {
   const refused = Object.values({ ...notCreated, ...notUpdated }).filter(({ type }) => type !== 'notFound');
   if (!refused.length) return;
 
-  const [{ type, description }] = refused;
-  const values = { count: refused.length, reason: description ?? type };
-  throw new Refusal({
-    type,
-    description: t('{count, plural, one {# message} other {# messages}} could not be changed: {reason}', values),
-  });
+  const values = { count: refused.length, reason: refusalWords(refused[0]) };
+  throw new Refusal(
+    refused[0],
+    t('{count, plural, one {# message} other {# messages}} could not be changed: {reason}', values),
+  );
 }
 
 /** Sends the waiting changes, oldest first. After a temporary error it stops, and begins again later. */

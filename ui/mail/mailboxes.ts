@@ -1,6 +1,7 @@
 // The folders of the accounts.
 import { copyInstead, keepCopy } from '../app/storage';
 import { call, type Options, set } from '../jmap/client';
+import { refusalWords } from '../jmap/refusal-words';
 import type { Email, Mailbox } from '../jmap/types';
 import type { IconName } from '../shared/icons';
 import { t } from '../shared/language';
@@ -112,7 +113,7 @@ export async function ensureMailbox(role: string | null, name: string, of = acco
     throw new Error(
       t('There is no folder {name}, and it cannot be created: {reason}', {
         name,
-        reason: notCreated?.mailbox.description ?? notCreated?.mailbox.type ?? '',
+        reason: refusalWords(notCreated?.mailbox ?? { type: 'serverFail' }),
       }),
     );
   return made;

@@ -1,8 +1,9 @@
 // Accounts at other providers, whose mail the server fetches. The console shows the same list.
 import { Action, change } from '../shared/action';
 import { path } from '../shared/api';
+import { Details } from '../shared/details';
 import type { Values } from '../shared/form';
-import { sentence, shortTime } from '../shared/format';
+import { shortTime } from '../shared/format';
 import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { items, Section } from '../shared/parts';
@@ -56,11 +57,7 @@ function Status({ source }: { source: Source }) {
   return (
     <>
       <p class={tone ?? 'muted'}>{text}</p>
-      {source.error && source.state !== 'over-quota' && source.state !== 'turned-off' && (
-        <p class="muted">
-          <bdi>{sentence(source.error)}</bdi>
-        </p>
-      )}
+      {source.state !== 'over-quota' && source.state !== 'turned-off' && <Details lines={[source.error]} />}
       {source.last_message && (
         <p class="muted">
           {t('Fetched: {count, number} · latest: {time}', {

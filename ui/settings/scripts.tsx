@@ -1,7 +1,7 @@
 // The Sieve scripts of the account, and their editor.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Action, change } from '../shared/action';
-import { asError, get, invalid, path, request, type Row } from '../shared/api';
+import { asError, get, invalid, originalOf, path, request, type Row } from '../shared/api';
 import type { Texts } from '../shared/form';
 import { t } from '../shared/language';
 import { useList } from '../shared/live';
@@ -18,8 +18,8 @@ interface Script {
 
 const at = (name: string): string => ofUser(path`/scripts/${name}`);
 
-/** The line that an error of the server names, from 1; or 0. */
-const lineOf = (error?: Error): number => Number(error?.message.match(/^line (\d+):/)?.[1] ?? 0);
+/** The line that an error of the server names, from 1; or 0. Whoever writes a script needs such an error word for word. */
+const lineOf = (error?: Error): number => Number(originalOf(error)?.match(/^line (\d+):/)?.[1] ?? 0);
 
 function goToLine(area: HTMLTextAreaElement | null, line: number): void {
   if (!area) return;
@@ -81,7 +81,7 @@ function Editor({ name, script, onClose }: Script & { onClose: () => void }) {
           onInput={({ currentTarget }) => edit(currentTarget.value)}
         />
       </div>
-      <Failure error={result?.error} />
+      <Failure error={wrong ? new Error(originalOf(result?.error)) : result?.error} />
       <div role="status">{result && !result.error && <Notice>{t('The script has no errors.')}</Notice>}</div>
       <div class="buttons">
         <Action

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Answer, type Operation, path, request, withQuery } from './api';
+import { isForUsers } from './audience';
 import { ask } from './dialog';
 import type { Field, Fields, Texts } from './form';
 import { sentence } from './format';
@@ -25,11 +26,11 @@ export interface Wording {
   warnsOfNotes?: boolean;
 }
 
-/** The text of the toast for a change. The notes of the server follow in English. */
+/** The text of the toast for a change. For administrators, the notes of the server follow in English. */
 export function confirmation({ receipt, notes = [] }: Changed, done?: string): string {
   let outcome = t('Nothing had to be changed.');
   if (receipt) outcome = done ?? outcomeOf(receipt);
-  return [outcome, ...notes].map(sentence).join(' ');
+  return [outcome, ...(isForUsers ? [] : notes)].map(sentence).join(' ');
 }
 
 /** Makes a change, confirms it with a toast that can undo it, and reads the page again. A `reason` among the values goes to the audit log. */
@@ -45,6 +46,7 @@ export async function change<K extends Operation = 'undo'>(
   const { receipt } = answer;
   toast({
     text: confirmation(answer, done),
+    details: isForUsers ? answer.notes : [],
     isError: warnsOfNotes && Boolean(answer.notes?.length),
     undo: receipt?.undo ? () => undo(receipt.id) : undefined,
   });

@@ -1,6 +1,8 @@
 // Requests to the REST API. The types of its answers come from its own description (see README.md).
 import type { operations } from '../generated/openapi';
+import { isForUsers } from './audience';
 import { t } from './language';
+import { wordsOf, wordsOfStatus } from './plain-words';
 import { askForProof, type Proof, proofsGiven } from './proof';
 import { authenticated } from './slot';
 
@@ -20,6 +22,8 @@ export interface ProblemDetails {
   /** 0 if the server did not answer. */
   status: number;
   detail: string;
+  /** The server's own message, if `detail` has plain words in its place. */
+  original?: string;
   /** The field of the form that is wrong. */
   field?: string;
   /** The report of a check or an import. */
@@ -31,13 +35,15 @@ export interface ProblemDetails {
 /** An error of the API. RFC 9457 */
 export class Problem extends Error {
   status: number;
+  original?: string;
   field?: string;
   answer?: unknown;
   proofs?: Proof[];
 
-  constructor({ status, detail, field, answer, proofs }: ProblemDetails) {
+  constructor({ status, detail, original, field, answer, proofs }: ProblemDetails) {
     super(detail);
     this.status = status;
+    this.original = original;
     this.field = field;
     this.answer = answer;
     this.proofs = proofs;
@@ -49,8 +55,25 @@ export const invalid = (field: string, detail: string): Problem => new Problem({
 
 export const unreachable = (): Problem => new Problem({ status: 0, detail: t('The server cannot be reached.') });
 
-export const failedWith = (status: number): Problem =>
-  new Problem({ status, detail: t('The server answered with status {status}.', { status }) });
+/** For an answer that has no message. */
+export function failedWith(status: number): Problem {
+  const detail = t('The server answered with status {status}.', { status });
+  return new Problem(isForUsers ? { status, detail: wordsOfStatus(status), original: detail } : { status, detail });
+}
+
+/** For the problem details that the server has sent to a request for a path. */
+export function refusedWith(details: ProblemDetails, path = ''): Problem {
+  if (!isForUsers) return new Problem(details);
+
+  const { text, isComplete } = wordsOf({ ...details, path });
+  return new Problem({ ...details, detail: text, original: isComplete ? undefined : details.detail });
+}
+
+/** The server's own message behind an error, or behind its cause. */
+export function originalOf(error: unknown): string | undefined {
+  if (error instanceof Problem) return error.original;
+  return error instanceof Error ? originalOf(error.cause) : undefined;
+}
 
 export const statusOf = (error: unknown): number | undefined => (error instanceof Problem ? error.status : undefined);
 
@@ -76,7 +99,7 @@ export function withQuery(
 export async function problemOf(response: Response): Promise<Problem> {
   if (response.status === 401) dispatchEvent(new Event('unauthorized'));
   const details = (await response.json().catch(() => null)) as ProblemDetails | null;
-  return details?.detail ? new Problem(details) : failedWith(response.status);
+  return details?.detail ? refusedWith(details, response.url.split('?')[0]) : failedWith(response.status);
 }
 
 /** If the server refuses a request for want of a proof, this asks the user for one, and sends the request again. */

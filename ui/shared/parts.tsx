@@ -1,7 +1,9 @@
 // Small components that many pages use.
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { originalOf } from './api';
 import { classes } from './classes';
+import { Details } from './details';
 import { count, sentence } from './format';
 import { Icon } from './icons';
 import { t } from './language';
@@ -58,7 +60,10 @@ export const Notice = ({ level, children }: Parent & { level?: string }) => (
 export const Failure = ({ error }: { error?: Error | null }) =>
   error && (
     <div role="alert">
-      <Notice level="error">{sentence(error.message)}</Notice>
+      <Notice level="error">
+        {sentence(error.message)}
+        <Details lines={[originalOf(error)]} />
+      </Notice>
     </div>
   );
 

@@ -1,6 +1,7 @@
 // The line at the bottom that confirms an action, or says why it failed.
 import { useLayoutEffect } from 'preact/hooks';
-import { asError } from './api';
+import { asError, originalOf } from './api';
+import { Details } from './details';
 import { sentence } from './format';
 import { Icon } from './icons';
 import { t } from './language';
@@ -10,6 +11,8 @@ const TOAST_MS = 10_000;
 
 interface Message {
   text: string;
+  /** The server's own words. */
+  details?: (string | undefined)[];
   undo?: () => unknown;
   isError?: boolean;
 }
@@ -22,7 +25,7 @@ export function toast(message: Message | null): void {
 }
 
 export function showError(error: unknown): void {
-  toast({ text: sentence(asError(error).message), isError: true });
+  toast({ text: sentence(asError(error).message), details: [originalOf(error)], isError: true });
 }
 
 /** Calls a function at once, and shows why it failed. */
@@ -51,7 +54,10 @@ export function Toast() {
       {shown && (
         <div class="toast">
           <Icon name={shown.isError ? 'alert' : 'done'} />
-          <span>{shown.text}</span>
+          <div>
+            <span>{shown.text}</span>
+            <Details lines={shown.details ?? []} />
+          </div>
           {shown.undo && <button onClick={undoToast}>{t('Undo')}</button>}
           <button class="icon" aria-label={t('Dismiss')} onClick={() => toast(null)}>
             <Icon name="close" />

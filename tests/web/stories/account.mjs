@@ -59,7 +59,7 @@ story('an owner forwards mail, exports it, and sees who had access', async (tab,
   assert.match(await text(imap), /^a OK/m);
   await until(async () => (await server.shell('account', 'history', ALICE)).filter((it) => it.peer).length === 2);
   await tab.page.reload();
-  for (const line of ['Mail program (IMAP) with the app password "tablet"', 'Browser with the password', 'read mail, calendars or contacts']) await tab.see(line);
+  for (const line of ['Mail program (IMAP): logged in with the app password “tablet”', 'Browser: logged in with the password', 'read mail, calendars or contacts']) await tab.see(line);
   await tab.check();
 });
 

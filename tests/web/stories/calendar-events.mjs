@@ -26,7 +26,7 @@ mailStory('an event is private, free and has a meeting link, also for a colleagu
 
   await tab.press('c');
   await tab.submit({ Title: 'Doctor', Visibility: 'Private', 'Show as': 'Free', 'Meeting link': 'meet.example/doctor' });
-  await tab.see('Expected a link that begins with https://');
+  await tab.see('Enter a link that begins with https://');
   await tab.check();
   await tab.submit({ 'Meeting link': 'https://meet.example/doctor?a=1,2' });
   await open(tab, 'Doctor');

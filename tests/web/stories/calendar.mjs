@@ -22,7 +22,7 @@ mailStory('a series is planned with a colleague, its instances are changed and d
   await tab.click('Next time that suits all');
   assert.equal(await tab.dialog.getByLabel('End', { exact: true }).inputValue(), '2098-03-10T10:30');
   await tab.submit({ Title: 'Planning', Repeat: 'Every week', Until: '2098-03-01' });
-  await tab.see('Expected a day that is not before the start.');
+  await tab.see('The last day is before the first.');
   await tab.check();
   await tab.submit({ Until: '2098-03-31' });
   await shows(tab, ...Array(4).fill('09:30 Planning'));

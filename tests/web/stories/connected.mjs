@@ -35,7 +35,10 @@ providerStory('a user connects an account, gets its mail, and mends its password
   await mail.submit({
     Password: 'mistyped', Incoming: `127.0.0.1:${provider.ports.imaps}`, 'Also send': true, Outgoing: `127.0.0.1:${provider.ports.submissions}`,
   });
-  await mail.see('has refused the login name or the password', mail.dialog);
+  await mail.see('did not accept the user name or the password', mail.dialog);
+  assert.doesNotMatch(await mail.dialog.innerText(), /AUTHENTICATIONFAILED/);
+  await mail.dialog.getByText('Details').click();
+  await mail.see('AUTHENTICATIONFAILED', mail.dialog);
   await mail.check();
   await mail.submit({ Password: PASSWORD });
   await mail.see('Fetched: 1');
@@ -46,6 +49,8 @@ providerStory('a user connects an account, gets its mail, and mends its password
   await provider.send({ user: OLD, to: OLD, subject: 'Meanwhile' });
   await provider.api('PUT', `/accounts/${OLD}/password`, { password: 'another long password' });
   await mail.click('Resume');
+  await mail.see('Mail cannot be fetched.');
+  await mail.page.getByText('Details').click();
   await mail.see('has refused a password that has worked before');
   await mail.check();
   await mail.act('Configure', { Password: 'another long password' });

@@ -91,7 +91,7 @@ mailStory('mail is imported from another provider, and not twice', async (mail) 
     mail.expectFailed(/409.*imap-import/);
     await mail.click('Import mail…');
     await mail.submit({ ...there, Password: 'mistyped' });
-    await mail.see('the log-in failed', mail.dialog);
+    await mail.see('did not accept the user name or the password', mail.dialog);
     await mail.check();
     await mail.submit({ Password: PASSWORD });
     await mail.see('2', mail.fact('Imported'));

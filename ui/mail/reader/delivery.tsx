@@ -4,10 +4,12 @@ import { ref, request } from '../../jmap/client';
 import { onChange } from '../../jmap/push';
 import type { Email, Submission } from '../../jmap/types';
 import { asError, statusOf } from '../../shared/api';
+import { Details } from '../../shared/details';
 import { dateTime, shortTime } from '../../shared/format';
 import { Icon } from '../../shared/icons';
 import { t } from '../../shared/language';
 import { Failure, type Loading } from '../../shared/parts';
+import { deliveryWords } from './server-findings';
 
 /** RFC 8621 §7 */
 type Status = NonNullable<Submission['deliveryStatus']>[string];
@@ -15,6 +17,8 @@ type Status = NonNullable<Submission['deliveryStatus']>[string];
 interface Outcome {
   text: string;
   level: string;
+  /** The words of the server that has not accepted the message. */
+  reply?: string;
   time?: string | null;
   addresses: string[];
 }
@@ -25,13 +29,15 @@ const NAMED_RECIPIENTS = 5;
 /** The stored form of the server's `ReportMark`, which is never reworded. */
 const REPORT_MARK = '; reported to the sender by message ';
 
-function describe({ delivered, smtpReply }: Status): Pick<Outcome, 'text' | 'level'> {
-  const reason = smtpReply.split(REPORT_MARK)[0].replace(/^\d{3}[ -](\d\.\d+\.\d+ )?/, '');
+function describe({ delivered, smtpReply }: Status): Pick<Outcome, 'text' | 'level' | 'reply'> {
+  const [reply] = smtpReply.split(REPORT_MARK);
+  const reason = deliveryWords(reply);
+
   if (delivered === 'yes') return { text: t('delivered'), level: 'secondary' };
   if (delivered === 'unknown') return { text: t('accepted by their server'), level: 'secondary' };
-  if (delivered === 'no') return { text: t('not delivered ({reason})', { reason }), level: 'error' };
+  if (delivered === 'no') return { text: t('not delivered ({reason})', { reason }), level: 'error', reply };
   if (smtpReply.startsWith('2')) return { text: t('waiting for delivery'), level: 'secondary' };
-  return { text: t('delayed, and will be tried again ({reason})', { reason }), level: 'warning' };
+  return { text: t('delayed, and will be tried again ({reason})', { reason }), level: 'warning', reply };
 }
 
 /** Recipients with the same outcome share a line, which has the time of the last. */
@@ -41,7 +47,7 @@ function outcomesOf({ deliveryStatus, deliveryTimes }: Submission): Outcome[] {
     time: deliveryTimes[address],
     ...describe(status),
   }));
-  return [...Map.groupBy(described, ({ text }) => text).values()].map((group) => ({
+  return [...Map.groupBy(described, ({ text, reply }) => `${text} ${reply}`).values()].map((group) => ({
     ...group[0],
     addresses: group.map(({ address }) => address),
     time: group
@@ -80,10 +86,10 @@ export function firstNames(names: string[], most: number): string {
     : first;
 }
 
-const Line = ({ text, level, time, addresses }: Outcome) => (
+const Line = ({ text, level, reply, time, addresses }: Outcome) => (
   <li class={level}>
     <Icon name={level === 'secondary' ? 'sent' : 'alert'} />
-    <span>
+    <div>
       <bdi>{firstNames(addresses, NAMED_RECIPIENTS)}</bdi>: {text}
       {time && (
         <>
@@ -93,7 +99,8 @@ const Line = ({ text, level, time, addresses }: Outcome) => (
           </time>
         </>
       )}
-    </span>
+      <Details lines={[reply]} />
+    </div>
   </li>
 );
 

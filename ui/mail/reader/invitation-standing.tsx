@@ -74,7 +74,7 @@ function explanation({ event, email, content }: Props): string {
 }
 
 export function Standing(props: Props) {
-  const { calendar, kind, obstacle, proposal, reason, canEnter } = props.event;
+  const { calendar, kind, obstacle, proposal, canEnter } = props.event;
 
   // A proposal that was accepted is older than the moved meeting.
   if (calendar === 'entered' || (proposal === 'accepted' && obstacle === 'notNewer')) return null;
@@ -90,7 +90,7 @@ export function Standing(props: Props) {
         </p>
       ) : (
         <Notice level="warning">
-          <span title={reason ?? undefined}>{explanation(props)}</span>
+          <span>{explanation(props)}</span>
         </Notice>
       )}
       {canEnter && <button onClick={() => attempt(props.enter)}>{t('Enter in calendar')}</button>}

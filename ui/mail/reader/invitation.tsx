@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import type { NotedAnswer } from '../../calendar/answer-form';
 import { ruleName } from '../../calendar/rules';
 import { call, request, set } from '../../jmap/client';
+import { refusalWords } from '../../jmap/refusal-words';
 import type { BodyPart, Invitation as Event, InvitationTime, Patch } from '../../jmap/types';
 import { dateFormat } from '../../shared/format';
 import { Icon } from '../../shared/icons';
@@ -103,7 +104,7 @@ async function addToCalendar(files: BodyPart[]): Promise<void> {
       t('{count, number} of {total, number} events were added: {reason}', {
         count: ids.length,
         total: events.length,
-        reason: refused.description ?? refused.type,
+        reason: refusalWords(refused),
       }),
     );
   if (!ids.length) return toast({ text: t('This is in your calendar already.') });

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { call } from '../../jmap/client';
 import { useObjects } from '../../jmap/push';
 import type { Content, Email } from '../../jmap/types';
+import { Details } from '../../shared/details';
 import { ask } from '../../shared/dialog';
 import { dateTime } from '../../shared/format';
 import { t } from '../../shared/language';
@@ -16,6 +17,7 @@ import { byRole, isIn } from '../mailboxes';
 import { account, may, own } from '../state';
 import { isJunk } from './images';
 import type { Opened } from './origin';
+import { junkWords, warningWords } from './server-findings';
 
 export function JunkReasons({ email }: { email: Email }) {
   const { data, error } = useLoaded(() => account === own && call('Email/explainJunk', { id: email.id }), [email.id]);
@@ -23,9 +25,10 @@ export function JunkReasons({ email }: { email: Email }) {
     <div class="banner warning">
       <div>
         <b>{data ? t('Why this message is in Junk') : t('This message is in Junk.')}</b>
-        {data?.reasons.map((reason) => (
-          <p dir="auto">{reason}</p>
+        {junkWords(data?.causes ?? []).map((cause) => (
+          <p>{cause}</p>
         ))}
+        <Details lines={data?.reasons ?? []} />
         {error && <p>{t('The reason cannot be loaded: {reason}', { reason: error.message })}</p>}
       </div>
       {byRole('inbox') && may(email, 'mayRemoveItems') && (
@@ -47,7 +50,7 @@ export function Warnings({ content }: { content: Content }) {
           )}
         </Notice>
       )}
-      {warnings.length > 0 && <Notice level="warning">{warnings.join(' ')}</Notice>}
+      {warnings.length > 0 && <Notice level="warning">{warnings.map(warningWords).join(' ')}</Notice>}
     </>
   );
 }
