@@ -57,6 +57,9 @@ export function loginWords(what: string): Entry {
   return { text: `${PROGRAMS[protocol]}: ${login}` };
 }
 
+/** Whether an entry is the login of a mail program or a phone, and not of a browser. */
+export const isProgramLogin = (what: string): boolean => /^(imap|pop3|jmap|activesync) /.test(what);
+
 /** For what somebody other than the owner has done. The text follows that person's name. */
 export function deedWords(what: string): Entry {
   if (DEEDS[what]) return { text: DEEDS[what] };

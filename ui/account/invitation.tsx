@@ -6,6 +6,7 @@ import { type Field, Form, type Texts } from '../shared/form';
 import { t } from '../shared/language';
 import type { LoginAnswer } from '../shared/login';
 import { setUser } from '../shared/session';
+import { WELCOME } from './welcome';
 
 const attributes = { autocomplete: 'new-password' };
 const FIELDS: Field[] = [
@@ -28,7 +29,7 @@ async function accept({ password, again }: Texts): Promise<void> {
     invitation: invitationCode(),
     password,
   });
-  history.replaceState(null, '', location.pathname);
+  history.replaceState(null, '', `${location.pathname}?${WELCOME}=1`);
 
   // With a second factor, the usual login follows.
   const answer = await request<LoginAnswer>('POST', '/session', { address, password });

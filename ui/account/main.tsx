@@ -25,6 +25,7 @@ import { ProviderProof } from './provider-proof';
 import { recoveryPage } from './recovery';
 import { History, LogIn } from './security';
 import { Sessions } from './sessions';
+import { WELCOME, Welcome } from './welcome';
 
 function Account({ address }: { address: string }) {
   useLayoutEffect(() => {
@@ -37,12 +38,8 @@ function Account({ address }: { address: string }) {
     };
   }, []);
 
-  return (
-    <main class="account">
-      <div>
-        <h1>{t('Your account')}</h1>
-        <p class="secondary">{t('You are logged in as {address}.', { address })}</p>
-      </div>
+  const sections = (
+    <>
       <FactorReminder />
       <Quarantine />
       <LogIn />
@@ -56,6 +53,16 @@ function Account({ address }: { address: string }) {
       <Exports />
       <History />
       <MailAccess address={address} />
+    </>
+  );
+
+  return (
+    <main class="account">
+      <div>
+        <h1>{t('Your account')}</h1>
+        <p class="secondary">{t('You are logged in as {address}.', { address })}</p>
+      </div>
+      {parameter(WELCOME) ? <Welcome>{sections}</Welcome> : sections}
     </main>
   );
 }

@@ -35,6 +35,18 @@ function stateOf(canReset: boolean, isAllowed: boolean): string {
   return t('Only your administrator can reset your password.');
 }
 
+/** `kind` is the class of the button, and `address` what the form begins with. */
+export const SetRecoveryAddress = ({ kind, address }: { kind?: string; address?: string | null }) => (
+  <Action
+    kind={kind}
+    label={t('Set address')}
+    title={t('Recovery address')}
+    action={t('Send link')}
+    fields={[{ ...ADDRESS, value: address }, CURRENT_PASSWORD]}
+    run={setAddress}
+  />
+);
+
 export function RecoveryAddress() {
   const recovery = useData<'account_recovery_show'>(ofUser('/recovery'));
   const { recovery_address: confirmed, pending, allowed = false, can_reset: canReset = false } = recovery.data ?? {};
@@ -48,16 +60,7 @@ export function RecoveryAddress() {
 
   if (!allowed && !confirmed && !pending) return <Failure error={recovery.error} />;
 
-  const set = allowed && (
-    <Action
-      kind="bare"
-      label={t('Set address')}
-      title={t('Recovery address')}
-      action={t('Send link')}
-      fields={[{ ...ADDRESS, value: pending ?? confirmed }, CURRENT_PASSWORD]}
-      run={setAddress}
-    />
-  );
+  const set = allowed && <SetRecoveryAddress kind="bare" address={pending ?? confirmed} />;
   const remove = (
     <Action
       kind="bare danger"

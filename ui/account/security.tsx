@@ -72,6 +72,8 @@ async function turnOn(): Promise<void> {
   });
 }
 
+export const SetUpFactor = () => <Action kind="primary" label={`${t('Set up')}…`} run={turnOn} />;
+
 async function turnOff(values: Texts): Promise<void> {
   await renewSession(request('DELETE', '/session/totp', values));
   toast({ text: t('The second factor was turned off.') });
@@ -143,7 +145,7 @@ export const LogIn = () => (
               )}
             </div>
           ) : (
-            <Action kind="primary" label={`${t('Set up')}…`} run={turnOn} />
+            <SetUpFactor />
           )}
         </Item>
       </ul>

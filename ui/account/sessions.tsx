@@ -38,12 +38,17 @@ export function browserOf(client: string): string {
   return system ? t('{browser} on {system}', { browser, system }) : browser;
 }
 
+export const isPhoneBrowser = (client: string): boolean => /iPhone|Android/.test(client);
+
+/** The path of the sessions of an account, or of all that the user may see. */
+export const sessionsOf = (account?: string | null): string => withQuery('/sessions', { account });
+
 const lifetimeOf = ({ remembered, ends }: Row<'session_list'>): string =>
   remembered && ends ? t('stays logged in until {day} if unused', { day: day(ends) }) : t('does not stay logged in');
 
 /** With `roles`, the names of these, administrators see the sessions of others too: of all, or of one account. */
 export function Sessions({ roles, account }: { roles?: Record<string, string>; account?: string }) {
-  const list = useList<'session_list'>(withQuery('/sessions', { account: roles ? account : user.address }));
+  const list = useList<'session_list'>(sessionsOf(roles ? account : user.address));
 
   function line(session: Row<'session_list'>) {
     const browser = browserOf(session.client);

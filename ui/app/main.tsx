@@ -37,7 +37,8 @@ function Locked({ onOverdue }: { onOverdue: (user: User) => void }) {
     );
   }, []);
 
-  const refusal = failure && statusOf(failure) === 403 ? t('This account may not use the app. Ask your administrator.') : undefined;
+  const refusal =
+    failure && statusOf(failure) === 403 ? t('This account may not use the app. Ask your administrator.') : undefined;
   return (
     <Login
       address={isStarted ? session.username : undefined}

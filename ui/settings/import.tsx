@@ -70,7 +70,7 @@ async function importMail({ port, ...values }: Texts): Promise<void> {
   });
 }
 
-function askImport(): void {
+export function askImport(): void {
   const text = t(
     'Copies all folders, and changes nothing there. It goes on if you close this page, and you can repeat it to fetch what has arrived since.',
   );

@@ -6,8 +6,10 @@ import { History, LogIn } from '../account/security';
 import { Sessions } from '../account/sessions';
 import { AccountsButton } from '../app/accounts';
 import { logOut } from '../app/log-out';
+import { classes } from '../shared/classes';
 import { Icon, type IconName } from '../shared/icons';
 import { t } from '../shared/language';
+import { isPhone } from '../shared/route';
 import { ofUser, user } from '../shared/session';
 import { attempt } from '../shared/toast';
 import { ConnectedAccounts } from './connected';
@@ -21,10 +23,12 @@ import { OpenPgpKeys } from './openpgp';
 import { Rules } from './rules';
 import { Scripts } from './scripts';
 import { Sharing } from './sharing';
+import { Start } from './start';
 import { Vacation } from './vacation';
 
 /** The id is the second segment of the path. */
 const SECTIONS: { id: string; name: string; icon: IconName; View: FunctionComponent }[] = [
+  { id: 'start', name: t('Get started'), icon: 'done', View: Start },
   { id: 'general', name: t('General'), icon: 'settings', View: General },
   {
     id: 'mail',
@@ -94,11 +98,23 @@ const SECTIONS: { id: string; name: string; icon: IconName; View: FunctionCompon
   },
 ];
 
+const sectionOf = (wanted: string) => SECTIONS.find(({ id }) => id === wanted);
+
+/** A phone shows either the list of the sections or the chosen one. A wider screen shows both, and begins with General. */
 export default function Settings() {
-  const current = SECTIONS.find(({ id }) => id === location.pathname.split('/')[2]) ?? SECTIONS[0];
+  const chosen = sectionOf(location.pathname.split('/')[2]);
+  const current = chosen ?? (isPhone() ? undefined : sectionOf('general'));
 
   return (
-    <main class="view settings">
+    <main class={classes('view settings', current && 'in-section')}>
+      {current && (
+        <div class="section-bar">
+          <a class="button bare icon" href="/settings" aria-label={t('Settings')}>
+            <Icon name="back" />
+          </a>
+          <h1>{current.name}</h1>
+        </div>
+      )}
       <header>
         <div>
           <h1>{t('Settings')}</h1>
@@ -110,15 +126,18 @@ export default function Settings() {
       <div class="split">
         <nav class="side" aria-label={t('Settings')}>
           {SECTIONS.map(({ id, name, icon }) => (
-            <a href={`/settings/${id}`} aria-current={id === current.id ? 'page' : undefined}>
+            <a href={`/settings/${id}`} aria-current={id === current?.id ? 'page' : undefined}>
               <Icon name={icon} />
               {name}
+              <Icon name="open" />
             </a>
           ))}
         </nav>
-        <div key={current.id} class="sections">
-          <current.View />
-        </div>
+        {current && (
+          <div key={current.id} class="sections">
+            <current.View />
+          </div>
+        )}
       </div>
     </main>
   );

@@ -80,7 +80,11 @@ const CASES: Case[] = [
     text: t('The import could not be finished. Check what you entered, and try again. Nothing is imported twice.'),
   },
   { at: /\/calendar-subscriptions$/, field: /^url$/, text: t('No calendar can be loaded from this link.') },
-  { at: /\/collections\/[^/]+\/refresh$/, status: 409, text: t('No calendar can be loaded from this link.') },
+  {
+    at: /\/(calendar-subscriptions|collections\/[^/]+\/refresh)$/,
+    status: 409,
+    text: t('No calendar can be loaded from this link.'),
+  },
   { at: /\/shares\//, field: /^user$/, text: t('Enter the address of somebody else in your organisation.') },
   { at: /\/events\b/, field: /^conference$/, text: t('Enter a link that begins with https://.'), isComplete: true },
   { at: /\/events\b/, field: /^until$/, text: t('The last day is before the first.') },

@@ -336,6 +336,8 @@ mailStory('a subscribed calendar cannot be changed, and says when its feed fails
 
   await tab.click('Subscribe…');
   await tab.submit({ Link: url });
+  await tab.see('No calendar can be loaded from this link.', tab.dialog);
+  await tab.dialog.getByText('Details').click();
   await tab.see('private', tab.dialog);
   await tab.check();
   await tab.click('Cancel');

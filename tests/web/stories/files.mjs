@@ -183,3 +183,16 @@ mailStory('a link pauses with its app password, says so in the list, and is resu
   await mail.see('Anyone who has this link', mail.dialog);
   await mail.page.getByText('Link paused').waitFor({ state: 'detached' });
 });
+
+mailStory('an invitation is not listed among the attachments', async (mail) => {
+  const calendar = 'Content-Type: text/calendar; method=REQUEST\n\nBEGIN:VCALENDAR\nEND:VCALENDAR';
+  const text = `--b\nContent-Type: text/plain\n\nCome.\n--b\n${calendar}\n--b--`;
+  await mail.add([
+    { subject: 'Meeting', headers: 'Content-Type: multipart/mixed; boundary=b\r\n', text },
+    { subject: 'The plans', ...withFile('Ground floor.txt', 'Two doors.') },
+  ]);
+  await mail.start('/files');
+  await mail.follow('Attachments');
+  await mail.see('Ground floor');
+  assert.equal(await mail.page.getByRole('table', { name: 'Attachments' }).locator('tbody tr').count(), 1);
+});

@@ -49,6 +49,16 @@ story('the app reminds of a required second factor, then opens only its setup, a
   assert(!(await tab.secret()).includes(codes[1]));
 });
 
+story('an invited person sets up a required second factor before the first steps', async (tab, server) => {
+  await server.shell('second-factor', 'require', '--grace', '0s');
+  const { link } = await server.post(`/accounts/${USER}/invitation`, {});
+  tab.expectFailed(/status of 401/);
+  await tab.page.goto(`/account${new URL(link).hash}`);
+  await tab.submit({ Password: PASSWORD, 'The same': PASSWORD });
+  await setUpFactor(tab);
+  await tab.see('Bring your old mail');
+});
+
 story('an administrator requires a second factor, exempts a printer, and is held to the rule too', async (tab, server) => {
   await server.addAccount('ada@localhost', 'tenant-admin');
   await server.addAccount('printer@localhost');

@@ -45,7 +45,7 @@ async function useAndRemovePasskey(tab, server) {
   await tab.click('Log out');
   tab.expectFailed(/401.*\/session\/passkey-login/);
   await tab.click('Log in with a passkey');
-  await tab.see('the passkey is unknown');
+  await tab.see('This passkey does not work here.');
 }
 
 story('a passkey logs in until it is removed', useAndRemovePasskey);

@@ -65,6 +65,9 @@ story('an invited person chooses a password, blocks a sender and brings back a m
   await tab.page.locator('#field-password[aria-invalid="true"]').waitFor();
   await tab.check();
   await tab.submit({ Password: PASSWORD, 'The same': PASSWORD });
+  await tab.see('Bring your old mail');
+
+  await tab.page.goto('/account');
   await tab.see(`You are logged in as ${ALICE}`);
 
   await tab.act('Add sender', { Sender: 'pest.example' });

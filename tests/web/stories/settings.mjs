@@ -8,7 +8,7 @@ import { jmapClient, mailStory, USER, webmail } from '../webmail.mjs';
 
 const { encode } = createRequire(new URL('../../../ui/', import.meta.url))('uqr');
 
-const SECTIONS = ['General', 'Mail', 'Connected accounts', 'Rules', 'Junk', 'Security', 'Devices', 'Import and export'];
+const SECTIONS = ['Get started', 'General', 'Mail', 'Connected accounts', 'Rules', 'Junk', 'Security', 'Devices', 'Import and export'];
 
 for (const [device, options] of [['a desktop', {}], ['a phone', PHONE]]) {
   mailStory(`every section of the settings passes the checks on ${device}`, async (mail, server) => {
@@ -16,12 +16,15 @@ for (const [device, options] of [['a desktop', {}], ['a phone', PHONE]]) {
     await mail.jmap('Preferences/set', { update: { singleton: { labels, searches: { Shop: 'from:shop.example is:unread' } } } });
     await server.shell('rule', 'add', USER, 'from', 'somebody.with.a.very.long.address@a-long-domain.example', 'folder', 'Orders');
     await mail.start('/settings');
+    await mail.check();
 
     for (const name of SECTIONS) {
       const link = mail.page.getByRole('navigation', { name: 'Settings' }).getByRole('link', { name, exact: true });
       await activate(link);
-      await link.and(mail.page.locator('[aria-current]')).waitFor();
+      if (options.isMobile) await mail.page.getByRole('heading', { level: 1, name }).waitFor();
+      else await link.and(mail.page.locator('[aria-current]')).waitFor();
       await mail.check();
+      if (options.isMobile) await activate(mail.page.getByRole('main').getByRole('link', { name: 'Settings' }));
     }
   }, options);
 }

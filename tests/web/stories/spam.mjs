@@ -23,7 +23,9 @@ mailStory('a dangerous file is marked, and junk has its signals in words', async
 
   await mail.folder('Junk');
   await mail.read('Good day');
-  for (const reason of ['It has several signs of spam.', 'It speaks of millions of money.']) await mail.see(reason);
+  await mail.see('It has several signs of spam.');
+  await mail.pane.locator('.banner').getByText('Details').click();
+  await mail.see('It speaks of millions of money.');
   await mail.check();
 }, CHECKED);
 

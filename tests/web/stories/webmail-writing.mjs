@@ -174,8 +174,10 @@ writingStory('a sent message shows what became of it', async (mail) => {
   await mail.click('Expand all');
   const lines = mail.pane.getByRole('list', { name: 'Delivery' }).getByRole('listitem');
   await lines.filter({ hasText: /bob@localhost: delivered, \d\d:\d\d/ }).waitFor();
-  await lines.filter({ hasText: 'ida@post.example: delayed, and will be tried again (Greylisted)' }).waitFor();
-  await lines.filter({ hasText: 'gone@post.example: not delivered (<b>No such user</b>)' }).waitFor();
+  await lines.filter({ hasText: 'ida@post.example: delayed, and will be tried again (their server has not accepted it)' }).waitFor();
+  const gone = lines.filter({ hasText: 'gone@post.example: not delivered (this address does not exist)' });
+  await gone.getByText('Details').click();
+  await mail.see('<b>No such user</b>', gone);
   await lines.filter({ hasText: 'jo@post.example, lee@post.example: accepted by their server' }).waitFor();
   await mail.check();
 }, { settings: [`routes."*".port=${REMOTE_PORT}`] });
