@@ -48,6 +48,7 @@ mod proxy;
 mod queue;
 mod receipts;
 mod reload;
+mod renamed_folders;
 mod salvaged_holds;
 mod scanned_invitations;
 mod scripts;

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use activesync::{Element, tags::hierarchy as tags};
 use bytes::Bytes;
 use groupware::{DISPLAY_NAME, Device, GroupwareError, Properties};
+use managesieve_server::renamed_folder::rename_with_rules;
 use message::{
     Id, MailboxId,
     mailbox::{MailboxName, SEPARATOR},
@@ -330,16 +331,17 @@ async fn update(
             .collect();
         let state = account_state(reader.view, tenant, account)?;
         let list_modseq = state.map(|state| state.list_modseq).unwrap_or_default();
-        Ok(RenameMailbox {
+        let rename = RenameMailbox {
             tenant,
             account,
             from,
             to,
             mailboxes,
             list_modseq,
-        })
+        };
+        Ok(rename_with_rules(reader.view, rename)?)
     });
-    let rename = Command::RenameMailbox(rename.await.map_err(Err)?);
+    let rename = Command::Batch(Batch(rename.await.map_err(Err)?));
     client.node.propose(rename).await.map(drop).map_err(refused)
 }
 

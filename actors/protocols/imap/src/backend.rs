@@ -22,6 +22,7 @@ use imap::{
     view::{MailboxCounters, MailboxView},
 };
 use indexer::SearchIndex;
+use managesieve_server::renamed_folder::rename_with_rules;
 use message::{AccountId, EmailAddress, Id, TenantId, Timestamp};
 use parking_lot::Mutex;
 use runtime::node::Node;
@@ -29,8 +30,8 @@ use search::{BlockMatches, TextKey};
 use spam::MailAction;
 use store::{
     command::{
-        ChangeFlags, Command, CopyMessages, CreateMailbox, DeleteMailbox, MarkRecent, NewMailbox, Proposal,
-        RenameMailbox, RenamedMailbox, SetAcl, SetMetadata, Subscribe,
+        Batch, ChangeFlags, Command, CopyMessages, CreateMailbox, DeleteMailbox, MarkRecent, NewMailbox,
+        Proposal, RenameMailbox, RenamedMailbox, SetAcl, SetMetadata, Subscribe,
     },
     key::mailbox::MailboxKey,
     read::{
@@ -153,7 +154,11 @@ impl StoreBackend {
                 mailbox: self.key(info.mailbox)?,
                 name: info.name,
             }),
-            ListChange::Rename { owner, from, to } => Command::RenameMailbox(self.rename(owner, from, to)?),
+            ListChange::Rename { owner, from, to } => {
+                let rename = self.rename(owner, from, to)?;
+                let commands = rename_with_rules(&self.snapshot(), rename).map_err(unavailable)?;
+                Command::Batch(Batch(commands))
+            }
             ListChange::Subscribe(name, subscribed) => Command::Subscribe(Subscribe {
                 tenant,
                 account: user,

@@ -10,6 +10,7 @@ pub mod forwarding;
 mod generate;
 pub mod global;
 pub mod operations;
+pub mod renamed_folder;
 pub mod rules;
 mod search_filter;
 pub mod search_rules;

@@ -9,7 +9,7 @@ use super::{
     FOLDERS,
     arrival::Receive,
     custody::{self, Whereabouts},
-    is_letter, marker,
+    is_letter, marker, settings,
     writing::SendToColleague,
 };
 use crate::{
@@ -233,7 +233,7 @@ impl Event for Snooze {
     }
 }
 
-/// A user renames a folder. A rule for the old name stays as it is, and makes that folder again.
+/// A user renames a folder. The rules for that folder follow it.
 #[derive(Serialize, Deserialize)]
 pub(super) struct RenameFolder {
     person: PersonId,
@@ -263,6 +263,7 @@ impl Event for RenameFolder {
         }
 
         imap.ok(&format!("RENAME {} {}", self.from, self.to)).await?;
+        settings::of(world, user.id).follow_folder(&self.from, &self.to);
         let old = Whereabouts::In(self.from);
         for copy in world.model.mail.copies.values_mut() {
             if copy.owner == user.id && copy.whereabouts == old {

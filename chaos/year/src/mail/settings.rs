@@ -53,6 +53,12 @@ impl Settings {
         rule.map_or("INBOX", |(_, folder)| folder).to_owned()
     }
 
+    pub(super) fn follow_folder(&mut self, from: &str, to: &str) {
+        for (_, folder) in self.rules.iter_mut().filter(|(_, folder)| folder == from) {
+            to.clone_into(folder);
+        }
+    }
+
     pub(super) fn keeps_all_since(&self, time: Seconds) -> bool {
         self.forwarding.as_ref().is_none_or(|it| it.has_copy)
             && self.without_copy_until.is_none_or(|until| until < time)

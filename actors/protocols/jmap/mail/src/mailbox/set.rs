@@ -9,6 +9,7 @@ use jmap::{
 };
 use jmap_server::{JmapCall, Result, explain};
 use mail_api::{EmailCounts, ObjectId, UserMailbox};
+use managesieve_server::renamed_folder::rename_with_rules;
 use message::{
     MailboxId,
     mailbox::{MailboxName, Rights, SEPARATOR, SpecialUse},
@@ -20,6 +21,7 @@ use store::{
         SetMetadata, Subscribe,
     },
     key::mailbox::MailboxKey,
+    store::Store,
 };
 
 use super::{
@@ -118,7 +120,7 @@ impl MailboxTree {
         );
         let (mut commands, mut later) = (Vec::new(), Vec::new());
         if path != *from {
-            commands.push(self.rename(from, &path));
+            commands.extend(self.rename(from, &path).await?);
             commands.extend(self.subscribe(from, false));
             later = self.move_subscriptions(from, &path);
         }
@@ -250,12 +252,12 @@ impl MailboxTree {
         }
     }
 
-    fn rename(&self, from: &MailboxName, to: &MailboxName) -> Command {
+    async fn rename(&self, from: &MailboxName, to: &MailboxName) -> Result<Vec<Command>> {
         let names = self
             .names
             .iter()
             .filter(|(name, _)| name == from || name.is_below(from));
-        Command::RenameMailbox(RenameMailbox {
+        let rename = RenameMailbox {
             tenant: self.call.tenant,
             account: self.call.account,
             from: from.clone(),
@@ -265,7 +267,10 @@ impl MailboxTree {
                 .map(|(name, id)| RenamedMailbox { id, name })
                 .collect(),
             list_modseq: self.list_modseq,
-        })
+        };
+
+        let with_rules = move |_: &JmapCall, store: &Store| Ok(rename_with_rules(&store.snapshot(), rename)?);
+        self.call.read(with_rules).await
     }
 
     /// Unlike in IMAP, the user's subscriptions follow the children of a renamed mailbox.

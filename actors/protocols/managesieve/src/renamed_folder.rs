@@ -1,0 +1,76 @@
+//! Rules follow a folder that is renamed or moved. Every protocol commits their change in one batch with the rename, so no message
+//! is delivered in between.
+//!
+//! Mail clients delete a folder by moving it into Trash. Rules do not follow it there or into Junk, where mail expires unseen. They
+//! keep the old name, and create that folder again. The user's own Sieve scripts are never changed.
+
+use message::mailbox::{MailboxName, SpecialUse};
+use operation_schema::Problem;
+use store::{
+    command::{Command, RenameMailbox, SetMailRules},
+    read::{mailbox::mailboxes, script::mail_rules},
+    record::script::{MailRules, RuleAction},
+    view::View,
+};
+
+use crate::{rules::with_script, search_rules};
+
+/// The commands for one batch: a rename, and the change of the rules that file into the renamed folders. Blocks.
+///
+/// # Errors
+/// When the store cannot be read, or the rules would become too large with the new name.
+pub fn rename_with_rules(view: &View, rename: RenameMailbox) -> Result<Vec<Command>, Problem> {
+    let old = mail_rules(view, rename.tenant, rename.account)?;
+    let new = with_new_names(&old, &rename)?;
+    if new == old || is_thrown_away(view, &rename)? {
+        return Ok(vec![Command::RenameMailbox(rename)]);
+    }
+
+    let set_rules = with_script(SetMailRules {
+        tenant: rename.tenant,
+        account: rename.account,
+        old,
+        new,
+    })?;
+    Ok(vec![Command::RenameMailbox(rename), set_rules])
+}
+
+fn with_new_names(old: &MailRules, rename: &RenameMailbox) -> Result<MailRules, Problem> {
+    let mut rules = old.clone();
+    for rule in &mut rules.rules {
+        if let RuleAction::Folder(folder) = &mut rule.action {
+            follow(folder, rename);
+        }
+    }
+
+    let mut searches = search_rules::all(old)?;
+    let mut has_changed_search = false;
+    for folder in searches.iter_mut().filter_map(|search| search.folder.as_mut()) {
+        has_changed_search |= follow(folder, rename);
+    }
+    if has_changed_search {
+        search_rules::replace(&mut rules, &searches)?;
+    }
+    Ok(rules)
+}
+
+/// Gives a rule's folder its new name, if it is the renamed folder or lies below it. Returns whether it has.
+fn follow(folder: &mut String, rename: &RenameMailbox) -> bool {
+    let name = MailboxName::new(folder).ok();
+    // A new name can only be too long for a folder that does not exist yet, which the rule then creates under its old name.
+    let Some(Ok(renamed)) = name.and_then(|name| name.renamed(&rename.from, &rename.to)) else {
+        return false;
+    };
+    renamed.as_str().clone_into(folder);
+    true
+}
+
+/// Whether the folder is moved into Trash or Junk from outside of them. Blocks.
+fn is_thrown_away(view: &View, rename: &RenameMailbox) -> Result<bool, Problem> {
+    let all = mailboxes(view, rename.tenant, rename.account)?;
+    let mut bins = all
+        .iter()
+        .filter(|it| matches!(it.mailbox.special_use, Some(SpecialUse::Trash | SpecialUse::Junk)))
+        .map(|it| &it.mailbox.name);
+    Ok(bins.any(|bin| rename.to.is_below(bin) && !rename.from.is_below(bin)))
+}
