@@ -49,6 +49,7 @@ mod queue;
 mod receipts;
 mod reload;
 mod renamed_folders;
+mod replaced_drafts;
 mod salvaged_holds;
 mod scanned_invitations;
 mod scripts;

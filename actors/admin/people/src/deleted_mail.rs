@@ -10,6 +10,7 @@ use directory::{
     accounts::{self, FoundAccount},
     history::record_use,
 };
+use maintenance::replaced_drafts::replaced_drafts;
 use message::{
     AccountId, EmailAddress, MessageId, Structure, TenantId, Timestamp,
     mailbox::{MailboxName, Uid},
@@ -78,7 +79,7 @@ impl Selection {
 }
 
 /// Many programs move a message by copying and deleting it. So one that the account still has is left out, and one that was
-/// deleted from several folders counts for the first. Blocks.
+/// deleted from several folders counts for the first. Replaced drafts are left out too. Blocks.
 fn lost(
     store: &Store,
     account: &FoundAccount,
@@ -92,10 +93,12 @@ fn lost(
         })?;
     }
 
+    let replaced = replaced_drafts(store, &view, account.tenant, account.id, Timestamp::EPOCH)?;
     let mut found = Vec::new();
     for row in expunged::of_account(&view, account.tenant, account.id) {
         let (name, message) = row?;
-        if !is_wanted(&message) || !known.insert((message.message, message.blob)) {
+        if !is_wanted(&message) || replaced.contains(&name) || !known.insert((message.message, message.blob))
+        {
             continue;
         }
         // One that was restored from a backup has another id.

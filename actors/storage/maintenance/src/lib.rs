@@ -13,5 +13,6 @@ pub mod job;
 pub mod maintenance;
 pub mod operations;
 mod places;
+pub mod replaced_drafts;
 pub mod restored;
 pub mod sweeper;

@@ -5,6 +5,7 @@
 //! bounded number of records with one command, and can be repeated.
 
 mod devices;
+mod drafts;
 mod expiring;
 mod expunged;
 mod meetings;
@@ -175,6 +176,7 @@ impl Actor for Sweeper {
         let watch = turnover::watch(node.store.changes(), Arc::clone(&notable), ctx.address());
         let mut tasks = ctx.tasks();
         tasks.spawn("turnover", watch);
+        tasks.spawn("drafts", drafts::watch(node.clone(), node.store.changes()));
 
         Ok(State {
             node,

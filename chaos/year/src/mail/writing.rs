@@ -222,16 +222,11 @@ impl Event for Autosave {
         let marker = marker(world.step);
         let mut previous: Vec<Value> = Vec::new();
         for version in 1..=4 {
-            // A replaced version is deleted mail, which an undelete brings back. Only the last one is the letter.
-            let id = if version == 4 {
-                marker.clone()
-            } else {
-                format!("version{version}-{marker}")
-            };
+            // All versions are the same letter, so the model sees a duplicate if an undelete brings one back.
             let draft = json!({
                 "mailboxIds": {drafts: true},
                 "keywords": {"$draft": true, "$seen": true},
-                "messageId": [format!("{id}@year.example")],
+                "messageId": [format!("{marker}@year.example")],
                 "from": [{"email": user.address}],
                 "subject": marker,
                 "textBody": [{"partId": "text", "type": "text/plain"}],

@@ -1,0 +1,205 @@
+//! A draft that a newer version has replaced is not deleted mail. It is not offered for `mail undelete`, and the sweeper forgets it.
+//!
+//! A mail client saves a draft by adding a message and deleting the previous one, and nothing says that the two belong together.
+//! So a deleted draft counts as replaced if a later draft or sent message
+//!
+//! - has its Message-ID, or
+//! - was saved at the moment of the deletion, and continues its sender, recipients and subject. Some clients give each version a
+//!   new Message-ID.
+//!
+//! The last version of a draft has no such successor, so it can come back like other mail. So can a draft that cannot be read now.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    time::Duration,
+};
+
+use message::{
+    Structure,
+    id::{AccountId, BlobId, MessageId, TenantId},
+    mailbox::{SpecialUse, Uid},
+    structure::ImapAddress,
+    time::Timestamp,
+};
+use search::decode::header_value;
+use store::{
+    engine::StoreError,
+    key::{expunged::EXPUNGED, mailbox::MailboxKey},
+    read::{
+        self,
+        mailbox::{self, MailboxEntry},
+        outbound::saved_after,
+    },
+    record::{expunged::ExpungedMessage, mailbox::SystemFlags},
+    store::Store,
+    view::View,
+};
+
+/// The longest time between saving a version and deleting the previous one, in either order.
+pub(crate) const SAME_SAVE: Duration = Duration::from_secs(30);
+
+/// Successors are looked for among so many of the newest UIDs of a folder.
+const NEWEST_UIDS: u32 = 200;
+
+/// A message that may be a version of a draft.
+struct Version {
+    id: MessageId,
+    message_id: Option<String>,
+    from: BTreeSet<String>,
+    recipients: BTreeSet<String>,
+    subject: String,
+}
+
+impl Version {
+    /// `None` if the beginning of the message cannot be read now. Blocks.
+    fn read(store: &Store, view: &View, tenant: TenantId, id: MessageId, blob: BlobId) -> Option<Self> {
+        let blob = read::blob(view, tenant, blob).ok()?;
+        let beginning = store.blob_reader(tenant, &blob).chunk(0).ok()?;
+        let envelope = Structure::of(&beginning).envelope;
+
+        let message_id = envelope.message_id.map(|it| it.to_string());
+        let subject = envelope.subject.map(|it| header_value(it.as_bytes()));
+        Some(Self {
+            id,
+            message_id: message_id.filter(|it| !it.is_empty()),
+            from: addresses(&envelope.from),
+            recipients: addresses(&[envelope.to, envelope.cc, envelope.bcc].concat()),
+            subject: subject.unwrap_or_default().trim().to_owned(),
+        })
+    }
+
+    fn saved(&self) -> Timestamp {
+        self.id.id().timestamp()
+    }
+
+    /// Whether this version can be what became of an earlier one while somebody wrote on.
+    fn continues(&self, earlier: &Self) -> bool {
+        self.id > earlier.id
+            && self.from == earlier.from
+            && self.recipients.is_superset(&earlier.recipients)
+            && self.subject.starts_with(&earlier.subject)
+    }
+}
+
+/// The names of an account's replaced drafts among the messages that were deleted since a time. Blocks.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn replaced_drafts(
+    store: &Store,
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+    since: Timestamp,
+) -> Result<BTreeSet<String>, StoreError> {
+    let mut deleted = deleted_since(view, tenant, account, since)?;
+    if deleted.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+
+    // Not every client sets the flag.
+    let folders = mailbox::mailboxes(view, tenant, account)?;
+    let drafts_folder = folders
+        .iter()
+        .find(|it| it.mailbox.special_use == Some(SpecialUse::Drafts));
+    let was_in_drafts =
+        |row: &ExpungedMessage| drafts_folder.is_some_and(|it| it.mailbox.name == row.mailbox);
+    deleted.retain(|(_, row)| was_in_drafts(row) || row.flags.system.has(SystemFlags::DRAFT));
+    let Some(oldest) = deleted.iter().map(|(_, row)| row.message).min() else {
+        return Ok(BTreeSet::new());
+    };
+
+    // A successor may itself have been replaced or deleted.
+    let mut messages = BTreeSet::from_iter(deleted.iter().map(|(_, row)| (row.message, row.blob)));
+    for folder in &folders {
+        let key = MailboxKey::new(tenant, account, folder.id);
+        messages.extend(possible_successors(view, key, folder, oldest)?);
+    }
+    let read = |(id, blob)| Version::read(store, view, tenant, id, blob);
+    let versions = Vec::from_iter(messages.into_iter().filter_map(read));
+
+    let mut newest_by_message_id = HashMap::new();
+    for version in &versions {
+        if let Some(message_id) = &version.message_id {
+            newest_by_message_id.insert(message_id, version.id);
+        }
+    }
+
+    let mut replaced = BTreeSet::new();
+    for (name, row) in deleted {
+        let index = versions.partition_point(|it| it.id < row.message);
+        let Some(draft) = versions.get(index).filter(|it| it.id == row.message) else {
+            continue;
+        };
+
+        let newest = draft
+            .message_id
+            .as_ref()
+            .and_then(|it| newest_by_message_id.get(it));
+        let has_newer_version = newest.is_some_and(|newest| *newest > draft.id);
+        let was_continued =
+            was_in_drafts(&row) && saved_around(&versions, row.at).any(|it| it.continues(draft));
+        if has_newer_version || was_continued {
+            replaced.insert(name);
+        }
+    }
+    Ok(replaced)
+}
+
+/// The deleted messages of an account from a time on, with their names. Blocks.
+fn deleted_since(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+    since: Timestamp,
+) -> Result<Vec<(String, ExpungedMessage)>, StoreError> {
+    // See `key::expunged::name`.
+    let of_account = format!("{account}/");
+    let first = format!("{of_account}{:012x}", since.as_millis());
+
+    let mut deleted = Vec::new();
+    for row in saved_after(view, &EXPUNGED, tenant, Some(&first)) {
+        let (name, message) = row?;
+        if !name.starts_with(&of_account) {
+            break;
+        }
+        deleted.push((name, message));
+    }
+    Ok(deleted)
+}
+
+/// The newest drafts and sent messages of a folder that were saved after a message. Blocks.
+fn possible_successors(
+    view: &View,
+    key: MailboxKey,
+    folder: &MailboxEntry,
+    after: MessageId,
+) -> Result<Vec<(MessageId, BlobId)>, StoreError> {
+    let needs_flag = match folder.mailbox.special_use {
+        Some(SpecialUse::Drafts | SpecialUse::Sent | SpecialUse::Scheduled) => false,
+        Some(SpecialUse::Trash) => true,
+        _ => return Ok(Vec::new()),
+    };
+
+    let next = folder.state.uid_next;
+    let newest = Uid::new(next.get().saturating_sub(NEWEST_UIDS))..=next;
+    let mut found = Vec::new();
+    mailbox::each_message(view, key, newest, |_, row| {
+        if row.message > after && (!needs_flag || row.flags.system.has(SystemFlags::DRAFT)) {
+            found.push((row.message, row.blob()));
+        }
+    })?;
+    Ok(found)
+}
+
+/// The versions that were saved at the moment of a deletion. `versions` is in the order of saving.
+fn saved_around(versions: &[Version], deleted: Timestamp) -> impl Iterator<Item = &Version> {
+    let first = versions.partition_point(|it| it.saved() + SAME_SAVE < deleted);
+    let later = versions.iter().skip(first);
+    later.take_while(move |it| it.saved() <= deleted + SAME_SAVE)
+}
+
+fn addresses(list: &[ImapAddress]) -> BTreeSet<String> {
+    let texts = list.iter().filter_map(ImapAddress::text);
+    texts.map(|address| address.to_lowercase()).collect()
+}

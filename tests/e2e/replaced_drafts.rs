@@ -1,0 +1,75 @@
+//! The versions of a draft that a mail client has replaced are not deleted mail.
+
+use anyhow::Result;
+use testkit::{Imap, Node, eventually};
+
+fn draft(id: &str, to: &str, subject: &str) -> String {
+    format!(
+        "From: alice@example.org\r\nTo: {to}\r\nMessage-ID: <{id}@example.org>\r\nSubject: {subject}\r\n\r\nHello\r\n"
+    )
+}
+
+async fn delete_first_draft(imap: &mut Imap) -> Result<()> {
+    for command in ["SELECT Drafts", "STORE 1 +FLAGS \\Deleted", "CLOSE"] {
+        imap.ok(command).await?;
+    }
+    Ok(())
+}
+
+async fn deleted_subjects(node: &Node) -> Result<Vec<String>> {
+    let rows = node.run("mail deleted alice@example.org").await?;
+    let rows = rows.as_array().unwrap().iter();
+    Ok(rows
+        .map(|row| row["subject"].as_str().unwrap().to_owned())
+        .collect())
+}
+
+async fn keeps(node: &Node, messages: u64) -> Result<()> {
+    eventually("the replaced drafts are forgotten", async || {
+        let rows = node.run("space deleted").await?;
+        Ok(rows[0]["messages"].as_u64().unwrap_or(0) == messages)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn only_the_last_version_of_a_deleted_draft_is_kept() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let mut imap = node.imap("alice").await?;
+    imap.append("Drafts", draft("one", "bob@example.org", "Plan"))
+        .await?;
+    for subject in ["Holiday", "Journey"] {
+        imap.append("Drafts", draft("one", "carol@example.org", subject))
+            .await?;
+        delete_first_draft(&mut imap).await?;
+    }
+    assert!(deleted_subjects(&node).await?.is_empty());
+
+    delete_first_draft(&mut imap).await?;
+    assert_eq!(deleted_subjects(&node).await?, ["Journey"]);
+    keeps(&node, 1).await?;
+    node.run("check store").await?;
+    node.stop().await
+}
+
+#[tokio::test]
+async fn a_version_with_a_new_message_id_replaces_only_the_draft_that_it_continues() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let mut imap = node.imap("alice").await?;
+    imap.append("Drafts", draft("other", "bob@example.org", "Invoice"))
+        .await?;
+    imap.append("Drafts", draft("one", "bob@example.org", "Holi"))
+        .await?;
+    delete_first_draft(&mut imap).await?;
+
+    // This client deletes the previous version first, and at last stores what it has sent.
+    delete_first_draft(&mut imap).await?;
+    let both = "bob@example.org, carol@example.org";
+    imap.append("Drafts", draft("two", both, "Holiday")).await?;
+    imap.append("Sent", draft("three", both, "Holiday")).await?;
+    delete_first_draft(&mut imap).await?;
+
+    assert_eq!(deleted_subjects(&node).await?, ["Invoice"]);
+    keeps(&node, 1).await?;
+    node.stop().await
+}
