@@ -30,7 +30,7 @@ export const EXPIRY: Field = {
   label: t('Valid for'),
   isOptional: true,
   options: [
-    ['', t('No end')],
+    ['', t('No limit')],
     ['1d', t('A day')],
     ['30d', days(30)],
     ['90d', days(90)],
@@ -67,7 +67,7 @@ const APP_PASSWORD: Field[] = [
     name: 'protocol',
     label: t('Only for'),
     type: 'several',
-    hint: t('For all unless some are chosen.'),
+    hint: t('If you choose none, the password works for everything.'),
     options: Object.entries(USES),
   },
   EXPIRY,
@@ -102,12 +102,12 @@ export function AppPasswords({ address, scope = 'passwords:write' }: { address: 
     >
       {items(
         list,
-        t('None. With a password of its own, a lost device can be locked out alone.'),
+        t('Give each device its own password. If you lose a device, remove only that password.'),
         ({ name, protocols, expires }) => (
           <Item
             key={name}
             title={name}
-            detail={`${protocols ? usesOf(protocols) : t('All protocols')} · ${validity(expires)}`}
+            detail={`${protocols ? usesOf(protocols) : t('For everything')} · ${validity(expires)}`}
           >
             <Action
               scope="passwords:write"

@@ -121,8 +121,8 @@ export function FirstSteps({ importStep, children }: Parent & { importStep?: Ste
   ];
 
   return (
-    <Section title={t('Get started')}>
-      <p class="secondary">{t('Welcome! These steps help you move in. You can skip any of them.')}</p>
+    <Section title={t('Welcome')}>
+      <p class="secondary">{t('These steps help you get started. You can skip any of them.')}</p>
       <Failure error={error} />
       <StepList steps={steps.flatMap((step) => step || [])} />
       {!recovery.data.allowed && <p class="secondary">{t('Only your administrator can reset your password.')}</p>}

@@ -15,15 +15,15 @@ const FIELDS: Field[] = [
     label: t('Password'),
     type: 'password',
     attributes,
-    hint: t('Several words that you use nowhere else make a good one.'),
+    hint: t('A good password is several words that you use nowhere else.'),
   },
-  { name: 'again', label: t('The same again'), type: 'password', attributes },
+  { name: 'again', label: t('Repeat the password'), type: 'password', attributes },
 ];
 
 export const invitationCode = (): string | null => new URLSearchParams(location.hash.slice(1)).get('invitation');
 
 async function accept({ password, again }: Texts): Promise<void> {
-  if (password !== again) throw invalid('again', t('The two passwords differ.'));
+  if (password !== again) throw invalid('again', t('The two passwords are not the same.'));
 
   const { address } = await request<{ address: string }>('POST', '/session/invitation', {
     invitation: invitationCode(),

@@ -31,8 +31,12 @@ export const WITHIN: Field = {
 export function Senders({ at, scope }: { at: string; scope?: string }) {
   const list = useList<'account_sender_list'>(at);
   const fields: Field[] = [
-    { name: 'sender', label: t('Sender'), hint: t('An address, or a domain with its subdomains.') },
-    { name: 'rule', label: t('Their mail is'), options: Object.entries(RULES), value: 'deny' },
+    {
+      name: 'sender',
+      label: t('Sender'),
+      hint: t('An address, or the part after the @ for everybody there, such as shop.example.'),
+    },
+    { name: 'rule', label: t('What to do with their mail'), options: Object.entries(RULES), value: 'deny' },
   ];
   const add = (
     <Action
@@ -92,7 +96,7 @@ export function DeletedMail() {
   const all = Boolean(data?.length) && (
     <Action
       kind="bare"
-      label={t('Bring back many')}
+      label={t('Bring back several')}
       action={t('Bring back')}
       title={t('Bring back deleted mail')}
       run={undelete}
@@ -104,7 +108,7 @@ export function DeletedMail() {
     <Section title={t('Deleted mail')} action={all}>
       {items(
         { data: data?.slice(0, MAX_SHOWN), error },
-        t('None that can be brought back.'),
+        t('There is no deleted mail to bring back.'),
         ({ id, subject, from, folder, deleted }) => (
           <Item
             key={id}
@@ -171,7 +175,7 @@ export function Exports() {
       <ul class="items">
         <Item
           title={[t('All your mail'), used && size(used)].filter(Boolean).join(', ')}
-          detail={t('A ZIP file with an mbox file for each folder, which most mail programs can import.')}
+          detail={t('A ZIP file with all your folders, which most mail programs can import.')}
         >
           <a class="button" href={API + ofUser('/mail.zip')} download="">
             {t('Download')}
@@ -179,9 +183,7 @@ export function Exports() {
         </Item>
         <Item
           title={t('All your data')}
-          detail={t(
-            'A ZIP file with your mail as a Maildir, your calendars, contacts and files, settings and log-ins.',
-          )}
+          detail={t('A ZIP file with your mail, calendars, contacts, files, settings and logins.')}
         >
           <a class="button" href={API + ofUser('/export.zip')} download="">
             {t('Export')}

@@ -95,7 +95,7 @@ function Page() {
       ) : (
         <main class="account">
           <h1>{t('Your account')}</h1>
-          <p>{t('This session came from a link or an identity provider, so it has no account.')}</p>
+          <p>{t('You are logged in without a mail account, so there is nothing to show here.')}</p>
         </main>
       )}
       <Dialog />

@@ -29,7 +29,7 @@ interface Props {
 const fieldsFor = (mask?: Mask): Field[] => [
   {
     name: 'for',
-    label: t('Web site'),
+    label: t('Website'),
     value: mask?.for,
     isOptional: true,
     hint: t('Mail from any other domain is marked.'),
@@ -41,7 +41,7 @@ const fieldsFor = (mask?: Mask): Field[] => [
 const WhatIsHidden = () => (
   <>
     {t(
-      'Replies and forwards come from the masked address. The server takes your name and addresses out of the header, and your addresses out of the text.',
+      'Replies and forwards come from the masked address. Your name is not shown as the sender, and your real addresses are removed from the message.',
     )}
     <br />
     <br />
@@ -91,7 +91,7 @@ function MaskItem({ mask, address, scope, actions }: Props & { mask: Mask }) {
           label={t('Delete')}
           title={t('Delete “{name}”?', { name: mask.mask })}
           text={t(
-            'Its mail is refused for good, password resets of that site too. Blocking can be undone; this cannot.',
+            'You will never get mail at this address again, not even to reset a password. If you are not sure, block it instead.',
           )}
           run={(values) => change('DELETE', at, values)}
         />
@@ -127,7 +127,7 @@ export function Masks(props: Props) {
     <Action
       scope={props.scope}
       kind="bare"
-      label={t('Make address')}
+      label={t('Create address')}
       title={t('New masked address')}
       text={<WhatIsHidden />}
       fields={fieldsFor()}

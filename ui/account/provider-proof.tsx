@@ -19,9 +19,7 @@ export function ProviderProof({ outcome }: { outcome: string }) {
       <Brand />
       <div class="card">
         <h1>{t('Confirm that it is you')}</h1>
-        {outcome !== 'done' && (
-          <Notice level="warning">{t('Your identity provider has not confirmed who you are.')}</Notice>
-        )}
+        {outcome !== 'done' && <Notice level="warning">{t('Single sign-on has not confirmed who you are.')}</Notice>}
         <p>{t('Close this window, and continue where you were.')}</p>
       </div>
     </main>

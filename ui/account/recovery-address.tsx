@@ -13,7 +13,7 @@ import { CURRENT_PASSWORD } from './credentials';
 const ADDRESS: Field = {
   name: 'recovery_address',
   label: t('Recovery address'),
-  hint: t('An address of yours at another provider. Whoever reads its mail can ask for a new password.'),
+  hint: t('Your address at another provider. Choose one that only you can read: its mail can reset your password.'),
   attributes: { inputmode: 'email', dir: 'ltr' },
 };
 

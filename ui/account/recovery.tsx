@@ -87,7 +87,7 @@ function ResetForm({ link, address, totp, passkey }: ResetLink & { link: string 
   const [isDone, setDone] = useState(false);
 
   async function submit({ password, again, code }: Texts): Promise<void> {
-    if (password !== again) throw invalid('again', t('The two passwords differ.'));
+    if (password !== again) throw invalid('again', t('The two passwords are not the same.'));
 
     const credential = passkey && !code ? await proveWithPasskey() : undefined;
     await request('PUT', '/session/reset', { link, password, code, credential });
@@ -97,7 +97,7 @@ function ResetForm({ link, address, totp, passkey }: ResetLink & { link: string 
   if (isDone) {
     return (
       <>
-        <Notice>{t('Your password was changed, and all your sessions have ended.')}</Notice>
+        <Notice>{t('Your password was changed, and you are logged out on all devices.')}</Notice>
         <a class="button primary" href="/mail">
           {t('Log in')}
         </a>
@@ -108,8 +108,8 @@ function ResetForm({ link, address, totp, passkey }: ResetLink & { link: string 
   const fields: Fields = [
     // The address tells a password manager which entry to update.
     { ...ADDRESS, value: address, attributes: { ...ADDRESS.attributes, readOnly: true } },
-    { ...NEW_PASSWORD, hint: t('Several words that you use nowhere else make a good one.') },
-    { ...NEW_PASSWORD, name: 'again', label: t('The same again') },
+    { ...NEW_PASSWORD, hint: t('A good password is several words that you use nowhere else.') },
+    { ...NEW_PASSWORD, name: 'again', label: t('Repeat the password') },
     totp && { ...CODE, isOptional: passkey },
   ];
   return (

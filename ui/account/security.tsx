@@ -29,14 +29,14 @@ const OLD_CODE: Field = { ...CODE, name: 'old_code', label: t('Code of the old d
 const PASSWORDS: Field[] = [
   { ...CURRENT_PASSWORD, name: 'old_password' },
   NEW_PASSWORD,
-  { ...NEW_PASSWORD, name: 'repeated', label: t('Repeat it') },
+  { ...NEW_PASSWORD, name: 'repeated', label: t('Repeat the password') },
 ];
 
 /** How the history names whoever has reset the password. */
 const RECOVERY_LINK = 'recovery link';
 
 async function changePassword({ repeated, ...values }: Texts): Promise<void> {
-  if (repeated !== values.password) throw invalid('repeated', t('The two passwords differ.'));
+  if (repeated !== values.password) throw invalid('repeated', t('The two passwords are not the same.'));
 
   await renewSession(request('PUT', '/session/password', values));
   toast({ text: t('Your password was changed.') });
@@ -101,7 +101,9 @@ function Passkeys() {
     <Section title={t('Passkeys')} action={add}>
       {items(
         { data: data?.items, error },
-        t('None. A passkey logs you in with your fingerprint, face or PIN. It needs HTTPS.'),
+        hasPasskeys()
+          ? t('A passkey logs you in with your fingerprint, face or PIN.')
+          : t('Passkeys do not work in this browser, or at this address.'),
         ({ id, name, last_used }) => (
           <Item key={id} title={name} detail={lastUse(last_used)}>
             <Action
@@ -120,15 +122,17 @@ function Passkeys() {
 
 export const LogIn = () => (
   <>
-    <Section title={t('Log-in')}>
+    <Section title={t('Logging in')}>
       <ul class="items">
-        <Item title={t('Password')} detail={t('Changing it ends your other sessions.')}>
+        <Item title={t('Password')} detail={t('Changing it logs you out on your other devices.')}>
           <Action label={t('Change password')} title={t('Change password')} fields={PASSWORDS} run={changePassword} />
         </Item>
         <Item
           title={t('Second factor')}
           detail={
-            user.totp ? t('On: logging in here needs a code from your app.') : t('Off: your password alone logs in.')
+            user.totp
+              ? t('On: logging in here needs a code from your app.')
+              : t('Off. With it, logging in also needs a code from your phone.')
           }
         >
           {user.totp ? (
@@ -160,7 +164,7 @@ function Access({ by, what, peer, first, last }: Row<'account_history'>) {
   const { text, rest } = by ? deedWords(what) : loginWords(what);
   const isLink = by === RECOVERY_LINK;
   const detail = [
-    by && !isLink ? t('An administrator or a token') : peer,
+    by && !isLink ? t('An administrator, or a program with access') : peer,
     day(first) !== day(last) && t('since {day}', { day: day(first) }),
   ];
 
@@ -187,7 +191,7 @@ export function History({ address }: { address?: string }) {
       {!address && (
         <p class="secondary">
           {t(
-            'If you do not recognise a log-in, change your password and remove the app passwords and passkeys that you do not need.',
+            'If you do not recognise a login, change your password and remove the app passwords and passkeys that you do not need.',
           )}
         </p>
       )}

@@ -56,7 +56,7 @@ function nextFreeStart(people: Person[], { start, end }: Span): string | undefin
 }
 
 function verdict({ known, busy, own }: Person, wanted: Span): { text: string; isBusy?: boolean } {
-  if (!known) return { text: t('No calendar here') };
+  if (!known) return { text: t('Availability unknown') };
 
   const clash = busy.find((span) => overlaps(span, wanted));
   if (clash) return { text: t('Busy {hours}', { hours: hoursName(clash) }), isBusy: true };
@@ -144,7 +144,9 @@ export function Availability({ attendees, span, zone, saved, moveTo }: Props) {
       </ul>
       {!isAllDay(span) && (
         <button type="button" class="bare" aria-disabled={!next} onClick={() => next && moveTo(next)}>
-          {list.data && !next ? t('No time suits all in the next two weeks') : t('Next time that suits all')}
+          {list.data && !next
+            ? t('No time suits everybody in the next two weeks')
+            : t('Next time that suits everybody')}
         </button>
       )}
     </div>

@@ -45,7 +45,7 @@ const ACCESS: Record<string, string> = {
 };
 
 const SHARING: Fields = [
-  { name: 'user', label: t('Address'), hint: t('Somebody in your organization.') },
+  { name: 'user', label: t('Address'), hint: t('Somebody in your organisation.') },
   {
     name: 'access',
     label: t('Access'),

@@ -25,7 +25,7 @@ const canSplit = ({ answer, repeat_following }: EventDetails): boolean => !answe
 function scopeField(event: EventDetails): Field {
   const following = canSplit(event) ? [['following', t('This and following events')]] : [];
   const options = [['', t('Only this event')], ...following, ['all', t('The whole series')]];
-  return { name: 'scope', label: t('Which'), options, isOptional: true };
+  return { name: 'scope', label: t('Apply to'), options, isOptional: true };
 }
 
 /** The hours of the event in a zone, if its clock differs from that of the browser. */

@@ -65,7 +65,7 @@ export function importServer(): void {
           name: 'url',
           label: t('Server'),
           type: 'url',
-          hint: t('Its address for CalDAV or CardDAV, such as https://dav.example.com.'),
+          hint: t('Your old provider’s help pages name this address, often under “CalDAV”.'),
         },
         { name: 'user', label: t('User name') },
         { name: 'password', label: t('Password'), type: 'password', hint: t('It is not stored.') },
@@ -79,7 +79,7 @@ export function importFile(collection: Collection): void {
   const isContacts = collection.kind === 'contacts';
   const accept = isContacts ? '.vcf, .csv' : '.ics';
   const dateOrders = [
-    ['', t('As the file shows')],
+    ['', t('Detect automatically')],
     ['day-first', t('Day first: 31/12/1990')],
     ['month-first', t('Month first: 12/31/1990')],
   ];

@@ -125,7 +125,7 @@ export function repeatFields(first: Repetition): Field[] {
     {
       name: 'repeat',
       label: t('Repeat'),
-      options: [['', t('Never')], ...rules.map((rule) => [rule, ruleName(rule)]), [CUSTOM, t('By another rule')]],
+      options: [['', t('Never')], ...rules.map((rule) => [rule, ruleName(rule)]), [CUSTOM, t('Custom')]],
       isOptional: true,
       isHalf: true,
     },

@@ -89,7 +89,7 @@ export function Colleagues({ addresses, times }: { addresses: string[]; times: R
             <i class="calendar-dot" />
             <div class="truncate">
               <bdi>{address}</bdi>
-              {times[index]?.known === false && <p class="muted">{t('No calendar here')}</p>}
+              {times[index]?.known === false && <p class="muted">{t('Availability unknown')}</p>}
             </div>
             <button
               class="bare icon"

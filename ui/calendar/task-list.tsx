@@ -147,7 +147,7 @@ function QuickTask() {
 
 export function TaskList({ tasks, lists, isDone }: { tasks: Loading<Task[]>; lists: Collection[]; isDone: boolean }) {
   const none = (
-    <Empty title={isDone ? t('No task is done') : t('No open tasks')}>
+    <Empty title={isDone ? t('No completed tasks') : t('No open tasks')}>
       <p>{t('Tasks that you add here or on your devices appear in both places.')}</p>
     </Empty>
   );

@@ -39,7 +39,7 @@ function Person({ address }: { address: Address }) {
   const known = useCurrent(address.email, useVersion(), () => lookUp(address));
   const standing = {
     contact: t('In your contacts'),
-    colleague: t('In your organization'),
+    colleague: t('In your organisation'),
     stranger: t('Not in your contacts'),
   };
 

@@ -134,7 +134,7 @@ function Contact({ card, isColleague, books, groups }: Surroundings & { card: Ca
             <bdi>{positionOf(card)}</bdi>
           </p>
           <p class="secondary">
-            <bdi>{isColleague ? t('In your organization') : books.length > 1 && book?.name}</bdi>
+            <bdi>{isColleague ? t('In your organisation') : books.length > 1 && book?.name}</bdi>
           </p>
         </div>
       </div>

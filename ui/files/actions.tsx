@@ -164,7 +164,7 @@ export async function download(entries: Entry[]): Promise<void> {
   toast({ text: t('Preparing the download…') });
   const content = await contentOf(entries);
   if (content.reduce((sum, { entry }) => sum + entry.size, 0) > MAX_ARCHIVE_BYTES)
-    throw new Error(t('This is too much for one archive. Download fewer files at a time.'));
+    throw new Error(t('This is too much for one download. Choose fewer files at a time.'));
 
   async function* members() {
     for (const { entry, name } of content)

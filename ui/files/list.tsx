@@ -138,7 +138,7 @@ function Selection({ entries, mayWrite, clear }: { entries: Entry[]; mayWrite: b
     v: mayWrite && [t('Move'), () => askToMove(entries)],
     '#': mayWrite && [t('Delete'), () => askToDelete(entries)],
     Delete: mayWrite && ['', () => askToDelete(entries)],
-    Escape: [t('Select nothing'), clear],
+    Escape: [t('Select none'), clear],
   });
 
   return (
@@ -147,7 +147,7 @@ function Selection({ entries, mayWrite, clear }: { entries: Entry[]; mayWrite: b
       <Tool icon="download" label={t('Download')} hasText onClick={() => download(entries)} />
       {mayWrite && <Tool icon="move" label={t('Move')} shortcut="v" hasText onClick={() => askToMove(entries)} />}
       {mayWrite && <Tool icon="trash" label={t('Delete')} shortcut="#" hasText onClick={() => askToDelete(entries)} />}
-      <Tool icon="close" label={t('Select nothing')} onClick={clear} />
+      <Tool icon="close" label={t('Select none')} onClick={clear} />
     </div>
   );
 }

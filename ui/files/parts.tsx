@@ -58,7 +58,7 @@ export function Trail({ folder, open, attributes }: TrailProps) {
 
   return (
     above.length > 0 && (
-      <ol class="file-trail" aria-label={t('Folders above')}>
+      <ol class="file-trail" aria-label={t('Where you are')}>
         {above.map((path) => (
           <li>
             {step(path)}

@@ -8,14 +8,14 @@ export type Source = Row<'fetch_list'>;
 
 const PASSWORD: Field = {
   name: 'password',
-  label: t('Password there'),
+  label: t('Password at the other provider'),
   type: 'password',
   hint: t('It is stored encrypted. Gmail, iCloud and others need an app password.'),
   // Browsers would fill in the password of the account here, which would then go to the provider.
   attributes: { autocomplete: 'new-password' },
 };
 const HOST: Field = { name: 'host', label: t('Incoming server'), attributes: { dir: 'ltr' } };
-const USER: Field = { name: 'user', label: t('User name there'), attributes: { dir: 'ltr' } };
+const USER: Field = { name: 'user', label: t('User name at the other provider'), attributes: { dir: 'ltr' } };
 
 function deletionField(value = 'never'): Field {
   const options = [
@@ -25,7 +25,7 @@ function deletionField(value = 'never'): Field {
   ];
   // The shell can set any time.
   if (!options.some(([time]) => time === value)) options.push([value, value]);
-  return { name: 'delete_after', label: t('Delete mail there'), options, value };
+  return { name: 'delete_after', label: t('Delete mail at the other provider'), options, value };
 }
 
 function sendingFields(maySend: boolean, source?: Source): Field[] {
@@ -38,7 +38,7 @@ function sendingFields(maySend: boolean, source?: Source): Field[] {
     sends,
     {
       name: 'send_through',
-      label: t('Outgoing server (SMTP)'),
+      label: t('Outgoing server'),
       value: source?.send_through ?? serverOf(source?.source ?? '', 'smtp'),
       attributes: { dir: 'ltr' },
       when: ({ sends }) => sends,
@@ -63,14 +63,14 @@ function followServers(before: Values, changes: Values): Values {
 export const addFields = (maySend: boolean): Field[] => [
   {
     name: 'source',
-    label: t('Address there'),
+    label: t('Address at the other provider'),
     type: 'email',
     also: (source, before) => followServers(before, { source }),
   },
   PASSWORD,
   {
     name: 'protocol',
-    label: t('Protocol'),
+    label: t('Account type'),
     options: Object.entries({ imap: 'IMAP', pop3: 'POP3' }),
     also: (protocol, before) => followServers(before, { protocol }),
     isHalf: true,

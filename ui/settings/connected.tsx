@@ -45,7 +45,7 @@ export const ConnectButton = ({ send, turnedOff }: Props) =>
       kind="bare"
       label={t('Connect an account')}
       title={t('Connect an account')}
-      text={t('Fetches all mail in the inbox there, and then new mail as it arrives.')}
+      text={t('The mail in the inbox of your other account is copied here, and so is new mail as it arrives.')}
       fields={addFields(!turnedOff.includes('provider_sending'))}
       action={t('Connect')}
       run={(values) => send('POST', '', requestOf(values))}
@@ -68,7 +68,9 @@ function Status({ source }: { source: Source }) {
       )}
       {source.left_behind > 0 && (
         <p class="warning">
-          {t('Left there as too large, unreadable or infected: {count, number}', { count: source.left_behind })}
+          {t('Not fetched, because they are too large, damaged or infected: {count, number}', {
+            count: source.left_behind,
+          })}
         </p>
       )}
       {source.send_through && !source.send_error && (

@@ -57,23 +57,20 @@ function Formats() {
         <Preference
           name="language"
           label={t('Language')}
-          options={[[null, t('As the browser')], ...Object.entries(languages)]}
-          detail={
-            language !== 'en' &&
-            t('The translation was made by a language model. Messages of the server are in English.')
-          }
+          options={[[null, t('Same as my browser')], ...Object.entries(languages)]}
+          detail={language !== 'en' && t('This translation was made by a language model.')}
         />
         <Preference
           name="region"
           label={t('Dates and numbers')}
           detail={dateTime(Date.now())}
-          options={[[null, t('As the browser')], ...REGIONS]}
+          options={[[null, t('Same as my browser')], ...REGIONS]}
         />
         <Preference
           name="hourCycle"
           label={t('Clock')}
           options={[
-            [null, t('As the region')],
+            [null, t('Usual for my region')],
             ['h23', t('24 hours')],
             ['h12', t('12 hours')],
           ]}
@@ -81,7 +78,7 @@ function Formats() {
         <Preference
           name="firstDay"
           label={t('First day of the week')}
-          options={[[null, t('As the region')], ...days]}
+          options={[[null, t('Usual for my region')], ...days]}
         />
       </ul>
     </Section>
@@ -95,7 +92,7 @@ const Appearance = () => (
         name="theme"
         label={t('Theme')}
         options={[
-          [null, t('As the device')],
+          [null, t('Same as my device')],
           ['light', t('Light theme')],
           ['dark', t('Dark theme')],
         ]}
@@ -146,15 +143,15 @@ const Reading = () => (
       </Item>
       <Preference
         name="remoteImages"
-        label={t('Remote images')}
+        label={t('Images from the internet')}
         options={[
-          [null, t('Load on request')],
+          [null, t('Ask before loading')],
           ['always', t('Always load, except in Junk')],
         ]}
         detail={
           hasProxy()
             ? t('This server fetches them, so senders learn that you read a message, but not where you are.')
-            : t('Senders learn that you read a message, and your IP address.')
+            : t('Senders learn that you read a message, and roughly where you are.')
         }
       />
       {preferences.imageSenders?.map((sender) => (

@@ -94,7 +94,7 @@ function IdentityForm({
       value: identity.email,
       attributes: { readonly: Boolean(identity.id), onChange: onAddressChange },
     },
-    listField('replyTo', t('Reply to'), t('If answers should go elsewhere.')),
+    listField('replyTo', t('Reply to'), t('Fill this in if replies should go to another address.')),
     listField('bcc', t('Always Bcc'), t('Gets a copy of each message.')),
   ];
 
@@ -167,7 +167,7 @@ export function Identities() {
       identities,
       'Identity',
       open?.id ? { update: { [open.id]: values } } : { create: { identity: values } },
-      t('Identity saved.'),
+      t('Sender address saved.'),
     );
 
   const line = (identity: Identity) => (
@@ -183,7 +183,7 @@ export function Identities() {
             title: t('Delete “{name}”?', { name: identity.email }),
             text: t('Its signature is deleted too.'),
             isDangerous: true,
-            submit: () => save(identities, 'Identity', { destroy: [identity.id] }, t('Identity deleted.')),
+            submit: () => save(identities, 'Identity', { destroy: [identity.id] }, t('Sender address deleted.')),
           }}
         />
       )}
@@ -195,12 +195,12 @@ export function Identities() {
 
   const add = !open && identities.data && (
     <button class="bare" onClick={() => setOpen({ email: identities.data?.[0].email })}>
-      {t('Add identity')}
+      {t('Add sender address')}
     </button>
   );
   return (
     <>
-      <Section title={t('Identities and signatures')} action={add}>
+      <Section title={t('Sender addresses and signatures')} action={add}>
         {open ? (
           <IdentityForm identity={open} onSave={onSave} onClose={() => setOpen(null)} />
         ) : (

@@ -50,7 +50,7 @@ function PasswordManagers({ isTurnedOff }: { isTurnedOff: boolean }) {
   const button = (
     <Action
       kind="bare"
-      label={t('Make API key')}
+      label={t('Create API key')}
       title={t('New API key')}
       fields={[{ name: 'name', label: t('Name'), value: 'Bitwarden' }]}
       run={addKey}

@@ -24,7 +24,7 @@ async function readPublicKey(file: File): Promise<string> {
   const text = new TextDecoder(bytes[0] === 0xff ? 'utf-16le' : 'utf-8').decode(bytes);
 
   if (text.includes('PRIVATE KEY')) throw new Error(t('This file has your secret key. Export only the public key.'));
-  if (!text.includes('PGP PUBLIC KEY')) throw new Error(t('This file is no public OpenPGP key in text form.'));
+  if (!text.includes('PGP PUBLIC KEY')) throw new Error(t('This file is not a public OpenPGP key in text form.'));
   return text;
 }
 

@@ -109,7 +109,7 @@ export function Scripts() {
     return (
       list.data && (
         <button class="bare more-choices" onClick={() => setWanted(true)}>
-          {t('Advanced: Sieve scripts')}
+          {t('For experts: mail scripts')}
         </button>
       )
     );

@@ -53,7 +53,7 @@ export function Sharing() {
         options: folders(own).map(({ id, shownPath }) => [id, shownPath]),
         value: parameter('mailbox') || undefined,
       },
-      { name: 'address', label: t('Address'), hint: t('Somebody in your organization.') },
+      { name: 'address', label: t('Address'), hint: t('Somebody in your organisation.') },
       { name: 'access', label: t('Access'), options: Object.entries(ACCESS) },
     ],
     submit: ({ id, address, access }) =>

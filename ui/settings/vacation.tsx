@@ -39,7 +39,7 @@ const audiences = (): Record<VacationResponse['audience'], string> => ({
 const fieldsOf = (reply: VacationResponse): Field[] => [
   { name: 'first', label: t('First day'), type: 'date', isOptional: true, isHalf: true, value: daysOf(reply).first },
   { name: 'last', label: t('Last day'), type: 'date', isOptional: true, isHalf: true, value: daysOf(reply).last },
-  { name: 'audience', label: t('Who gets it'), options: Object.entries(audiences()), value: reply.audience },
+  { name: 'audience', label: t('Send it to'), options: Object.entries(audiences()), value: reply.audience },
   { name: 'subject', label: t('Subject'), isOptional: true, value: reply.subject },
   { name: 'text', label: t('Text'), type: 'lines', value: reply.textBody },
 ];

@@ -125,9 +125,7 @@ export default function UserLogin({ page, children, ...props }: LoginProps & { p
       {methods.data?.oidc_for_accounts && (
         <>
           {parameter('login') === 'failed' && (
-            <Notice level="warning">
-              {t('The login through your identity provider failed, or you have no account here.')}
-            </Notice>
+            <Notice level="warning">{t('Single sign-on did not work, or you have no account here.')}</Notice>
           )}
           <a class="button" href={`${API}/session/oidc?page=${page}`}>
             {t('Log in with single sign-on')}

@@ -211,7 +211,7 @@ const SENTENCES: Record<Code, (facts: Facts) => string> = {
   account_sender_allow: (facts) => t('Allowed the sender {sender} for {address}.', facts),
   account_sender_deny: (facts) => t('Blocked the sender {sender} for {address}.', facts),
   account_sender_remove: (facts) => t('Removed the rule about the sender {sender}.', facts),
-  fetch_add: (facts) => t('The server now fetches the mail of {source}.', facts),
+  fetch_add: (facts) => t('Connected {source}. Its mail will arrive here.', facts),
   fetch_delete: (facts) => t('Disconnected {source}.', facts),
   fetch_pause: (facts) => t('Paused fetching the mail of {source}.', facts),
   fetch_resume: (facts) => t('Resumed fetching the mail of {source}.', facts),

@@ -8,7 +8,7 @@ export function PausedLink({ resume }: { resume: () => Promise<unknown> }) {
     <>
       <Notice level="warning">
         {t(
-          'This link is paused, because the access with which it was made has ended. Resume it only if you recognize it.',
+          'This link is paused, because the login that created it is no longer valid. Resume it only if you recognise it.',
         )}
       </Notice>
       <Action label={t('Resume link')} run={resume} />

@@ -90,7 +90,7 @@ export function ProofForm({ proofs, cancel }: { proofs: Proof[]; cancel?: Compon
 
   useLayoutEffect(() => {
     const channel = new BroadcastChannel(PROVIDER_CHANNEL);
-    channel.onmessage = () => attempt(() => lookForProof(t('Your identity provider has not confirmed who you are.')));
+    channel.onmessage = () => attempt(() => lookForProof(t('Single sign-on has not confirmed who you are.')));
 
     // An installed app on a phone hears no message from the browser's windows, so it also looks when the user comes back.
     const onFocus = (): void => void lookForProof().catch((cause: unknown) => setError(asError(cause)));
@@ -154,7 +154,7 @@ export function ProofDialog() {
       <h1 id="proof-title">{t('Confirm that it is you')}</h1>
       <p id="proof-reason" class="secondary">
         {user.address && `${t('You are logged in as {address}.', { address: user.address })} `}
-        {t('This step needs a recent confirmation.')}
+        {t('To protect your account, please confirm that it is really you.')}
       </p>
       <ProofForm proofs={wantedProof.proofs} cancel={cancel} />
     </Modal>

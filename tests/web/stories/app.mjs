@@ -34,7 +34,7 @@ mailStory('the addresses of version 1.0 work where the console is closed', async
   await mail.start(`${origin}/calendar`);
   await mail.see('Meet with');
 
-  const headings = { '/contacts': /contacts/i, '/tasks': 'Tasks', '/mail/settings': 'Identities and signatures', '/rules': 'Rules', '/devices': 'Phones' };
+  const headings = { '/contacts': /contacts/i, '/tasks': 'Tasks', '/mail/settings': 'Sender addresses and signatures', '/rules': 'Rules', '/devices': 'Phones' };
   for (const [path, name] of Object.entries(headings)) {
     await page.goto(origin + path);
     await page.getByRole('heading', { name }).first().waitFor();

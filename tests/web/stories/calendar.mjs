@@ -19,7 +19,7 @@ mailStory('a series is planned with a colleague, its instances are changed and d
   await tab.dialog.getByLabel('Attendees').fill('bo');
   await tab.dialog.getByRole('option', { name: BOB }).click();
   await tab.see('Busy 08:30–09:30');
-  await tab.click('Next time that suits all');
+  await tab.click('Next time that suits everybody');
   assert.equal(await tab.dialog.getByLabel('End', { exact: true }).inputValue(), '2098-03-10T10:30');
   await tab.submit({ Title: 'Planning', Repeat: 'Every week', Until: '2098-03-01' });
   await tab.see('The last day is before the first.');
@@ -250,7 +250,7 @@ mailStory('tasks and the calendar work on a phone', async (tab, server) => {
   await tab.click('Add event…');
   assert.equal(await tab.dialog.getByLabel('Start').inputValue(), '2098-03-04T09:00');
   await tab.dialog.getByLabel('Attendees').fill('jonas@post.example');
-  await tab.see('No calendar here');
+  await tab.see('Availability unknown');
   await tab.check();
 }, { ...PHONE, ...BERLIN });
 
@@ -297,7 +297,7 @@ mailStory('a series on two weekdays is split, and each deletion is undone, also 
   tab.expectFailed(/status of 404/);
 
   await tab.click('Add event…');
-  await tab.dialog.getByLabel('Repeat').selectOption('By another rule');
+  await tab.dialog.getByLabel('Repeat').selectOption('Custom');
   for (const day of ['Monday', 'Tuesday', 'Thursday']) await tab.dialog.getByLabel(day).click();
   await tab.check();
   await tab.submit({ Title: 'Choir', Attendees: `${BOB},`, 'Number of events': '4' });

@@ -115,7 +115,7 @@ async function person(admin, server) {
 
   await admin.open(`/accounts?id=${BOB}`);
   await admin.use('Set name…', { 'Full name': 'Bob Stone' });
-  await admin.use('Make address…', { 'Web site': 'shop.example' });
+  await admin.use('Create address…', { Website: 'shop.example' });
   await admin.use('Block');
   await admin.use('Unblock');
   await admin.use('Edit…', { Description: 'Shoes' });

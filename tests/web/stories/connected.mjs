@@ -29,7 +29,7 @@ providerStory('a user connects an account, gets its mail, and mends its password
   mail.expectFailed(/422.*connected-accounts/);
   await mail.click('Connect an account…');
   for (const [address, host] of [['a@yahoo.co.uk', 'imap.mail.yahoo.com'], ['a@gmx.at', 'imap.gmx.net'], [OLD, 'imap.provider.test']]) {
-    await mail.dialog.getByLabel('Address there').fill(address);
+    await mail.dialog.getByLabel('Address at the other provider').fill(address);
     assert.equal(await mail.dialog.getByLabel('Incoming server').inputValue(), host);
   }
   await mail.submit({
@@ -118,7 +118,7 @@ providerStory('the app says what the organisation has turned off about connected
   await mail.act('Configure');
   assert((await server.shell('fetch', 'list', USER))[0].send_through);
   await mail.click('Connect an account…');
-  await mail.dialog.getByLabel('Address there').waitFor();
+  await mail.dialog.getByLabel('Address at the other provider').waitFor();
   assert.equal(await mail.dialog.getByLabel('Also send').count(), 0);
   await mail.check();
 

@@ -209,7 +209,7 @@ for (const path of ['/settings/security', '/account']) {
     const first = await verified(push);
     await mail.page.goto(path);
     mail.expectFailed(/status of 401/);
-    await mail.act('Change password', { 'Current password': PASSWORD, 'New password': NEW_PASSWORD, 'Repeat it': NEW_PASSWORD });
+    await mail.act('Change password', { 'Current password': PASSWORD, 'New password': NEW_PASSWORD, 'Repeat the password': NEW_PASSWORD });
     await verified(push, ({ id }) => id !== first.id);
     assert.equal(await isKept(mail), true);
 

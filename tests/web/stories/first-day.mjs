@@ -11,7 +11,7 @@ const [IMPORT, DEVICE, RECOVERY] = ['Bring your old mail', 'Set up your phone or
 async function acceptInvitation(tab, server) {
   const { link } = await server.post(`/accounts/${USER}/invitation`, {});
   await tab.page.goto(`/account${new URL(link).hash}`);
-  await tab.submit({ Password: PASSWORD, 'The same': PASSWORD });
+  await tab.submit({ Password: PASSWORD, 'Repeat the password': PASSWORD });
   return webmail(tab);
 }
 

@@ -10,7 +10,7 @@ import { totp } from '../totp.mjs';
 const ALICE = 'alice@localhost';
 const PRIVATE = 'alice@private.example';
 const NEW_PASSWORD = 'seven purple lanterns drift';
-const TWICE = { 'New password': NEW_PASSWORD, 'The same again': NEW_PASSWORD };
+const TWICE = { 'New password': NEW_PASSWORD, 'Repeat the password': NEW_PASSWORD };
 
 /** The lines of the mail that the other provider has got in the present story. */
 let received;
@@ -56,7 +56,7 @@ async function forgetPasswordAt(tab, page) {
   await tab.submit({ 'Email address': ALICE });
   await tab.see('It works for 30 min.');
   await open(tab, await mailedLink('reset'));
-  await tab.see('The same again');
+  await tab.see('Repeat the password');
   await tab.check();
 }
 
@@ -66,8 +66,8 @@ story('a user resets a forgotten password alone, once', async (tab) => {
   await setAddressAt(tab, '/settings/security');
   await forgetPasswordAt(tab, '/mail');
   await tab.page.reload();
-  await tab.submit({ ...TWICE, 'The same again': 'another' });
-  await tab.see('The two passwords differ.');
+  await tab.submit({ ...TWICE, 'Repeat the password': 'another' });
+  await tab.see('The two passwords are not the same.');
   await tab.submit(TWICE);
   await tab.follow('Log in');
   await tab.submit({ 'Email address': ALICE, Password: NEW_PASSWORD });

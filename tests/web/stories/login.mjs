@@ -27,7 +27,7 @@ story('an owner changes the password, sets up a second factor, and logs in with 
   tab.expectFailed(/status of 401/);
   await tab.logIn('alice@localhost');
   const password = 'another long password';
-  await tab.act('Change password', { 'Current password': PASSWORD, 'New password': password, 'Repeat it': password });
+  await tab.act('Change password', { 'Current password': PASSWORD, 'New password': password, 'Repeat the password': password });
   await tab.click('Set up…');
   const secret = await tab.dialog.locator('code').textContent();
   await tab.check();
@@ -43,7 +43,7 @@ story('an owner changes the password, sets up a second factor, and logs in with 
   await tab.check();
   await tab.submit({ Code: codes[0] });
   await tab.act('Turn off', { Code: codes[1], 'Current password': password });
-  await tab.see('Off: your password alone logs in.');
+  await tab.see('Off. With it, logging in also needs a code from your phone.');
 
   await server.post('/accounts/alice@localhost/suspend');
   // The page learns of it by itself, from the end of its event stream.

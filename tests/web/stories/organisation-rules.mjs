@@ -54,7 +54,7 @@ story('an invited person sets up a required second factor before the first steps
   const { link } = await server.post(`/accounts/${USER}/invitation`, {});
   tab.expectFailed(/status of 401/);
   await tab.page.goto(`/account${new URL(link).hash}`);
-  await tab.submit({ Password: PASSWORD, 'The same': PASSWORD });
+  await tab.submit({ Password: PASSWORD, 'Repeat the password': PASSWORD });
   await setUpFactor(tab);
   await tab.see('Bring your old mail');
 });
@@ -116,11 +116,11 @@ story('a user adds a phone number to the organisation’s signature, and an open
   await previewIn(tab.page).getByText('Phone: 555 0100').waitFor();
   await tab.check();
 
-  const identities = tab.page.locator('section', { hasText: 'Identities and signatures' });
+  const identities = tab.page.locator('section', { hasText: 'Sender addresses and signatures' });
   await tab.click('Edit', identities);
   await tab.see('Your organisation sets the signature of this address.');
   await tab.click('Save', identities);
-  await tab.see('Identity saved.');
+  await tab.see('Sender address saved.');
 
   await server.api('PUT', '/signature', { template: 'Acme Ltd\nPhone: {phone}', allow_own: true });
   await tab.see('Acme Ltd', identities);
@@ -182,10 +182,10 @@ story('an administrator turns off masks and connected accounts', async (tab, ser
 story('the app says what a mask hides, and when masks are turned off', async (tab, server) => {
   await server.addAccount(USER);
   await webmail(tab).start('/settings/masks');
-  await tab.click('Make address…');
+  await tab.click('Create address…');
   await tab.see('Not hidden: the domain', tab.dialog);
   await tab.check();
-  await tab.submit({ 'Web site': 'shop.example' });
+  await tab.submit({ Website: 'shop.example' });
   await tab.click('Done');
 
   await server.api('PATCH', '/self-service', { masks: 'off' });

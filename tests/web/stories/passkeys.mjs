@@ -40,7 +40,7 @@ async function useAndRemovePasskey(tab, server) {
   await tab.check();
 
   await tab.act('Remove');
-  await tab.see('None. A passkey logs you in');
+  await tab.see('A passkey logs you in');
 
   await tab.click('Log out');
   tab.expectFailed(/401.*\/session\/passkey-login/);

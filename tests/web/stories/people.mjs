@@ -61,10 +61,10 @@ story('an invited person chooses a password, blocks a sender and brings back a m
   const { link } = await server.post(`/accounts/${ALICE}/invitation`, { name: 'Alice Miller' });
   await tab.page.goto(`/account${new URL(link).hash}`);
   tab.expectFailed(/invitation/);
-  await tab.submit({ Password: 'password1', 'The same': 'password1' });
+  await tab.submit({ Password: 'password1', 'Repeat the password': 'password1' });
   await tab.page.locator('#field-password[aria-invalid="true"]').waitFor();
   await tab.check();
-  await tab.submit({ Password: PASSWORD, 'The same': PASSWORD });
+  await tab.submit({ Password: PASSWORD, 'Repeat the password': PASSWORD });
   await tab.see('Bring your old mail');
 
   await tab.page.goto('/account');

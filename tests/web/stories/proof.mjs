@@ -110,7 +110,7 @@ mailStory('the identity provider confirms the user, and nobody else', async (mai
   await askForAppPassword(mail, 'tablet');
   provider.address = 'other@localhost';
   await mail.click('Confirm with single sign-on');
-  await mail.see('Your identity provider has not confirmed who you are.', proofDialog(mail));
+  await mail.see('Single sign-on has not confirmed who you are.', proofDialog(mail));
   await mail.check();
   assert.deepEqual(await appPasswords(server), []);
 

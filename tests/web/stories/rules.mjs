@@ -22,7 +22,7 @@ mailStory('an owner adds a rule and a vacation reply, and corrects a script', as
   await tab.check();
   await tab.submit({ 'Last day': '2099-07-14' });
   await tab.see('From 1 July 2099 until 14 July 2099 · Everybody');
-  await tab.act('Change reply', { 'Who gets it': 'Colleagues and my contacts' });
+  await tab.act('Change reply', { 'Send it to': 'Colleagues and my contacts' });
   await tab.see('until 14 July 2099 · Colleagues and my contacts');
   await tab.act('Change reply', { Text: 'I am on leave.' });
   await tab.see('I am on leave.');
@@ -30,7 +30,7 @@ mailStory('an owner adds a rule and a vacation reply, and corrects a script', as
   await tab.check();
 
   await section('Rules');
-  await tab.click('Advanced: Sieve scripts');
+  await tab.click('For experts: mail scripts');
   await tab.act('Add script', { Name: 'work/2099' });
   const editor = tab.page.getByRole('textbox', { name: 'Script work/2099' });
   await editor.fill((await editor.inputValue()).replace('    fileinto', 'fileinto } '));

@@ -55,7 +55,7 @@ mailStory('preferences follow the user to another browser at once', async (mail,
     await other.list.waitFor({ state: 'hidden' });
     await other.check();
 
-    await prefer('Theme', 'As the device');
+    await prefer('Theme', 'Same as my device');
     await until(async () => (await scheme()) !== 'dark');
     assert.deepEqual(other.errors, []);
   } finally {

@@ -181,7 +181,7 @@ senderStory('fetched mail is answered from its connected account', async (mail) 
 
     await mail.start('/settings/connected');
     await mail.act('Connect an account', {
-      'Address there': old, Password: PASSWORD, Incoming: `127.0.0.1:${provider.ports.imaps}`, 'Also send': true, Outgoing: `127.0.0.1:${provider.ports.submissions}`,
+      'Address at the other provider': old, Password: PASSWORD, Incoming: `127.0.0.1:${provider.ports.imaps}`, 'Also send': true, Outgoing: `127.0.0.1:${provider.ports.submissions}`,
     });
     await mail.see('Fetched: 1');
     await mail.page.goto('/mail');

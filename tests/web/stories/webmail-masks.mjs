@@ -9,8 +9,8 @@ const SELLER = 'seller@example.org';
 
 mailStory('a masked address is made, passed on, and blocked with one click', async (mail, server) => {
   await mail.start('/settings/masks');
-  await mail.click('Make address…');
-  await mail.submit({ 'Web site': 'shop.example' });
+  await mail.click('Create address…');
+  await mail.submit({ Website: 'shop.example' });
   const mask = await mail.dialog.locator('code').textContent();
   await mail.click('Done');
   assert.match(mask, /^shop\.\w{12}@localhost$/);
@@ -34,7 +34,7 @@ mailStory('a masked address is made, passed on, and blocked with one click', asy
   await mail.click('Senders…');
   await mail.see('Other domain', mail.dialog.getByRole('listitem').filter({ hasText: 'casino' }));
   await mail.press('Escape');
-  await mail.act('Edit', { 'Web site': '', Description: 'Shoes' });
+  await mail.act('Edit', { Website: '', Description: 'Shoes' });
   await mail.see('Shoes');
   assert.equal((await server.shell('mask', 'show', USER, mask)).for, '');
   await mail.act('Delete');
@@ -82,7 +82,7 @@ mailStory('a reply, a read receipt, a draft and a new message have the mask, and
 
 mailStory('a password manager of another origin makes an address with its key', async (mail, server) => {
   await mail.start('/settings/masks');
-  await mail.click('Make API key…');
+  await mail.click('Create API key…');
   await mail.submit();
   const key = await mail.secret();
 

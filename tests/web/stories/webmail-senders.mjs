@@ -107,7 +107,7 @@ mailStory(
     await seeImage(mail);
 
     await page.goto('/settings/general');
-    await page.getByRole('combobox', { name: 'Remote images' }).selectOption({ label: 'Always load, except in Junk' });
+    await page.getByRole('combobox', { name: 'Images from the internet' }).selectOption({ label: 'Always load, except in Junk' });
     await until(async () => (await mail.jmap('Preferences/get')).list[0].remoteImages === 'always');
     await page.goto('/mail');
     await open(mail, 'Second');

@@ -453,7 +453,7 @@ writingStory('templates and the settings, on a phone', async (mail) => {
   await mail.editor.fill('Nora, joiner');
   await mail.check();
   await mail.submit({ Name: 'Nora Lind', 'Reply to': 'office@post.example' });
-  await mail.see('Identity saved.');
+  await mail.see('Sender address saved.');
   await mail.act('Set reply', { 'First day': '2099-07-01', 'Last day': '2099-07-14', Text: 'I am away.' });
   await mail.see('From 1 July 2099 until 14 July 2099');
   const [{ fromDate, toDate }] = (await mail.jmap('VacationResponse/get')).list;
