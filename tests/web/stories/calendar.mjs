@@ -314,10 +314,10 @@ mailStory('a series on two weekdays is split, and each deletion is undone, also 
   }
   await stores(server, BOB, '04T09:00-10:00', '06T09:00-10:00', '11T18:00-19:00', '13T18:00-19:00');
 
-  for (const [Which, left] of [['Only this event', 3], ['This and following events', 3], ['The whole series', 2]]) {
+  for (const [scope, left] of [['Only this event', 3], ['This and following events', 3], ['The whole series', 2]]) {
     await bothHave(4);
     await open(tab, 'Choir', 3);
-    await tab.act('Delete', { Which });
+    await tab.act('Delete', { 'Apply to': scope });
     await tab.holdToast();
     await bothHave(left);
     await tab.click('Undo');

@@ -51,7 +51,7 @@ story('the administrator of a domain sets the vacation reply of a person, in loc
   await server.addAccount(BOB);
   await tab.logIn(ANN);
   await tab.page.goto(`/accounts?id=${BOB}`);
-  await tab.act('Set reply', { Text: 'Away.', 'First day': '2099-07-01', 'Send it to': 'Only colleagues' });
+  await tab.act('Set reply', { Text: 'Away.', 'First day': '2099-07-01', 'Who gets it': 'Only colleagues' });
   assert.equal((await server.shell('vacation', 'show', BOB)).zone, '-0400');
 
   await tab.page.getByRole('button', { name: 'Turn off' }).waitFor();
