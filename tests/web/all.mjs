@@ -23,6 +23,7 @@ import './stories/files.mjs';
 import './stories/server.mjs';
 import './stories/configuration.mjs';
 import './stories/regions.mjs';
+import './stories/plain-words.mjs';
 import './stories/first-day.mjs';
 import './stories/retention.mjs';
 import './stories/pages.mjs';

@@ -38,8 +38,12 @@ function Account({ address }: { address: string }) {
     };
   }, []);
 
-  const sections = (
-    <>
+  return (
+    <main class="account">
+      <div>
+        <h1>{t('Your account')}</h1>
+        <p class="secondary">{t('You are logged in as {address}.', { address })}</p>
+      </div>
       <FactorReminder />
       <Quarantine />
       <LogIn />
@@ -53,16 +57,6 @@ function Account({ address }: { address: string }) {
       <Exports />
       <History />
       <MailAccess address={address} />
-    </>
-  );
-
-  return (
-    <main class="account">
-      <div>
-        <h1>{t('Your account')}</h1>
-        <p class="secondary">{t('You are logged in as {address}.', { address })}</p>
-      </div>
-      {parameter(WELCOME) ? <Welcome>{sections}</Welcome> : sections}
     </main>
   );
 }
@@ -80,6 +74,7 @@ function Page() {
   if (invitationCode()) return <Invitation />;
   if (user.totp_overdue) return <FactorSetup address={user.name} onDone={readUser} onLogOut={readUser} />;
   if (!isLoggedIn()) return <Login />;
+  if (parameter(WELCOME)) return <Welcome />;
 
   return (
     <>

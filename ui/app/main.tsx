@@ -38,7 +38,9 @@ function Locked({ onOverdue }: { onOverdue: (user: User) => void }) {
   }, []);
 
   const refusal =
-    failure && statusOf(failure) === 403 ? t('This account may not use the app. Ask your administrator.') : undefined;
+    failure && statusOf(failure) === 403
+      ? t('You are logged in without a mail account. Log in with your email address.')
+      : undefined;
   return (
     <Login
       address={isStarted ? session.username : undefined}

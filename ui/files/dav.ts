@@ -1,5 +1,5 @@
 // The WebDAV client (RFC 4918). A path is the owner's address, then the names of the folders, then that of the file.
-import { failedWith, Problem, statusOf, unreachable } from '../shared/api';
+import { failedWith, Problem, refusedWith, statusOf, unreachable } from '../shared/api';
 import { t } from '../shared/language';
 import { user } from '../shared/session';
 import { authenticated } from '../shared/slot';
@@ -59,8 +59,10 @@ function problemOf({ status, responseText }: XMLHttpRequest): Problem {
     423: t('The file is locked, because it is open in another program.'),
     507: t('There is not enough storage left.'),
   };
-  const detail = known[status] ?? /"detail":"([^"\\]+)"/.exec(responseText)?.[1];
-  return detail ? new Problem({ status, detail }) : failedWith(status);
+  if (known[status]) return new Problem({ status, detail: known[status] });
+
+  const detail = /"detail":"([^"\\]+)"/.exec(responseText)?.[1];
+  return detail ? refusedWith({ status, detail }) : failedWith(status);
 }
 
 export interface Transfer {

@@ -1,15 +1,15 @@
 // Setting up a phone, and the browsers and phones that use the account.
 import { DeviceList } from '../account/devices';
-import { PhoneSetup } from '../account/phone-setup';
 import { Sessions } from '../account/sessions';
 import { t } from '../shared/language';
 import { Section } from '../shared/parts';
 import { user } from '../shared/session';
+import { PhoneSetup } from './phone-setup';
 
 export const Devices = () => (
   <>
     <Section title={t('Set up a phone')}>
-      <PhoneSetup hasApp />
+      <PhoneSetup />
     </Section>
     <Sessions />
     <Section title={t('Phones')}>

@@ -1,6 +1,5 @@
 // The first steps in the app, which begin with the import of old mail.
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { FirstSteps } from '../account/first-steps';
 import { importServer } from '../calendar/collections';
 import { call } from '../jmap/client';
 import { onChange } from '../jmap/push';
@@ -10,6 +9,7 @@ import { t } from '../shared/language';
 import { useData, useList } from '../shared/live';
 import { Busy, Failure, type Loading } from '../shared/parts';
 import { ofUser } from '../shared/session';
+import { FirstSteps } from './first-steps';
 import { askImport } from './import';
 
 /** Whether the account has mail from before a time. Imported mail keeps the time at which it first arrived. */

@@ -1,6 +1,10 @@
 // The steps of a person's first day. No progress is stored: a step is done if the server has its result.
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import { isProgramLogin } from '../account/history-words';
+import { SetRecoveryAddress } from '../account/recovery-address';
+import { SetUpFactor } from '../account/security';
+import { isPhoneBrowser, sessionsOf } from '../account/sessions';
 import type { Answer, Row } from '../shared/api';
 import { classes } from '../shared/classes';
 import { dateTime } from '../shared/format';
@@ -9,11 +13,7 @@ import { t } from '../shared/language';
 import { useData, useWholeList } from '../shared/live';
 import { Busy, Failure, type Parent, Section } from '../shared/parts';
 import { ofUser, user } from '../shared/session';
-import { isProgramLogin } from './history-words';
 import { PhoneSetup } from './phone-setup';
-import { SetRecoveryAddress } from './recovery-address';
-import { SetUpFactor } from './security';
-import { isPhoneBrowser, sessionsOf } from './sessions';
 
 export interface Step {
   title: string;
@@ -99,8 +99,8 @@ function StepList({ steps }: { steps: Step[] }) {
   );
 }
 
-/** Only the app can import mail, so `importStep` is missing on the account page. The children follow the steps. */
-export function FirstSteps({ importStep, children }: Parent & { importStep?: Step }) {
+/** The children follow the steps. */
+export function FirstSteps({ importStep, children }: Parent & { importStep: Step }) {
   const sessions = useWholeList<'session_list'>(sessionsOf(user.address), UPDATES);
   const history = useWholeList<'account_history'>(ofUser('/history'), UPDATES);
   const recovery = useData<'account_recovery_show'>(ofUser('/recovery'), UPDATES);
@@ -111,7 +111,7 @@ export function FirstSteps({ importStep, children }: Parent & { importStep?: Ste
   const phoneStep: Step = {
     title: t('Set up your phone or mail program'),
     isDone: sessions.data.some(isSetUpPhone) || history.data.some(({ by, what }) => !by && isProgramLogin(what)),
-    body: <PhoneSetup hasApp={Boolean(importStep)} />,
+    body: <PhoneSetup />,
   };
   const steps = [
     user.totp_deadline && factorStep(user.totp_deadline),

@@ -1,11 +1,11 @@
 // The codes and facts with which a user sets up a phone or a mail program.
 import { encode } from 'uqr';
+import { isPhoneBrowser } from '../account/sessions';
 import { withQuery } from '../shared/api';
 import { t } from '../shared/language';
 import { facts } from '../shared/parts';
 import { QrCode } from '../shared/qr';
 import { user } from '../shared/session';
-import { isPhoneBrowser } from './sessions';
 
 function Code({ address, caption }: { address: string; caption: string }) {
   const { size, data } = encode(location.origin + address, { border: 4 });
@@ -23,19 +23,17 @@ function Code({ address, caption }: { address: string; caption: string }) {
   );
 }
 
-/** `hasApp` is whether the account may use the app. */
-export function PhoneSetup({ hasApp }: { hasApp: boolean }) {
+export function PhoneSetup() {
   const address = user.address ?? '';
-  const instruction =
-    hasApp && isPhoneBrowser(navigator.userAgent)
-      ? t('To have this app on this phone, choose “Add to Home Screen” in the menu of your browser.')
-      : t('Point the camera of your phone at a code.');
+  const instruction = isPhoneBrowser(navigator.userAgent)
+    ? t('To have this app on this phone, choose “Add to Home Screen” in the menu of your browser.')
+    : t('Point the camera of your phone at a code.');
 
   return (
     <>
       <p class="secondary">{instruction}</p>
       <div class="phone-setup">
-        {hasApp && <Code address="/mail" caption={t('This app, for the home screen')} />}
+        <Code address="/mail" caption={t('This app, for the home screen')} />
         <Code
           address={withQuery('/mail/config.mobileconfig', { emailaddress: address })}
           caption={t('The Mail app of an iPhone')}
