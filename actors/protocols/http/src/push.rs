@@ -1,5 +1,6 @@
 //! Web Push (RFC 8030), for JMAP and DAV: one message to the URL that a client has named.
 
+mod delivery;
 mod encryption;
 
 use std::time::Duration;
@@ -22,15 +23,16 @@ use store::{
     record::collection::PushKey,
 };
 
-pub use self::encryption::VapidKey;
 use self::encryption::encrypt;
+pub use self::{
+    delivery::{Delivery, Urgency},
+    encryption::VapidKey,
+};
 
 /// How long a subscription may last before the client renews it.
 pub const MAX_LIFETIME: Duration = Duration::from_hours(7 * 24);
 /// How long a push service may take.
 pub const REQUEST_TIME: Duration = Duration::from_secs(10);
-/// How long a push service keeps a message for a phone that is offline, in seconds.
-const TIME_TO_LIVE: u32 = 24 * 60 * 60;
 
 /// A URL that a user has chosen has the restrictions of a tenant's webhooks. In an allowed network, HTTP may be used.
 #[must_use]
@@ -92,7 +94,7 @@ pub struct PushMessage<'m> {
     pub text: &'m str,
 }
 
-/// What has become of a message. None is repeated: it is only a hint, and clients also ask by themselves.
+/// What has become of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PushOutcome {
     /// The push service has taken it.
@@ -104,9 +106,22 @@ pub enum PushOutcome {
 }
 
 impl PushMessage<'_> {
-    /// Signs and sends it.
+    /// Signs and sends it, with normal urgency.
     pub async fn send(
         &self,
+        node: &Node,
+        clients: &WebClients,
+        config: &Config,
+        key: &VapidKey,
+    ) -> PushOutcome {
+        let delivery = Delivery::new(Urgency::Normal);
+        self.send_as(delivery, node, clients, config, key).await
+    }
+
+    /// Signs and sends it.
+    pub async fn send_as(
+        &self,
+        delivery: Delivery<'_>,
         node: &Node,
         clients: &WebClients,
         config: &Config,
@@ -121,8 +136,9 @@ impl PushMessage<'_> {
                 .method(Method::POST)
                 .header(AUTHORIZATION, signed.ok_or("it cannot be signed")?)
                 .header(CONTENT_TYPE, self.content_type)
-                .header("ttl", TIME_TO_LIVE);
-            if let Some(topic) = self.topic {
+                .header("ttl", delivery.time_to_live.as_secs())
+                .header("urgency", delivery.urgency.as_str());
+            if let Some(topic) = self.topic.or(delivery.topic) {
                 request = request.header("topic", topic);
             }
             let mut body = self.text.as_bytes().to_vec();

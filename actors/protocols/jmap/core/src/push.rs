@@ -2,6 +2,7 @@
 
 pub(crate) mod devices;
 pub(crate) mod event_source;
+mod new_mail;
 pub(crate) mod sender;
 mod states;
 pub(crate) mod subscriptions;

@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use http_listener::push::PushOutcome;
+use http_listener::push::{Delivery, PushOutcome, Urgency};
 use message::AccountId;
 use runtime::admin::AdminContext;
 use serde_json::Value;
@@ -51,12 +51,17 @@ impl PushDevice {
         self.subscription.keys.is_some() && is_logged_in(&self.call, &self.subscription)
     }
 
-    /// Returns whether the push service has taken the message. A subscription that it no longer knows is removed.
+    /// Pushes with high urgency, and returns whether the push service has taken the message. A subscription that the service no
+    /// longer knows is removed.
     ///
     /// # Errors
     /// When the store fails.
     pub async fn push(&self, message: &Value) -> Result<bool> {
-        let outcome = send(&self.call, &self.subscription, message).await?;
+        self.push_as(message, Delivery::new(Urgency::High)).await
+    }
+
+    pub(super) async fn push_as(&self, message: &Value, delivery: Delivery<'_>) -> Result<bool> {
+        let outcome = send(&self.call, &self.subscription, message, delivery).await?;
         if outcome == PushOutcome::Refused {
             let mut subscriptions = UserSubscriptions::read(&self.call).await?;
             subscriptions.all.retain(|other| other.id != self.subscription.id);

@@ -1,4 +1,4 @@
-//! Sends changes of state to push subscriptions, with a task for each account that has some.
+//! Sends changes of state and `NewMail` to push subscriptions, with a task for each account that has some.
 //!
 //! Supervised by `/` (permanent); in a cluster it runs on the leader. Changes while it does not run are not pushed: a message is
 //! only a hint, and the next one makes the client read all that it has missed.
@@ -6,7 +6,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use futures_util::future::join_all;
-use http_listener::push::PushOutcome;
+use http_listener::push::{Delivery, PushOutcome, Urgency};
 use message::{AccountId, TenantId};
 use runtime::admin::AdminContext;
 use store::{
@@ -18,10 +18,14 @@ use store::{
     store::Store,
 };
 use supervision::{Actor, ActorError, Context, HeldTasks, Tasks};
-use tokio::{task::AbortHandle, time::sleep};
+use tokio::{
+    task::AbortHandle,
+    time::{sleep, timeout},
+};
 
 use super::{
     devices::call_of_owner,
+    new_mail::NewMailWatch,
     states::{StateWatch, TypeState, state_change},
     subscriptions::{UserSubscriptions, is_logged_in, send},
 };
@@ -132,10 +136,16 @@ async fn notify(context: JmapContext, admin: AdminContext, account: AccountId) {
 
 async fn watch_account(context: &JmapContext, admin: &AdminContext, account: AccountId) -> Result<()> {
     let mut watch = StateWatch::new(call_of_owner(context, admin, account).await?, None)?;
+    let mut new_mail = NewMailWatch::new(&watch.call).await?;
     watch.changes().await?;
     loop {
-        watch.woken().await;
+        match new_mail.retry_after() {
+            Some(pause) => _ = timeout(pause, watch.woken()).await,
+            None => watch.woken().await,
+        }
+
         let changes = Box::pin(watch.changes()).await?;
+        Box::pin(new_mail.push(&watch.call)).await?;
         if !changes.is_empty() && admin.config().web.jmap {
             sleep(Box::pin(send_all(&watch.call, &changes)).await?).await;
         }
@@ -174,10 +184,23 @@ async fn send_changes(
     {
         if let Some(change) = state_change(of_account, subscription.types.as_deref())
             && let failure @ (PushOutcome::Refused | PushOutcome::Failed) =
-                send(call, subscription, &change).await?
+                send(call, subscription, &change, delivery_of(of_account, subscription)).await?
         {
             return Ok(failure);
         }
     }
     Ok(PushOutcome::Accepted)
+}
+
+/// A client notifies its user when `EmailDelivery` changes. Other changes can wait until the device wakes. RFC 8621 §1.5
+fn delivery_of(changes: &[TypeState], subscription: &JmapSubscription) -> Delivery<'static> {
+    const MAIL_HAS_COME: &str = "EmailDelivery";
+
+    let types = subscription.types.as_ref();
+    let is_wanted = types.is_none_or(|types| types.iter().any(|name| name == MAIL_HAS_COME));
+    if is_wanted && changes.iter().any(|(_, name, _)| *name == MAIL_HAS_COME) {
+        Delivery::new(Urgency::High)
+    } else {
+        Delivery::new(Urgency::Normal)
+    }
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use access::CredentialSecret;
-use directory::credentials::sessions::remembered_for;
+use directory::credentials::sessions::{LIFETIME, remembered_for};
 use http_listener::{
     http::JSON,
-    push::{MAX_LIFETIME, PushMessage, PushOutcome, client_keys, is_allowed, vapid_key},
+    push::{Delivery, MAX_LIFETIME, PushMessage, PushOutcome, Urgency, client_keys, is_allowed, vapid_key},
 };
 use jmap::{
     GetCall, JmapError, JsonObject, MethodArguments, PatchObject, SetCall, no_other_properties,
@@ -36,7 +36,7 @@ const PROPERTIES: [&str; 4] = ["deviceClientId", "verificationCode", "expires", 
 /// The subscriptions of the user while they are changed.
 pub(super) struct UserSubscriptions {
     stored: Option<JmapSubscriptions>,
-    /// Without those that have expired, or whose log-in has ended. Those of idle sessions stay, for the reminders of the next morning.
+    /// Without those that have expired, or whose log-in has ended. Those of idle sessions stay, for reminders and `NewMail`.
     pub(super) all: Vec<JmapSubscription>,
 }
 
@@ -229,12 +229,15 @@ fn update(
     Ok(changed)
 }
 
-/// A remembered device gets its notifications for as long as it stays logged in without being opened.
+/// The subscription of a browser lasts as long as its session can without being used. Only a push wakes a browser whose app is
+/// closed, so through a quiet week it cannot renew anything.
 fn max_lifetime(call: &JmapCall) -> Duration {
     let directory = call.directory();
     let session = directory.access.credentials.get(&call.client.login.id);
-    let remembered = session.and_then(|session| remembered_for(&directory, session));
-    remembered.map_or(MAX_LIFETIME, |idle| idle.max(MAX_LIFETIME))
+    match session.filter(|credential| credential.record.is_session()) {
+        Some(session) => remembered_for(&directory, session).map_or(LIFETIME, |idle| idle.max(MAX_LIFETIME)),
+        None => MAX_LIFETIME,
+    }
 }
 
 fn take_expires(object: &mut JsonObject, call: &JmapCall) -> jmap::Result<Timestamp> {
@@ -260,7 +263,9 @@ async fn send_verification(call: JmapCall, subscription: JmapSubscription, _perm
         "pushSubscriptionId": id_of(&subscription),
         "verificationCode": subscription.verification_code,
     });
-    if let Err(why) = send(&call, &subscription, &verification).await {
+    // Nothing else is pushed until the client has answered.
+    let delivery = Delivery::new(Urgency::High);
+    if let Err(why) = send(&call, &subscription, &verification, delivery).await {
         tracing::warn!(target: "angarium::web", %why, "cannot verify a push subscription");
     }
     // The call holds a reference to the store, which would delay a shutdown.
@@ -272,6 +277,7 @@ pub(super) async fn send(
     call: &JmapCall,
     subscription: &JmapSubscription,
     content: &Value,
+    delivery: Delivery<'_>,
 ) -> Result<PushOutcome> {
     let (admin, text) = (call.admin(), content.to_string());
     let message = PushMessage {
@@ -285,5 +291,7 @@ pub(super) async fn send(
         text: &text,
     };
     let (key, pool) = (vapid_key(admin, call.tenant).await?, &call.context().web);
-    Ok(message.send(admin, pool, &admin.config(), &key).await)
+    Ok(message
+        .send_as(delivery, admin, pool, &admin.config(), &key)
+        .await)
 }

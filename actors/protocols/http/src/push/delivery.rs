@@ -1,0 +1,57 @@
+//! What a push service is asked to do with a message. RFC 8030 §5.2 to §5.4
+
+use std::time::Duration;
+
+/// Whether a message is worth waking a device for. RFC 8030 §5.3
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Urgency {
+    /// It only makes a client synchronise. A sleeping phone gets it when it next wakes.
+    Normal,
+    /// The user is to see it now. Android delays all others by minutes or hours while the phone sleeps.
+    High,
+}
+
+impl Urgency {
+    pub(super) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Normal => "normal",
+            Self::High => "high",
+        }
+    }
+}
+
+/// How soon a message is delivered, and what becomes of it while the device is offline.
+#[derive(Clone, Copy, Debug)]
+pub struct Delivery<'d> {
+    pub(super) urgency: Urgency,
+    pub(super) time_to_live: Duration,
+    pub(super) topic: Option<&'d str>,
+}
+
+impl<'d> Delivery<'d> {
+    /// The push service keeps the message for a day.
+    #[must_use]
+    pub const fn new(urgency: Urgency) -> Self {
+        Self {
+            urgency,
+            time_to_live: Duration::from_hours(24),
+            topic: None,
+        }
+    }
+
+    /// The push service keeps the message so long for a device that is offline.
+    #[must_use]
+    pub const fn kept_for(self, time_to_live: Duration) -> Self {
+        Self { time_to_live, ..self }
+    }
+
+    /// The message replaces an undelivered one with this topic, unless it names a topic itself.
+    #[must_use]
+    pub const fn with_topic(self, topic: &'d str) -> Self {
+        Self {
+            topic: Some(topic),
+            ..self
+        }
+    }
+}
