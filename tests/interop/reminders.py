@@ -27,6 +27,7 @@ class PushRequest(http.server.BaseHTTPRequestHandler):
         browser, status = self.server, self.server.status
         body = self.rfile.read(int(self.headers["content-length"]))
         message = json.loads(http_ece.decrypt(body, private_key=browser.key, auth_secret=browser.secret))
+        message["headers"] = {name: self.headers[name] for name in ("urgency", "ttl", "topic")}
         (browser.messages if status == 201 else browser.refused).append(message)
         self.send_response_only(status)
         self.end_headers()
@@ -35,7 +36,7 @@ class PushRequest(http.server.BaseHTTPRequestHandler):
 class Browser(http.server.ThreadingHTTPServer):
     """A push service with the subscription of one session."""
 
-    def __init__(self, site):
+    def __init__(self, site, types=("Reminder",)):
         super().__init__(("127.0.0.1", 0), PushRequest)
         certificate(site, "ca", "DNS:ca.example")
         self.socket = certificate(site, "push", "IP:127.0.0.1", "ca").wrap_socket(self.socket, server_side=True)
@@ -48,7 +49,7 @@ class Browser(http.server.ThreadingHTTPServer):
         client = Jmap(site.ports["web"], headers={"Cookie": cookie.partition(";")[0], "Sec-Fetch-Site": "same-origin"})
         public = self.key.public_key().public_bytes(serialization.Encoding.X962, serialization.PublicFormat.UncompressedPoint)
         keys = {name: base64.urlsafe_b64encode(value).decode() for name, value in (("p256dh", public), ("auth", self.secret))}
-        new = {"deviceClientId": "a", "url": f"https://127.0.0.1:{self.server_port}/", "keys": keys, "types": ["Reminder"]}
+        new = {"deviceClientId": "a", "url": f"https://127.0.0.1:{self.server_port}/", "keys": keys, "types": types}
         client.call("PushSubscription/set", create={"a": new})
         check = until("the verification", lambda: self.messages).pop()
         client.call("PushSubscription/set", update={check["pushSubscriptionId"]: {"verificationCode": check["verificationCode"]}})
@@ -76,6 +77,7 @@ def each_comes_at_its_time_and_once(site):
     add(site, "soon", 5)
     browser.has_shown("soon")
     assert time.time() >= due
+    assert browser.messages[0]["headers"]["urgency"] == "high"
     site.gets("alice", "Reminder: soon")
 
     site.restart("+20m")
@@ -113,6 +115,34 @@ def an_idle_session_gets_no_titles_and_an_ended_one_nothing(site):
     add(site, "afterwards", 14 * 3600)
     site.gets("alice", "afterwards")
     browser.has_shown(None)
+
+
+def a_snoozed_reminder_comes_back(site):
+    browser = Browser(site)
+    add(site, "snoozed")
+    browser.has_shown("snoozed")
+
+    first = browser.messages[0]
+    start = int(datetime.datetime.fromisoformat(first["utcStart"]).timestamp())
+    due = int(time.time()) + 5
+    choose(site, snoozedReminders={
+        "right": {"uid": first["uid"], "start": start * 1000, "until": due * 1000},
+        "moved": {"uid": first["uid"], "start": (start + 60) * 1000, "until": (due - 4) * 1000},
+        "damaged": {"uid": 1},
+    })
+    browser.has_shown("snoozed", "snoozed")
+    assert datetime.datetime.fromisoformat(browser.messages[1]["at"]).timestamp() == due <= time.time()
+
+
+def only_news_of_mail_is_urgent(site):
+    browser = Browser(site, ["Preferences", "EmailDelivery"])
+    choose(site, theme="dark")
+    assert until("the change", lambda: browser.messages).pop()["headers"]["urgency"] == "normal"
+
+    choose(site, reminderMail="always")
+    add(site, "mailed")
+    arrival = until("the mail", lambda: [it for it in browser.messages if "EmailDelivery" in str(it["changed"])])
+    assert arrival[0]["headers"]["urgency"] == "high"
 
 
 def an_alarm_that_asks_for_mail_goes_only_to_the_owner(site):
@@ -157,6 +187,8 @@ CHECKS = [
     each_comes_at_its_time_and_once,
     a_failed_push_is_repeated_or_mailed,
     an_idle_session_gets_no_titles_and_an_ended_one_nothing,
+    a_snoozed_reminder_comes_back,
+    only_news_of_mail_is_urgent,
     an_alarm_that_asks_for_mail_goes_only_to_the_owner,
     the_mail_has_the_language_and_zone_of_the_app,
 ]

@@ -51,6 +51,31 @@ pub struct ReminderChoices {
     pub zone: Option<TimeZone>,
     /// The language, clock and zone of reminder mail.
     locale: MailLocale,
+    snoozes: Vec<Snooze>,
+}
+
+/// A reminder that the user wants to get again. Its event is not changed for that: a series would need an exception.
+struct Snooze {
+    uid: String,
+    /// The start of the instance. If the event is moved, it reminds by its own alarms again.
+    start: i64,
+    /// When the reminder comes back.
+    until: i64,
+}
+
+impl Snooze {
+    /// Reads an entry of the preference `snoozedReminders`, whose times are in milliseconds.
+    fn parse(entry: &Value) -> Option<Self> {
+        Some(Self {
+            uid: entry.get("uid")?.as_str()?.to_owned(),
+            start: entry.get("start")?.as_i64()? / 1000,
+            until: entry.get("until")?.as_i64()? / 1000,
+        })
+    }
+
+    fn is_of(&self, instance: &Instance<'_>) -> bool {
+        self.start == instance.start && instance.component.uid().is_some_and(|uid| uid == self.uid)
+    }
 }
 
 /// A reminder whose time has come.
@@ -95,7 +120,14 @@ impl Reader<'_> {
             .get("timeZone")
             .and_then(Value::as_str)
             .and_then(calendar::named_zone);
+        let snoozed = all.get("snoozedReminders").and_then(Value::as_object);
+        let snoozes = snoozed
+            .into_iter()
+            .flatten()
+            .filter_map(|(_, entry)| Snooze::parse(entry));
+
         Ok(ReminderChoices {
+            snoozes: snoozes.collect(),
             default_reminder: all
                 .get("defaultReminder")
                 .and_then(|minutes| u16::try_from(minutes.as_u64()?).ok())
@@ -180,7 +212,7 @@ impl User {
                 .share(|budget| calendar::instances(&event, &zones, range, budget))
                 .unwrap_or_default();
             if !is_too_dense(&instances) {
-                found.add_series(&instances, &zones, &choices.locale, now);
+                found.add_series(&instances, &zones, choices, now);
             }
         }
         Ok(found)
@@ -211,10 +243,19 @@ impl Reminders {
         self.next = Some(self.next.map_or(time, |next| next.min(time)));
     }
 
-    fn add_series(&mut self, instances: &[Instance<'_>], zones: &Zones, locale: &MailLocale, now: i64) {
+    fn add_series(&mut self, instances: &[Instance<'_>], zones: &Zones, choices: &ReminderChoices, now: i64) {
         let mut due = Vec::new();
         for instance in instances {
             let mut alarms = instance.alarms(zones);
+            // An instance that was cancelled or declined meanwhile has no alarms, and its snoozed reminder stays away.
+            if let Some(mut again) = alarms.first().copied()
+                && let Some(snooze) = choices.snoozes.iter().find(|snooze| snooze.is_of(instance))
+            {
+                again.at = snooze.until;
+                again.is_mail = false;
+                alarms.push(again);
+            }
+
             for alarm in &mut alarms {
                 alarm.at = alarm.at.max(instance.start - MAX_LEAD);
                 if alarm.at > now {
@@ -233,7 +274,7 @@ impl Reminders {
 
         due.sort_by_key(|(_, alarm)| Reverse(alarm.at));
         for (instance, alarm) in due.into_iter().take(MAX_DUE_OF_SERIES) {
-            self.add(instance, alarm, zones, locale);
+            self.add(instance, alarm, zones, &choices.locale);
         }
     }
 

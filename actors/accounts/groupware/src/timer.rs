@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use message::{AccountId, Timestamp};
+use message::{AccountId, TenantId, Timestamp};
 use operation_schema::Problem;
 use runtime::admin::AdminContext;
 use store::{
@@ -45,6 +45,8 @@ pub trait CollectionJob: Send + Sync + 'static {
     const CLASS: &'static str;
     /// Visits at the same time. An account has only one.
     const PARALLEL: usize;
+    /// Whether the collections of an account are also visited after its preferences have changed.
+    const READS_PREFERENCES: bool = false;
 
     /// Whether a collection is visited at all.
     fn concerns(row: &CollectionRow) -> bool;
@@ -167,8 +169,12 @@ async fn run<J: CollectionJob>(context: AdminContext, mut changes: Changes) {
         tokio::select! {
             () = sleep(next.map_or(PAUSE, |next| next.since(now).min(PAUSE))) => {}
             Some((key, again)) = visits.join_next() => agenda.end(key, again),
-            changed = changed_collections(&mut changes) => match changed {
-                Changed::These(keys) => keys.into_iter().for_each(|key| agenda.add(key, clock.timestamp() + AFTER_CHANGE)),
+            changed = changed_collections::<J>(&mut changes) => match changed {
+                Changed::These(changed) => match changed.into_keys::<J>(&context).await {
+                    Ok(keys) => keys.into_iter().for_each(|key| agenda.add(key, clock.timestamp() + AFTER_CHANGE)),
+                    // Listing all collections logs the failure if it lasts.
+                    Err(_) => _ = list_all_at.get_or_insert(clock.timestamp() + PAUSE),
+                },
                 Changed::Unknown => _ = list_all_at.get_or_insert(clock.timestamp() + PAUSE),
                 Changed::Closed => return,
             },
@@ -177,27 +183,57 @@ async fn run<J: CollectionJob>(context: AdminContext, mut changes: Changes) {
 }
 
 enum Changed {
-    These(Vec<MailboxKey>),
+    These(ChangedCollections),
     /// The feed has dropped changes.
     Unknown,
     Closed,
 }
 
-async fn changed_collections(changes: &mut Changes) -> Changed {
-    let mut keys = Vec::new();
-    while keys.is_empty() {
+#[derive(Default)]
+struct ChangedCollections {
+    keys: Vec<MailboxKey>,
+    /// Accounts whose preferences may have changed, which concerns all their collections.
+    owners: Vec<(TenantId, AccountId)>,
+}
+
+impl ChangedCollections {
+    async fn into_keys<J: CollectionJob>(self, context: &AdminContext) -> Result<Vec<MailboxKey>, Problem> {
+        let Self { mut keys, owners } = self;
+        if owners.is_empty() {
+            return Ok(keys);
+        }
+
+        let read = context.read(move |store| {
+            let view = store.snapshot();
+            for (tenant, owner) in owners {
+                keys.extend(of_owner::<J>(&view, tenant, owner)?);
+            }
+            Ok::<_, Problem>(keys)
+        });
+        read.await
+    }
+}
+
+async fn changed_collections<J: CollectionJob>(changes: &mut Changes) -> Changed {
+    let mut changed = ChangedCollections::default();
+    while changed.keys.is_empty() && changed.owners.is_empty() {
         let group = match changes.next().await {
             Some(Feed::Committed(group)) => group,
             Some(Feed::Lagged(_)) => return Changed::Unknown,
             None => return Changed::Closed,
         };
         for change in group.iter().flat_map(|committed| &committed.changes) {
-            if let Change::Collection(key) = change {
-                keys.push(*key);
+            match change {
+                Change::Collection(key) => changed.keys.push(*key),
+                // Preferences are announced with the outbox.
+                Change::Outbox { tenant, account } if J::READS_PREFERENCES => {
+                    changed.owners.push((*tenant, *account))
+                }
+                _ => {}
             }
         }
     }
-    Changed::These(keys)
+    Changed::These(changed)
 }
 
 fn all<J: CollectionJob>(view: &View) -> Result<Vec<MailboxKey>, Problem> {
@@ -209,12 +245,22 @@ fn all<J: CollectionJob>(view: &View) -> Result<Vec<MailboxKey>, Problem> {
         owners.extend(deleted_accounts(view, tenant)?.into_iter().map(|(id, _)| id));
 
         for owner in owners {
-            for id in stored::list(view, tenant, owner)?.own {
-                let key = MailboxKey::new(tenant, owner, id);
-                if stored::collection(view, key)?.is_some_and(|(row, _)| J::concerns(&row)) {
-                    keys.push(key);
-                }
-            }
+            keys.extend(of_owner::<J>(view, tenant, owner)?);
+        }
+    }
+    Ok(keys)
+}
+
+fn of_owner<J: CollectionJob>(
+    view: &View,
+    tenant: TenantId,
+    owner: AccountId,
+) -> Result<Vec<MailboxKey>, Problem> {
+    let mut keys = Vec::new();
+    for id in stored::list(view, tenant, owner)?.own {
+        let key = MailboxKey::new(tenant, owner, id);
+        if stored::collection(view, key)?.is_some_and(|(row, _)| J::concerns(&row)) {
+            keys.push(key);
         }
     }
     Ok(keys)

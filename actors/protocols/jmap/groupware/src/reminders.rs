@@ -47,6 +47,8 @@ pub struct SendReminders;
 impl CollectionJob for SendReminders {
     const CLASS: &'static str = "reminders";
     const PARALLEL: usize = 16;
+    // They have the snoozed reminders.
+    const READS_PREFERENCES: bool = true;
 
     fn concerns(row: &CollectionRow) -> bool {
         row.kind == CollectionKind::Calendar
