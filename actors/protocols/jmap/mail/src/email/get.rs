@@ -12,7 +12,7 @@ use jmap::{
 use jmap_server::{JmapCall, Result};
 use mail_api::{EmailAccount, Emails, IndexedEmail, ObjectId as _, keyword_names, unreadable};
 use message::{
-    author_proof::AuthorProof,
+    author_proof::{AuthorProof, recorded_results},
     mailbox::Uid,
     structure::{Encoding, MimePart},
 };
@@ -40,6 +40,8 @@ const WEBMAIL: &str = "urn:angarium:jmap:webmail";
 
 /// A property of that capability: how the delivery has proven the author.
 const AUTHOR_PROOF: &str = "authorProof";
+/// Another: whether the delivery has checked the sender. The header of an imported message has the checks of another server.
+const IS_SENDER_CHECKED: &str = "isSenderChecked";
 /// Another: what its S/MIME signature proves.
 const SMIME_SIGNATURE: &str = "smimeSignature";
 /// Another: the address from which the user answers the email.
@@ -119,7 +121,10 @@ pub(crate) async fn parse(call: JmapCall, mut args: MethodArguments) -> Result<V
 
 fn is_property(call: &JmapCall, name: &str) -> bool {
     EmailRequest::is_property(name)
-        || (matches!(name, ANSWER_FROM | AUTHOR_PROOF | SMIME_SIGNATURE) && call.uses(WEBMAIL))
+        || (matches!(
+            name,
+            ANSWER_FROM | AUTHOR_PROOF | IS_SENDER_CHECKED | SMIME_SIGNATURE
+        ) && call.uses(WEBMAIL))
 }
 
 fn request(call: &JmapCall, args: &mut MethodArguments, properties: &[String]) -> Result<EmailRequest> {
@@ -202,7 +207,11 @@ fn show(
         object.insert(SMIME_SIGNATURE.to_owned(), signature);
     }
     if get.wants(AUTHOR_PROOF) {
-        object.insert(AUTHOR_PROOF.to_owned(), author_proof(account, &email)?);
+        object.insert(AUTHOR_PROOF.to_owned(), author_proof(&prefix(account, &email)?));
+    }
+    if get.wants(IS_SENDER_CHECKED) {
+        let is_checked = recorded_results(&prefix(account, &email)?).next().is_some();
+        object.insert(IS_SENDER_CHECKED.to_owned(), is_checked.into());
     }
     if get.wants(ANSWER_FROM) {
         let store = &account.node.store;
@@ -216,19 +225,23 @@ fn show(
     Ok(Some(object.into()))
 }
 
-fn author_proof(account: &EmailAccount, email: &IndexedEmail) -> Result<Value> {
+/// The header fields that the delivery has added.
+fn prefix(account: &EmailAccount, email: &IndexedEmail) -> Result<Vec<u8>> {
     let stored = content(
         &account.node.store.snapshot(),
         email.first.mailbox,
         Uid::new(email.first.row.uid),
     )?;
     let stored = stored.ok_or_else(|| Problem::unavailable("the message has just been moved"))?;
+    Ok(stored.prefix.into())
+}
 
-    Ok(match AuthorProof::of_prefix(&stored.prefix) {
+fn author_proof(prefix: &[u8]) -> Value {
+    match AuthorProof::of_prefix(prefix) {
         Some(AuthorProof::Login) => json!({"by": "login"}),
         Some(AuthorProof::Dmarc(domain)) => json!({"by": "dmarc", "domain": domain}),
         _ => Value::Null,
-    })
+    }
 }
 
 /// Parts and the usual header fields come from the stored summary.
