@@ -1,7 +1,8 @@
 // Checks the catalogues against the messages in the source: node catalogues.mjs
 // With `--missing TAG` it prints instead what that language lacks, as a catalogue to be translated.
+// With `--console` as well, that catalogue is the console's.
 // @ts-check
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import process from 'node:process';
 import { parseArgs } from 'node:util';
@@ -11,14 +12,32 @@ import ts from 'typescript';
 /** @typedef {Record<string, string>} Catalogue */
 /** @typedef {ReturnType<IntlMessageFormat['getAst']>} Elements */
 
-/** The console and the API reference are in English. */
-const TRANSLATED = ['account', 'app', 'calendar', 'contacts', 'files', 'jmap', 'mail', 'settings', 'shared'];
+/** The directories with the app's texts. The console has catalogues of its own, and the API reference is in English. */
+const APP = ['account', 'app', 'calendar', 'contacts', 'files', 'jmap', 'mail', 'settings', 'shared'];
+
+/** The attributes and properties whose values people read. */
+const TEXT_NAMES = [
+  'action',
+  'alt',
+  'aria-label',
+  'detail',
+  'done',
+  'hint',
+  'label',
+  'summary',
+  'text',
+  'title',
+  'what',
+];
 
 /** @type {string[]} */
 const problems = [];
 
 /** @type {(path: string) => URL} */
 const here = (path) => new URL(path, import.meta.url);
+
+/** @type {(path: string) => ts.SourceFile} */
+const parse = (path) => ts.createSourceFile(path, readFileSync(here(path), 'utf8'), ts.ScriptTarget.Latest, true);
 
 /**
  * The first argument of each call of `t` in a file.
@@ -39,8 +58,44 @@ function messagesIn(path) {
     ts.forEachChild(node, visit);
   }
 
-  visit(ts.createSourceFile(path, readFileSync(here(path), 'utf8'), ts.ScriptTarget.Latest, true));
+  visit(parse(path));
   return found;
+}
+
+/**
+ * Whether a node is a text for people that does not go through `t`.
+ * @param {ts.Node} node
+ * @returns {boolean}
+ */
+function isUntranslated(node) {
+  const { parent } = node;
+  if (ts.isJsxText(node)) {
+    const isCode = ts.isJsxElement(parent) && parent.openingElement.tagName.getText() === 'code';
+    return !isCode && /[a-z]/i.test(node.text);
+  }
+  if (!ts.isStringLiteralLike(node) && !ts.isTemplateExpression(node)) return false;
+
+  // The text may be one of the branches of a condition.
+  let holder = parent;
+  while (ts.isConditionalExpression(holder) || ts.isBinaryExpression(holder)) holder = holder.parent;
+  if (ts.isJsxExpression(holder) && ts.isJsxAttribute(holder.parent)) holder = holder.parent;
+
+  const name = ts.isJsxAttribute(holder) || ts.isPropertyAssignment(holder) ? holder.name.getText() : '';
+  const isShown = ts.isJsxExpression(holder) || TEXT_NAMES.includes(name);
+  const words = ts.isTemplateExpression(node) ? node.head.text : node.text;
+  const isCommand = words.startsWith('angarium ');
+  return isShown && !isCommand && /^[A-Z][a-z]|[a-z] [a-z]/.test(words);
+}
+
+/** @param {string} path */
+function findUntranslated(path) {
+  /** @param {ts.Node} node */
+  function visit(node) {
+    if (isUntranslated(node)) problems.push(`${path}: ${node.getText().trim()} does not go through t()`);
+    ts.forEachChild(node, visit);
+  }
+
+  visit(parse(path));
 }
 
 /**
@@ -87,42 +142,56 @@ function faultOf(message, text, tag) {
 }
 
 /**
- * @param {string} tag
- * @param {Catalogue} catalogue
+ * @param {string} path
  * @param {Set<string>} messages
  */
-function check(tag, catalogue, messages) {
+function check(path, messages) {
+  const tag = basename(path, '.json');
+  const catalogue = readCatalogue(path);
+
   for (const message of messages) {
-    if (!Object.hasOwn(catalogue, message)) problems.push(`${tag}: "${message}" is missing`);
+    if (!Object.hasOwn(catalogue, message)) problems.push(`${path}: "${message}" is missing`);
   }
 
   for (const [message, text] of Object.entries(catalogue)) {
     try {
       const fault = messages.has(message) ? faultOf(message, text, tag) : 'is not used';
-      if (fault) problems.push(`${tag}: "${message}" ${fault}`);
+      if (fault) problems.push(`${path}: "${message}" ${fault}`);
     } catch (error) {
-      problems.push(`${tag}: "${message}" is not in ICU's format: ${error}`);
+      problems.push(`${path}: "${message}" is not in ICU's format: ${error}`);
     }
   }
 }
 
-const sources = TRANSLATED.flatMap((directory) =>
-  readdirSync(here(directory), { recursive: true }).map((name) => `${directory}/${name}`),
-).filter((path) => /\.tsx?$/.test(path));
-const messages = new Set(['@name', ...sources.sort().flatMap(messagesIn)]);
+/** @type {(directories: string[]) => string[]} */
+const sourcesIn = (directories) =>
+  directories
+    .flatMap((directory) => readdirSync(here(directory), { recursive: true }).map((name) => `${directory}/${name}`))
+    .filter((path) => /\.tsx?$/.test(path))
+    .sort();
 
-/** @type {Map<string, Catalogue>} */
-const catalogues = new Map();
-for (const file of readdirSync(here('languages'))) {
-  catalogues.set(basename(file, '.json'), JSON.parse(readFileSync(here(`languages/${file}`), 'utf8')));
-}
+/** A file that does not exist yet is an empty catalogue. @type {(path: string) => Catalogue} */
+const readCatalogue = (path) => (existsSync(here(path)) ? JSON.parse(readFileSync(here(path), 'utf8')) : {});
 
-const { missing } = parseArgs({ options: { missing: { type: 'string' } } }).values;
-if (missing) {
-  const lacking = [...messages].filter((message) => !Object.hasOwn(catalogues.get(missing) ?? {}, message));
+const consoleSources = sourcesIn(['console']);
+const ofApp = { directory: 'languages', messages: new Set(['@name', ...sourcesIn(APP).flatMap(messagesIn)]) };
+const ofConsole = { directory: 'languages/console', messages: new Set(consoleSources.flatMap(messagesIn)) };
+
+const options = parseArgs({ options: { missing: { type: 'string' }, console: { type: 'boolean' } } }).values;
+if (options.missing) {
+  const { directory, messages } = options.console ? ofConsole : ofApp;
+  const catalogue = readCatalogue(`${directory}/${options.missing}.json`);
+  const lacking = [...messages].filter((message) => !Object.hasOwn(catalogue, message));
   console.log(JSON.stringify(Object.fromEntries(lacking.map((message) => [message, ''])), null, 2));
 } else {
-  catalogues.forEach((catalogue, tag) => check(tag, catalogue, messages));
-  console.log(problems.join('\n') || `${messages.size} messages in ${catalogues.size} catalogues`);
+  // Each language of the app needs the console's catalogue too.
+  const files = readdirSync(here('languages')).filter((name) => name.endsWith('.json'));
+  for (const { directory, messages } of [ofApp, ofConsole]) {
+    for (const file of files) check(`${directory}/${file}`, messages);
+  }
+  consoleSources.forEach(findUntranslated);
+
+  const counts = `${ofApp.messages.size} messages of the app and ${ofConsole.messages.size} of the console`;
+  console.log(problems.join('\n') || `${counts} in ${files.length} languages`);
   process.exitCode = problems.length ? 1 : 0;
 }

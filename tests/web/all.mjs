@@ -27,6 +27,7 @@ import './stories/plain-words.mjs';
 import './stories/first-day.mjs';
 import './stories/retention.mjs';
 import './stories/pages.mjs';
+import './stories/console-languages.mjs';
 import './stories/app.mjs';
 import './stories/app-day.mjs';
 import './stories/app-accounts.mjs';

@@ -130,6 +130,12 @@ export class Tab {
       else await page.emulateMedia({ colorScheme });
       assert.deepEqual(await page.evaluate(findings, runOnly), [], `${page.url()} in ${colorScheme}`);
     }
+    await this.checkContent();
+  }
+
+  /** The quick part of `check`: fails on a value that is missing, and on content wider than the screen. */
+  async checkContent() {
+    const { page } = this;
     assert.doesNotMatch(await page.locator('body').innerText(), /\bundefined\b|\bNaN\b|\[object /);
     const tooWide = (boxes) => boxes.filter((box) => box.scrollWidth > box.clientWidth + 1).map((box) => box.className || box.localName);
     assert.deepEqual(await page.locator('html, main, dialog, .content, .panel, .rows').evaluateAll(tooWide), [], `too wide in ${page.url()}`);

@@ -76,5 +76,5 @@ export function Sessions({ roles, account }: { roles?: Record<string, string>; a
     );
   }
 
-  return <Section title={roles ? 'Web sessions' : t('Logged-in devices')}>{items(list, t('None.'), line)}</Section>;
+  return <Section title={roles ? t('Web sessions') : t('Logged-in devices')}>{items(list, t('None.'), line)}</Section>;
 }

@@ -1,5 +1,5 @@
 // The recent activity of actors. The server has only counters, so it is known for the time that the page has been open.
-import { plural } from '../shared/format';
+import { t } from '../shared/language';
 import type { Actor } from './actors';
 
 export const SAMPLE_MS = 2000;
@@ -66,7 +66,9 @@ export function timeline({ path }: Actor) {
       viewBox="0 0 300 32"
       preserveAspectRatio="none"
       role="img"
-      aria-label={`${plural(marks.length, 'restart')} seen in five minutes`}
+      aria-label={t('{count, plural, one {# restart} other {# restarts}} seen in five minutes', {
+        count: marks.length,
+      })}
     >
       <path class="handled" d={bars.join('')} />
       <path class="restarts" d={marks.join('')} />

@@ -1,5 +1,7 @@
 // What the Supervision page knows about actors: their purpose, and their place in the tree.
 import type { Row } from '../shared/api';
+import { capital } from '../shared/format';
+import { t } from '../shared/language';
 
 export type Actor = Row<'tree'>;
 
@@ -20,59 +22,63 @@ export interface Branch extends Actor {
 
 const STUCK_MS = 5000;
 
-const CHILDREN = 'All actors below it end with it, and so do their connections.';
-const SESSION = 'The connection stays open. The command that is running may fail.';
+const CHILDREN = t('All actors below it end with it, and so do their connections.');
+const SESSION = t('The connection stays open. The command that is running may fail.');
 
 /** By class: the purpose, and what a restart loses besides the messages in the actor's mailbox. */
 const CLASSES: Partial<Record<string, [purpose: string, loss?: string]>> = {
-  acceptor: ['accepts connections', 'New clients wait a moment; open connections continue.'],
-  acme: ['orders and renews certificates'],
-  dns_publisher: ['keeps DNS records right, and replaces DKIM keys'],
-  authenticator: ['verifies passwords', 'Failed log-ins are forgotten.'],
-  clock_keeper: ['notices jumps of the clock'],
-  connection_pool: ['connections to other servers'],
-  directory: ['index of domains and accounts', 'The index is read again from the store.'],
-  dynamic_supervisor: ['started on demand', CHILDREN],
-  edge: ['keeps the link to this edge', 'All connections through the edge are closed.'],
-  edge_keeper: ['starts the actors of edges'],
-  event_hub: ['passes events to streams'],
-  imap_session: ['IMAP session', SESSION],
-  indexer: ['writes the search index'],
-  limits: ['rate limits and bans', 'At most a minute of counting is lost.'],
-  local_delivery: ['delivers to mailboxes', 'Its message is delivered again, but not twice.'],
-  local_queue: ['schedules local deliveries', 'It reads from the store what is due.'],
-  mailbox: ['lock and listing', 'The lock of a POP3 session is lost.'],
-  memory_guard: ['admits as many connections as the memory has room for'],
-  otlp_exporter: ['sends traces', 'The spans of the last seconds are sent again.'],
-  pop3_session: ['POP3 session', SESSION],
-  managesieve_session: ['ManageSieve session', SESSION],
-  readiness: ['tests whether the store commits'],
-  reminders: ['sends the reminders of events', 'A push message that is being sent is sent again.'],
-  calendar_feeds: ['refreshes subscribed calendars'],
-  fetcher: ['starts the actors of connected accounts', 'All of them log in at their providers again.'],
-  fetch_source: ['fetches the mail of a connected account', 'It logs in again; no message arrives twice.'],
-  reloader: ['reloads the configuration'],
-  remote_queue: ['sends to this domain', 'A message that is being sent is sent again, and may arrive twice.'],
-  sampler: ['samples gauges'],
-  scheduler: ['finds domains with due mail', 'It reads from the store what is due.'],
-  secrets: ['reads the secrets of the configuration', 'The values stay; the server logs in to secret managers again.'],
-  shell: ['socket for administrators'],
-  smtp_session: ['SMTP session', SESSION],
-  statsd_sender: ['sends metrics to StatsD'],
-  store_feed: ['notifies actors of changes'],
-  store_finisher: ['ends interrupted copies and moves'],
-  store_maintenance: ['checks and backups', 'A job that is running ends.'],
-  store_sweeper: ['removes expired data'],
-  supervisor: ['supervisor', CHILDREN],
-  tenant_keeper: ['usage, notices and erasure'],
-  dmarc_reporter: ['sends DMARC reports'],
-  tls_reporter: ['sends TLS reports'],
+  acceptor: [t('Accepts connections'), t('New clients wait a moment; open connections continue.')],
+  acme: [t('Orders and renews certificates')],
+  dns_publisher: [t('Keeps DNS records right, and replaces DKIM keys')],
+  authenticator: [t('Verifies passwords'), t('Failed logins are forgotten.')],
+  clock_keeper: [t('Notices jumps of the clock')],
+  connection_pool: [t('Connections to other servers')],
+  directory: [t('Index of domains and accounts'), t('The index is read again from the store.')],
+  dynamic_supervisor: [t('Started on demand'), CHILDREN],
+  edge: [t('Keeps the link to this edge'), t('All connections through the edge are closed.')],
+  edge_keeper: [t('Starts the actors of edges')],
+  event_hub: [t('Passes events to streams')],
+  imap_session: [t('IMAP session'), SESSION],
+  indexer: [t('Writes the search index')],
+  limits: [t('Rate limits and bans'), t('At most a minute of counting is lost.')],
+  local_delivery: [t('Delivers to mailboxes'), t('Its message is delivered again, but not twice.')],
+  local_queue: [t('Schedules local deliveries'), t('It reads from the store what is due.')],
+  mailbox: [t('Lock and listing'), t('The lock of a POP3 session is lost.')],
+  memory_guard: [t('Admits as many connections as the memory has room for')],
+  otlp_exporter: [t('Sends traces'), t('The spans of the last seconds are sent again.')],
+  pop3_session: [t('POP3 session'), SESSION],
+  managesieve_session: [t('ManageSieve session'), SESSION],
+  readiness: [t('Tests whether the store commits')],
+  reminders: [t('Sends the reminders of events'), t('A push message that is being sent is sent again.')],
+  calendar_feeds: [t('Refreshes subscribed calendars')],
+  fetcher: [t('Starts the actors of connected accounts'), t('All of them log in at their providers again.')],
+  fetch_source: [t('Fetches the mail of a connected account'), t('It logs in again; no message arrives twice.')],
+  reloader: [t('Reloads the configuration')],
+  remote_queue: [t('Sends to this domain'), t('A message that is being sent is sent again, and may arrive twice.')],
+  sampler: [t('Samples gauges')],
+  scheduler: [t('Finds domains with due mail'), t('It reads from the store what is due.')],
+  secrets: [
+    t('Reads the secrets of the configuration'),
+    t('The values stay; the server logs in to secret managers again.'),
+  ],
+  shell: [t('Socket for administrators')],
+  smtp_session: [t('SMTP session'), SESSION],
+  statsd_sender: [t('Sends metrics to StatsD')],
+  store_feed: [t('Notifies actors of changes')],
+  store_finisher: [t('Ends interrupted copies and moves')],
+  store_maintenance: [t('Checks and backups'), t('A job that is running ends.')],
+  store_sweeper: [t('Removes expired data')],
+  supervisor: [t('Supervisor'), CHILDREN],
+  tenant_keeper: [t('Usage, notices and erasure')],
+  dmarc_reporter: [t('Sends DMARC reports')],
+  tls_reporter: [t('Sends TLS reports')],
 };
 
-export const purposeOf = (actor: Actor): string => CLASSES[actor.class]?.[0] ?? actor.class.replaceAll('_', ' ');
+export const purposeOf = (actor: Actor): string =>
+  CLASSES[actor.class]?.[0] ?? capital(actor.class.replaceAll('_', ' '));
 
 export const lossOf = (actor: Actor): string =>
-  CLASSES[actor.class]?.[1] ?? 'It loses the state that it has in memory.';
+  CLASSES[actor.class]?.[1] ?? t('It loses the state that it has in memory.');
 
 export function levelOf({ phase, oldest }: Actor): string | undefined {
   if (phase === 'parked') return 'error';

@@ -1,12 +1,18 @@
 // Alerts: those that are open, silences, and the receivers.
 import { Action, change } from '../shared/action';
 import { type Answer, path } from '../shared/api';
+import { english } from '../shared/english';
 import type { Field } from '../shared/form';
-import { capital, count, dateTime, period, plural, sentence } from '../shared/format';
+import { capital, dateTime } from '../shared/format';
+import { t } from '../shared/language';
 import { type Updates, useData } from '../shared/live';
 import { badge, facts, Item, items, loaded, Section } from '../shared/parts';
 import { authorOf } from './changes';
+import { period } from './durations';
 import { Page } from './page';
+import { rich } from './rich';
+import { serverSentence } from './server-text';
+import { stateName } from './words';
 
 type Overview = Answer<'alert_list'>;
 
@@ -15,32 +21,26 @@ const UPDATES: Updates = { every: 10_000 };
 const SILENCE: Field[] = [
   {
     name: 'for',
-    label: 'Duration',
-    options: [
-      ['1h', '1 hour'],
-      ['8h', '8 hours'],
-      ['1d', '1 day'],
-      ['7d', '7 days'],
-      ['30d', '30 days'],
-    ],
+    label: t('Duration'),
+    options: [...['1h', '8h', '1d', '7d', '30d'].map((length) => [length, period(length)])],
   },
-  { name: 'reason', label: 'Reason', hint: 'Shown with the silence, and recorded in the audit log.' },
+  { name: 'reason', label: t('Reason'), hint: t('Shown with the silence, and recorded in the audit log.') },
 ];
 
 const Silence = ({ alert, kind }: { alert: string; kind?: string }) => (
   <Action
     scope="server:write"
     kind={kind}
-    label="Silence"
-    title={`Silence ${alert}`}
-    text="No receiver is told of it during this time."
+    label={t('Silence')}
+    title={t('Silence {name}', { name: alert })}
+    text={t('No receiver is told of it during this time.')}
     fields={SILENCE}
     run={(values) =>
       change(
         'POST',
         '/alerts/silences',
         { alert, ...values },
-        { done: `No receiver is told of this alert for ${period(values.for)}` },
+        { done: t('No receiver is told of this alert for {period}.', { period: period(values.for) }) },
       )
     }
   />
@@ -56,18 +56,22 @@ function alertItem({
   since,
   sent_to: receivers,
 }: Overview['alerts'][number]) {
-  const sent = receivers.length ? `sent to ${receivers.join(', ')}` : 'not sent';
+  const time = dateTime(since);
+  const history = receivers.length
+    ? t('Since {time}; sent to {receivers}.', { time, receivers: receivers.join(', ') })
+    : t('Since {time}; not sent.', { time });
   return (
     <Item
       key={alert}
       title={
         <>
-          {badge(capital(state), state === 'firing' && level)} · {capital(what)}
+          {badge(stateName(state), state === 'firing' && level)} · {english(capital(what))}
         </>
       }
       detail={
         <>
-          {sentence(why)} {since && `Since ${dateTime(since)}; ${sent}.`} See <code>angarium {evidence}</code>
+          {serverSentence(why)} {since && history}{' '}
+          {rich(t('See {command}'), { command: <code>angarium {evidence}</code> })}
         </>
       }
     >
@@ -77,17 +81,25 @@ function alertItem({
 }
 
 const silenceItem = ({ alert, until, reason, who }: Overview['silences'][number]) => (
-  <Item key={alert} title={`${alert}: ${reason}`} detail={`Until ${dateTime(until)} · ${authorOf({ who })}`}>
-    <Action scope="server:write" label="End silence" run={() => change('DELETE', path`/alerts/silences/${alert}`)} />
+  <Item
+    key={alert}
+    title={`${alert}: ${reason}`}
+    detail={[t('Until {time}', { time: dateTime(until) }), authorOf({ who })].join(' · ')}
+  >
+    <Action
+      scope="server:write"
+      label={t('End silence')}
+      run={() => change('DELETE', path`/alerts/silences/${alert}`)}
+    />
   </Item>
 );
 
 const receiverItem = ({ name, kind, error }: Overview['receivers'][number]) => (
-  <Item key={name} title={`${name} (${kind})`} detail={error && <span class="error">{sentence(error)}</span>}>
+  <Item key={name} title={`${name} (${kind})`} detail={error && <span class="error">{serverSentence(error)}</span>}>
     {kind !== 'heartbeat' && (
       <Action
         scope="server:write"
-        label="Send a test"
+        label={t('Send a test')}
         run={() => change('POST', path`/alerts/receivers/${name}/test`)}
       />
     )}
@@ -97,9 +109,9 @@ const receiverItem = ({ name, kind, error }: Overview['receivers'][number]) => (
 function Rules() {
   const { data, error } = useData<'alert_rules'>('/alerts/rules');
   return (
-    <Section title="Rules">
-      {items({ data: data?.rules, error }, 'There are none.', ({ rule, when }) => (
-        <Item key={rule} title={rule} detail={when}>
+    <Section title={t('Rules')}>
+      {items({ data: data?.rules, error }, t('There are none.'), ({ rule, when }) => (
+        <Item key={rule} title={rule} detail={english(when)}>
           <Silence alert={rule} kind="bare" />
         </Item>
       ))}
@@ -111,36 +123,49 @@ function exporterFacts(it: Answer<'otlp_status'>) {
   if (it.state === 'off')
     return (
       <p class="secondary">
-        No traces are sent. Set <code>otlp.url</code> to send them to an OpenTelemetry collector.
+        {rich(t('No traces are sent. Set {setting} to send them to an OpenTelemetry collector.'), {
+          setting: <code>otlp.url</code>,
+        })}
       </p>
     );
 
   return facts({
-    State: badge(it.state === 'ok' ? 'OK' : capital(it.state), it.state === 'failing' && 'error'),
-    'Last sent': dateTime(it.last_sent),
-    Spans: `${count(it.sent)} sent, ${count(it.pending)} pending, ${count(it.refused)} refused`,
-    Steps: `${count(it.backlog)} waiting, ${count(it.dropped)} dropped`,
-    'Last error': it.last_error && `${sentence(it.last_error)} ${dateTime(it.last_error_at)}`,
+    [t('State')]: badge(stateName(it.state), it.state === 'failing' && 'error'),
+    [t('Last sent')]: dateTime(it.last_sent),
+    [t('Spans')]: t('{sent, number} sent, {pending, number} pending, {refused, number} refused', {
+      sent: it.sent,
+      pending: it.pending,
+      refused: it.refused,
+    }),
+    [t('Steps')]: t('{waiting, number} waiting, {dropped, number} dropped', {
+      waiting: it.backlog,
+      dropped: it.dropped,
+    }),
+    [t('Last error')]: it.last_error && (
+      <>
+        {serverSentence(it.last_error)} {dateTime(it.last_error_at)}
+      </>
+    ),
   });
 }
 
 const Traces = () => (
-  <Section title="Traces">{loaded(useData<'otlp_status'>('/otlp', UPDATES), exporterFacts)}</Section>
+  <Section title={t('Traces')}>{loaded(useData<'otlp_status'>('/otlp', UPDATES), exporterFacts)}</Section>
 );
 
 export default function Alerts() {
   const overview = useData<'alert_list'>('/alerts', UPDATES);
-  const open = overview.data?.alerts.length;
+  const open = overview.data?.alerts.length ?? 0;
 
   const show = ({ alerts, silences, receivers }: Overview) => (
     <div class="columns">
       <div>
-        <Section title="Open alerts">{items({ data: alerts }, 'There are none.', alertItem)}</Section>
-        <Section title="Silences">{items({ data: silences }, 'There are none.', silenceItem)}</Section>
-        <Section title="Receivers">
+        <Section title={t('Open alerts')}>{items({ data: alerts }, t('There are none.'), alertItem)}</Section>
+        <Section title={t('Silences')}>{items({ data: silences }, t('There are none.'), silenceItem)}</Section>
+        <Section title={t('Receivers')}>
           {items(
             { data: receivers },
-            'Nobody is told of alerts. Add a section [notify.NAME] to the configuration.',
+            t('Nobody is told of alerts. Add a section [notify.NAME] to the configuration.'),
             receiverItem,
           )}
         </Section>
@@ -153,8 +178,11 @@ export default function Alerts() {
   );
   return (
     <Page
-      title="Alerts"
-      summary={overview.data && `${open ? plural(open, 'alert is', 'alerts are') : 'No alert is'} open.`}
+      title={t('Alerts')}
+      summary={
+        overview.data &&
+        t('{open, plural, =0 {No alert is open.} one {# alert is open.} other {# alerts are open.}}', { open })
+      }
       line="alert list"
     >
       <div class="content">{loaded(overview, show)}</div>

@@ -2,23 +2,25 @@
 import { Action, change } from '../shared/action';
 import { type Answer, path, type Row, withQuery } from '../shared/api';
 import type { Field, Texts } from '../shared/form';
-import { capital, quoted } from '../shared/format';
+import { quoted } from '../shared/format';
+import { t } from '../shared/language';
 import { useData, useList } from '../shared/live';
 import { badge, Empty, facts, loaded, Panel, Search } from '../shared/parts';
 import { parameter, select } from '../shared/route';
 import type { Columns } from '../shared/table';
 import { addressField, amount, deleteSelected, ListPage, type Selected, tenantColumn } from './list';
 import { paragraphs } from './page';
+import { serverPhrase } from './server-text';
 
-const ALIAS: Field = { ...addressField('sales@example.org'), label: 'Alias' };
+const ALIAS: Field = { ...addressField('sales@example.org'), label: t('Alias') };
 const TARGETS: Field = {
   name: 'targets',
-  label: 'Goes to',
+  label: t('Goes to'),
   type: 'words',
-  hint: 'Addresses here or on other servers, separated by commas.',
+  hint: t('Addresses here or on other servers, separated by commas.'),
   when: (values) => !values.discard,
 };
-const DISCARD: Field = { name: 'discard', label: 'Accept its mail and delete it', type: 'checkbox' };
+const DISCARD: Field = { name: 'discard', label: t('Accept its mail and delete it'), type: 'checkbox' };
 
 async function add(values: Texts): Promise<void> {
   await change('POST', '/aliases', values, { warnsOfNotes: true });
@@ -29,8 +31,8 @@ const Add = ({ kind }: { kind?: string }) => (
   <Action
     scope="accounts:write"
     kind={kind}
-    label="Add alias"
-    title="Add an alias"
+    label={t('Add alias')}
+    title={t('Add an alias')}
     fields={[ALIAS, TARGETS, DISCARD]}
     run={add}
   />
@@ -42,22 +44,22 @@ function Details({ id }: Selected) {
   const show = ({ mail, targets, receivers, unknown_targets: unknown }: Answer<'alias_show'>) => (
     <>
       {facts({
-        Mail: capital(mail),
-        'Goes to':
+        [t('Mail')]: serverPhrase(mail),
+        [t('Goes to')]:
           targets.length > 0 &&
           targets.map((target) => (
             <p>
-              {target} {unknown.includes(target) && badge('No such address', 'warning')}
+              {target} {unknown.includes(target) && badge(t('No such address'), 'warning')}
             </p>
           )),
-        'Arrives at': paragraphs(receivers) || 'Nobody',
+        [t('Arrives at')]: paragraphs(receivers) || t('Nobody'),
       })}
       <div class="buttons">
         <Action
           scope="accounts:write"
-          label="Change"
-          action="Save"
-          title={`Change ${id}`}
+          label={t('Change')}
+          action={t('Save')}
+          title={t('Change {name}', { name: id })}
           fields={[
             { ...TARGETS, value: targets.join(', ') },
             { ...DISCARD, value: !targets.length },
@@ -67,9 +69,9 @@ function Details({ id }: Selected) {
         <Action
           scope="accounts:write"
           kind="danger"
-          label="Delete"
-          title={`Delete ${id}?`}
-          text="Its mail no longer goes to these addresses."
+          label={t('Delete')}
+          title={t('Delete {name}?', { name: id })}
+          text={t('Its mail no longer goes to these addresses.')}
           run={(values) => deleteSelected(at, values)}
         />
       </div>
@@ -84,24 +86,35 @@ export default function Aliases() {
   const list = useList<'alias_list'>(withQuery('/aliases', { search }));
 
   const columns: Columns<Row<'alias_list'>> = [
-    { name: 'Alias', cell: (row) => row.address },
-    { name: 'Goes to', cell: (row) => row.targets.join(', ') },
+    { name: t('Alias'), cell: (row) => row.address },
+    { name: t('Goes to'), cell: (row) => row.targets.join(', ') },
     tenantColumn(list),
   ];
   const empty = (
-    <Empty title="No aliases yet">
-      <p>An alias such as sales@ passes its mail on to one or more people.</p>
+    <Empty title={t('No aliases yet')}>
+      <p>{t('An alias such as sales@ passes its mail on to one or more people.')}</p>
       <Add />
     </Empty>
   );
 
   return (
     <ListPage
-      title="Aliases"
-      summary={list.data && `${amount(list, 'alias', 'aliases')}${search && ' found'}.`}
+      title={t('Aliases')}
+      summary={
+        list.data &&
+        (search
+          ? t(
+              '{more, select, 1 {More than {count, number} aliases found.} other {{count, plural, =0 {No aliases found.} one {# alias found.} other {# aliases found.}}}}',
+              amount(list),
+            )
+          : t(
+              '{more, select, 1 {More than {count, number} aliases.} other {{count, plural, =0 {No aliases.} one {# alias.} other {# aliases.}}}}',
+              amount(list),
+            ))
+      }
       tools={
         <>
-          <Search label="Find an alias" />
+          <Search label={t('Find an alias')} />
           <Add kind="primary" />
         </>
       }

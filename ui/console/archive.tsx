@@ -3,7 +3,8 @@ import { useState } from 'preact/hooks';
 import { Action } from '../shared/action';
 import { type Answer, API, request, withQuery } from '../shared/api';
 import { type Field, Form, type Texts } from '../shared/form';
-import { dateTime, plural, size } from '../shared/format';
+import { dateTime, size } from '../shared/format';
+import { t } from '../shared/language';
 import { refresh } from '../shared/live';
 import { Item, Section } from '../shared/parts';
 
@@ -14,10 +15,10 @@ interface Found extends Results {
 }
 
 const QUERY: Field[] = [
-  { name: 'text', label: 'Text', isOptional: true, isHalf: true },
-  { name: 'participant', label: 'Sender or recipient', isOptional: true, isHalf: true },
-  { name: 'since', label: 'Since', type: 'date', isOptional: true, isHalf: true },
-  { name: 'until', label: 'Before', type: 'date', isOptional: true, isHalf: true },
+  { name: 'text', label: t('Text'), isOptional: true, isHalf: true },
+  { name: 'participant', label: t('Sender or recipient'), isOptional: true, isHalf: true },
+  { name: 'since', label: t('Since'), type: 'date', isOptional: true, isHalf: true },
+  { name: 'until', label: t('Before|a date'), type: 'date', isOptional: true, isHalf: true },
 ];
 
 const midnight = (date: string): string => date && new Date(`${date}T00:00`).toISOString();
@@ -30,10 +31,15 @@ const exportLink = (label: string, query: Texts) => (
 
 const messageItem = (row: Results['messages'][number]) => (
   <Item
-    title={row.subject || 'No subject'}
-    detail={`${row.from || '<>'} to ${row.to.join(', ')}, ${dateTime(row.at)}, ${size(row.size)}`}
+    title={row.subject || t('No subject')}
+    detail={t('{sender} to {recipients}, {time}, {size}', {
+      sender: row.from || '<>',
+      recipients: row.to.join(', '),
+      time: dateTime(row.at),
+      size: size(row.size),
+    })}
   >
-    {exportLink('Export', { message: row.id })}
+    {exportLink(t('Export'), { message: row.id })}
   </Item>
 );
 
@@ -48,22 +54,24 @@ export function ArchiveSearch() {
 
   return (
     <Section
-      title="Search the archive"
-      action={found && found.messages.length > 0 && exportLink('Export all', found.query)}
+      title={t('Search the archive')}
+      action={found && found.messages.length > 0 && exportLink(t('Export all'), found.query)}
     >
-      <p class="muted">Each search and each export is recorded in the audit log.</p>
+      <p class="muted">{t('Each search and each export is recorded in the audit log.')}</p>
       <Form
         fields={QUERY}
-        action="Search"
+        action={t('Search')}
         submit={(values) => search({ ...values, since: midnight(values.since), until: midnight(values.until) })}
       />
       {found && (
         <>
           <p role="status">
-            {plural(found.messages.length, 'message')} {found.next ? 'found so far' : 'found'}.
+            {found.next
+              ? t('{count, plural, one {# message} other {# messages}} found so far.', { count: found.messages.length })
+              : t('{count, plural, one {# message} other {# messages}} found.', { count: found.messages.length })}
           </p>
           <ul class="items">{found.messages.map(messageItem)}</ul>
-          {found.next && <Action label="Search further" run={() => search(found.query, found)} />}
+          {found.next && <Action label={t('Search further')} run={() => search(found.query, found)} />}
         </>
       )}
     </Section>

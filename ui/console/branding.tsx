@@ -4,24 +4,25 @@ import { Action, change } from '../shared/action';
 import { type Answer, invalid } from '../shared/api';
 import { readBranding } from '../shared/brand';
 import type { Field, Texts } from '../shared/form';
-import { size } from '../shared/format';
+import { t } from '../shared/language';
 import { useData } from '../shared/live';
 import { facts, loaded, Section } from '../shared/parts';
+import { sizeLimit } from '../shared/size-limit';
 
 const MAX_LOGO_BYTES = 64 * 1024;
 
-const NAME: Field = { name: 'name', label: 'Name', isOptional: true };
+const NAME: Field = { name: 'name', label: t('Name'), isOptional: true };
 const COLOUR: Field = {
   name: 'accent',
-  label: 'Colour',
+  label: t('Colour'),
   isOptional: true,
-  hint: 'Such as #0a6a64. It is adjusted until text is readable.',
+  hint: t('Such as #0a6a64. It is adjusted until text is readable.'),
 };
 const LOGO: Field = {
   name: 'file',
-  label: 'PNG file',
+  label: t('PNG file'),
   type: 'file',
-  hint: `At most ${size(MAX_LOGO_BYTES)}.`,
+  hint: t('At most {size}.', { size: sizeLimit(MAX_LOGO_BYTES) }),
   attributes: { accept: 'image/png' },
 };
 
@@ -40,7 +41,8 @@ export function Branding({ at }: { at: string }) {
     change('PATCH', `${at}/branding`, { name, accent }).then(readBranding);
 
   async function upload({ file }: { file: File }): Promise<void> {
-    if (file.size > MAX_LOGO_BYTES) throw invalid('file', `The logo is larger than ${size(MAX_LOGO_BYTES)}.`);
+    if (file.size > MAX_LOGO_BYTES)
+      throw invalid('file', t('The logo is larger than {size}.', { size: sizeLimit(MAX_LOGO_BYTES) }));
 
     const png = await base64(file);
     await change('PUT', `${at}/logo`, { png });
@@ -50,39 +52,45 @@ export function Branding({ at }: { at: string }) {
 
   const show = ({ name, accent, logo }: Answer<'domain_branding_show'>) => (
     <>
-      <p class="muted">Shown to people who log in at a host of this domain.</p>
+      <p class="muted">{t('Shown to people who log in at a host of this domain.')}</p>
       {facts({
-        Name: name,
-        Colour: accent && (
+        [t('Name')]: name,
+        [t('Colour')]: accent && (
           <>
             <i class="swatch" style={{ background: accent }} />
             {accent}
           </>
         ),
-        Logo: logo && <img class="logo" src={uploaded || logo} alt="The current logo" />,
+        [t('Logo')]: logo && <img class="logo" src={uploaded || logo} alt={t('The current logo')} />,
       })}
       <div class="buttons">
         <Action
           scope="domains:write"
-          label="Set name and colour"
-          title="Name and colour"
-          action="Save"
+          label={t('Set name and colour')}
+          title={t('Name and colour')}
+          action={t('Save')}
           run={edit}
           fields={[
             { ...NAME, value: name },
             { ...COLOUR, value: accent },
           ]}
         />
-        <Action scope="domains:write" label="Upload logo" title="Upload a logo" run={upload} fields={[LOGO]} />
+        <Action
+          scope="domains:write"
+          label={t('Upload logo')}
+          title={t('Upload a logo')}
+          run={upload}
+          fields={[LOGO]}
+        />
         {logo && (
           <Action
             scope="domains:write"
-            label="Remove logo"
+            label={t('Remove logo')}
             run={() => change('DELETE', `${at}/logo`).then(readBranding)}
           />
         )}
       </div>
     </>
   );
-  return <Section title="Branding">{loaded(branding, show)}</Section>;
+  return <Section title={t('Branding')}>{loaded(branding, show)}</Section>;
 }

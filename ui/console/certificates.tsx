@@ -1,11 +1,15 @@
 // Certificates: when they expire, and why one could not be renewed.
 import { Action, change } from '../shared/action';
 import { path, type Row } from '../shared/api';
-import { capital, dateTime, day, plural, sentence } from '../shared/format';
+import { dateTime, day } from '../shared/format';
+import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { badge, Copyable, Empty, facts, Notice, Panel, Section } from '../shared/parts';
 import type { Columns } from '../shared/table';
-import { amount, ListPage, type Selected } from './list';
+import { amount, ListPage, type Selected, withAttention } from './list';
+import { rich } from './rich';
+import { serverSentence } from './server-text';
+import { stateName } from './words';
 
 type Certificate = Row<'certificate_list'>;
 
@@ -16,23 +20,23 @@ const LEVELS: Partial<Record<string, string>> = {
   failed: 'error',
 };
 const SOURCES: Record<string, string> = {
-  acme: 'ACME, renewed automatically',
-  'acme-rsa': 'ACME, with RSA for older clients',
-  file: 'A file',
-  'self-signed': 'Self-signed',
-  'self-signed-rsa': 'Self-signed, with RSA for older clients',
+  acme: t('ACME, renewed automatically'),
+  'acme-rsa': t('ACME, with RSA for older clients'),
+  file: t('A file'),
+  'self-signed': t('Self-signed'),
+  'self-signed-rsa': t('Self-signed, with RSA for older clients'),
 };
 
 /** A name can have an RSA certificate beside its usual one. */
 const idOf = ({ name, source }: Certificate) => (source.endsWith('-rsa') ? `${name} (RSA)` : name);
 
-const stateOf = ({ state }: Certificate) => badge(capital(state), LEVELS[state]);
+const stateOf = ({ state }: Certificate) => badge(stateName(state), LEVELS[state]);
 
 const COLUMNS: Columns<Certificate> = [
-  { name: 'Name', cell: (row) => row.name },
-  { name: 'State', width: 120, isEssential: true, cell: stateOf },
-  { name: 'Expires', width: 130, cell: (row) => row.expires && day(row.expires) },
-  { name: 'Source', cell: (row) => SOURCES[row.source] },
+  { name: t('Name'), cell: (row) => row.name },
+  { name: t('State'), width: 120, isEssential: true, cell: stateOf },
+  { name: t('Expires'), width: 130, cell: (row) => row.expires && day(row.expires) },
+  { name: t('Source|origin'), cell: (row) => SOURCES[row.source] },
 ];
 
 function Details({ id, row }: Selected<Certificate>) {
@@ -41,38 +45,46 @@ function Details({ id, row }: Selected<Certificate>) {
   const at = path`/certificates/${row.name}`;
   return (
     <Panel title={id}>
-      {row.error && <Notice level="error">{sentence(row.error)}</Notice>}
+      {row.error && <Notice level="error">{serverSentence(row.error)}</Notice>}
       {row.source === 'self-signed' && (
         <Notice level="warning">
-          Mail programs and browsers warn about it. For a trusted one, set up <code>[acme]</code> in the configuration.
+          {rich(
+            t('Mail programs and browsers warn about it. For a trusted one, set up {section} in the configuration.'),
+            { section: <code>[acme]</code> },
+          )}
         </Notice>
       )}
       {facts({
-        State: stateOf(row),
-        Source: SOURCES[row.source],
-        Expires: dateTime(row.expires),
-        'Next attempt': dateTime(row.next_attempt),
+        [t('State')]: stateOf(row),
+        [t('Source|origin')]: SOURCES[row.source],
+        [t('Expires')]: dateTime(row.expires),
+        [t('Next attempt')]: dateTime(row.next_attempt),
       })}
       {row.source.startsWith('acme') && (
         <div class="buttons">
-          <Action scope="server:write" kind="primary" label="Renew now" run={() => change('POST', `${at}/renew`)} />
           <Action
             scope="server:write"
-            label="Roll key"
-            title={`Replace the key of ${row.name}?`}
+            kind="primary"
+            label={t('Renew now')}
+            run={() => change('POST', `${at}/renew`)}
+          />
+          <Action
+            scope="server:write"
+            label={t('Replace key')}
+            title={t('Replace the key of {name}?', { name: row.name })}
             run={(values) => change('POST', `${at}/roll-key`, values)}
-            text="If you use DANE, it is replaced only after the TLSA record of the next key has been published."
+            text={t('If you use DANE, it is replaced only after the TLSA record of the next key has been published.')}
           />
         </div>
       )}
       {row.tlsa && (
-        <Section title="TLSA record for DANE">
-          <Copyable text={row.tlsa} what="record" />
+        <Section title={t('TLSA record for DANE')}>
+          <Copyable text={row.tlsa} what={t('record')} />
         </Section>
       )}
       {row.next_tlsa && (
-        <Section title="TLSA record of the next key">
-          <Copyable text={row.next_tlsa} what="next record" />
+        <Section title={t('TLSA record of the next key')}>
+          <Copyable text={row.next_tlsa} what={t('next record')} />
         </Section>
       )}
     </Panel>
@@ -83,19 +95,30 @@ export default function Certificates() {
   const list = useList<'certificate_list'>('/certificates', { every: 10_000 });
 
   const problems = list.data?.filter(({ state }) => LEVELS[state]).length;
-  const attention = problems ? ` ${plural(problems, 'needs', 'need')} attention.` : '';
+
   const empty = (
-    <Empty title="No certificates">
+    <Empty title={t('No certificates')}>
       <p>
-        Set up <code>[acme]</code> in the configuration, and the server gets and renews them.
+        {rich(t('Set up {section} in the configuration, and the server gets and renews them.'), {
+          section: <code>[acme]</code>,
+        })}
       </p>
     </Empty>
   );
 
   return (
     <ListPage
-      title="Certificates"
-      summary={list.data && `${amount(list, 'certificate')}.${attention}`}
+      title={t('Certificates')}
+      summary={
+        list.data &&
+        withAttention(
+          t(
+            '{more, select, 1 {More than {count, number} certificates.} other {{count, plural, =0 {No certificates.} one {# certificate.} other {# certificates.}}}}',
+            amount(list),
+          ),
+          problems,
+        )
+      }
       line="certificate list"
       list={list}
       columns={COLUMNS}

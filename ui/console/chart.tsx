@@ -1,5 +1,5 @@
 // Mail over time: received above the axis, sent below it.
-import { count } from '../shared/format';
+import { t } from '../shared/language';
 
 const HALF = 50;
 
@@ -19,7 +19,9 @@ export function Chart({ bars, ticks, label }: { bars: Bar[]; ticks: string[]; la
       <svg viewBox={`0 0 ${bars.length} ${2 * HALF}`} preserveAspectRatio="none" role="img" aria-label={label}>
         {bars.map(({ name, received, sent }, index) => (
           <g>
-            <title>{`${name}: ${count(received)} received, ${count(sent)} sent`}</title>
+            <title>
+              {t('{time}: {received, number} received, {sent, number} sent', { time: name, received, sent })}
+            </title>
             <path class="slot" d={`M${index + 0.08} 0h.84v${2 * HALF}h-.84z`} />
             <path class="received" d={`M${index + 0.08} ${HALF}v-${height(received)}h.84V${HALF}z`} />
             <path class="sent" d={`M${index + 0.08} ${HALF}v${height(sent)}h.84V${HALF}z`} />
@@ -27,16 +29,16 @@ export function Chart({ bars, ticks, label }: { bars: Bar[]; ticks: string[]; la
         ))}
         <path class="axis" d={`M0 ${HALF}h${bars.length}`} />
       </svg>
-      <div class="ticks" aria-hidden="true">
+      <div class="ticks" dir="ltr" aria-hidden="true">
         {ticks.map((tick) => (
-          <span>{tick}</span>
+          <span>
+            <bdi>{tick}</bdi>
+          </span>
         ))}
       </div>
       <figcaption>
-        <i class="received" />
-        received
-        <i class="sent" />
-        sent<span class="muted">{peak ? `peak ${count(peak)}` : 'no mail yet'}</span>
+        <i class="received" /> {t('Received|mail')} <i class="sent" /> {t('Sent|mail')}
+        <span class="muted">{peak ? t('Peak: {peak, number}', { peak }) : t('No mail yet')}</span>
       </figcaption>
     </figure>
   );

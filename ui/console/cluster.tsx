@@ -2,43 +2,47 @@
 import { Action, change } from '../shared/action';
 import { type Answer, report } from '../shared/api';
 import type { Texts } from '../shared/form';
-import { capital, sentence } from '../shared/format';
+import { t } from '../shared/language';
 import { useData } from '../shared/live';
 import { Item, loaded, Notice, Section } from '../shared/parts';
 import { showReport } from './report';
+import { serverLines, serverSentence } from './server-text';
+import { stateName } from './words';
 
 type Status = Answer<'cluster_status'>;
 
 async function compare(): Promise<void> {
   const { equal, nodes } = await report<'cluster_verify'>('/cluster/verify', {});
-  const lines = nodes.map(({ name, result, detail }) => [`node ${name}`, result, detail].filter(Boolean).join(': '));
-  showReport(equal ? 'All nodes have the same data' : 'Not all nodes were found equal', lines);
+  const lines = nodes.map(({ name, result, detail }) => [name, result, detail].filter(Boolean).join(': '));
+  showReport(equal ? t('All nodes have the same data') : t('Not all nodes were found equal'), serverLines(lines));
 }
 
 function NodeItem({ name, role, state, version }: Status['nodes'][number]) {
   const run = (verb: string) => (values: Texts) => change('POST', `/cluster/${verb}`, { ...values, node: name });
 
   return (
-    <Item title={name} detail={[capital(role), state, version].filter(Boolean).join(' · ')}>
+    <Item title={name} detail={[stateName(role), stateName(state), version].filter(Boolean).join(' · ')}>
       <div class="buttons">
         {role === 'follower' && (
           <Action
             scope="server:write"
             kind="bare"
-            label="Make leader"
-            title={`Make ${name} the leader?`}
+            label={t('Make leader')}
+            title={t('Make {name} the leader?', { name })}
             run={run('handover')}
           />
         )}
         <Action
           scope="server:write"
           kind="bare"
-          label="Drain"
-          title={`Drain ${name}?`}
-          text="It takes no new sessions until it is resumed. It still replicates and votes."
+          label={t('Drain')}
+          title={t('Drain {name}?', { name })}
+          text={t('It takes no new sessions until it is resumed. It still replicates and votes.')}
           run={run('drain')}
         />
-        {state !== 'ready' && <Action scope="server:write" kind="bare" label="Resume" run={run('resume')} />}
+        {state !== 'ready' && (
+          <Action scope="server:write" kind="bare" label={t('Resume|after a suspension')} run={run('resume')} />
+        )}
       </div>
     </Item>
   );
@@ -56,7 +60,7 @@ export function Cluster() {
   const show = ({ node, nodes, problems }: Status) => (
     <>
       {problems.map((problem) => (
-        <Notice level="warning">{sentence(problem)}</Notice>
+        <Notice level="warning">{serverSentence(problem)}</Notice>
       ))}
       <ul class="items">
         {nodes.map((member) => (
@@ -64,17 +68,17 @@ export function Cluster() {
         ))}
       </ul>
       <div class="buttons">
-        <Action scope="server:write" label="Compare the nodes" run={compare} />
+        <Action scope="server:write" label={t('Compare the nodes')} run={compare} />
         <Action
           scope="server:write"
           kind="danger"
-          label="Rebuild this node"
-          title={`Rebuild ${node}?`}
-          text="It restarts, and replaces its store with a copy from another node."
+          label={t('Rebuild this node')}
+          title={t('Rebuild {name}?', { name: node })}
+          text={t('It restarts, and replaces its store with a copy from another node.')}
           run={(values) => change('POST', '/cluster/rebuild', values)}
         />
       </div>
     </>
   );
-  return <Section title="Cluster">{loaded(status, show)}</Section>;
+  return <Section title={t('Cluster')}>{loaded(status, show)}</Section>;
 }

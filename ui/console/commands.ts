@@ -1,4 +1,5 @@
 // What the palette offers: pages, and the shell commands that the user may run.
+import { t } from '../shared/language';
 import { type Description, routesOf } from '../shared/openapi';
 import { can } from '../shared/session';
 import type { PageEntry } from './pages';
@@ -7,6 +8,7 @@ const MAX_MATCHES = 9;
 
 export interface Entry {
   name: string;
+  /** That of a command comes from the server, in English. */
   summary: string;
   /** The path of a page; a command has none. */
   page?: string;
@@ -22,7 +24,7 @@ export interface Match extends Entry {
 
 export const entryOfPage = ({ id, name, topics }: PageEntry): Entry => ({
   name,
-  summary: topics ?? 'Go to the page',
+  summary: topics ?? t('Go to the page'),
   page: `/${id}`,
   needs: [],
 });
@@ -41,7 +43,8 @@ export function commandsOf(description: Description): Entry[] {
   return [...commands.values()];
 }
 
-const wordsOf = (text: string): string[] => text.toLowerCase().match(/\S+/g) ?? [];
+/** Japanese has no spaces, so the topics of a page are divided at its comma. */
+const wordsOf = (text: string): string[] => text.toLowerCase().match(/[^\s、]+/g) ?? [];
 
 /** As in the shell, `acc sus` is `account suspend`. */
 function byName(entry: Entry, line: string): Match | null {

@@ -3,103 +3,107 @@ import { Action, change, REASON } from '../shared/action';
 import { type Answer, path, request, type Row, withQuery } from '../shared/api';
 import { ask } from '../shared/dialog';
 import type { Field, Texts } from '../shared/form';
-import { period, sentence, size } from '../shared/format';
+import { t } from '../shared/language';
 import { useWholeList } from '../shared/live';
 import { Item, loaded, Notice, Section } from '../shared/parts';
 import { toast } from '../shared/toast';
+import { period } from './durations';
 import { Page } from './page';
 import { LogLevel, Reload } from './reload';
+import { rich } from './rich';
+import { serverSentence } from './server-text';
+import { groupName, textsOf } from './setting-texts';
 
 type Setting = Row<'setting_list'>;
 
 const CHOICES: Record<string, string> = {
-  true: 'On',
-  false: 'Off',
-  note: 'Deliver',
-  junk: 'File in Junk',
-  quarantine: 'Quarantine',
-  reject: 'Refuse',
+  true: t('On'),
+  false: t('Off'),
+  note: t('Deliver'),
+  junk: t('File in Junk'),
+  quarantine: t('Quarantine'),
+  reject: t('Refuse'),
 };
 
 const SOURCES: Record<string, string> = {
-  default: 'Default',
-  profile: 'From the profile',
-  file: 'From the configuration file',
-  saved: 'Changed here',
-  environment: 'From the environment',
-  'command line': 'From the command line',
-  cluster: 'From the cluster',
+  default: t('Default'),
+  profile: t('From the profile'),
+  file: t('From the configuration file'),
+  saved: t('Changed here'),
+  environment: t('From the environment'),
+  'command line': t('From the command line'),
+  cluster: t('From the cluster'),
 };
 
-const EXAMPLES: Record<string, string> = { size: 'Such as 25 MB or 1 GB.', duration: 'Such as 30m, 12h or 30d.' };
+const EXAMPLES: Record<string, string> = { size: t('Such as 25 MB or 1 GB.'), duration: t('Such as 30m, 12h or 30d.') };
 
-/** The server keeps a size exactly, as "50MiB" or "25MB". It is shown like all other sizes. */
-function inWords(value: string): string {
-  const parts = /^(\d+)([kKMGT]?)(i?)B$/.exec(value);
-  if (!parts) return CHOICES[value] ?? period(value);
+/** A size keeps the unit in which it was set: "50MiB" is "50 MiB". The server also reads that form. */
+const spacedSize = (value: string): string => value.replace(/^(\d+)([kKMGT]?i?B)$/, '$1 $2');
 
-  const [, amount, prefix, binary] = parts;
-  const power = ['', 'K', 'M', 'G', 'T'].indexOf(prefix.toUpperCase());
-  return size(Number(amount) * (binary ? 1024 : 1000) ** power);
-}
+const inWords = (value: string): string => CHOICES[value] ?? period(spacedSize(value));
 
 function fieldOf({ kind, value, choices, default: usual }: Setting): Field {
   return {
     name: 'value',
-    label: 'Value',
-    value: kind === 'size' ? inWords(value) : value,
+    label: t('Value'),
+    value: spacedSize(value),
     options: choices.length ? choices.map((choice) => [choice, inWords(choice)]) : undefined,
-    hint: `${EXAMPLES[kind] ?? ''} The default is “${inWords(usual)}”.`.trim(),
+    hint: [EXAMPLES[kind], t('The default is “{value}”.', { value: inWords(usual) })].filter(Boolean).join(' '),
   };
 }
 
 /** Makes a dry run, and asks whether to do what it says. */
-async function confirm(setting: Setting, action: 'Change' | 'Reset', body: Texts = {}): Promise<void> {
-  const method = action === 'Change' ? 'PUT' : 'DELETE';
+async function confirm(setting: Setting, method: 'PUT' | 'DELETE', body: Texts = {}): Promise<void> {
   const address = path`/settings/${setting.name}`;
 
-  // The form shows a rounded size, which must not replace the exact one.
-  if (body.value === inWords(setting.value)) body = { value: setting.value };
-
   const { receipt } = await request<Answer<'setting_set'>>(method, withQuery(address, { dry_run: true }), body);
-  if (!receipt) return toast({ text: 'Nothing had to be changed.' });
+  if (!receipt) return toast({ text: t('Nothing had to be changed.') });
 
   // Only the server knows the value after a reset.
   const value = receipt.parameters?.new;
-  if (typeof value !== 'string') throw new Error('A node of an older version has answered. Load the page again.');
+  if (typeof value !== 'string') throw new Error(t('A node of an older version has answered. Load the page again.'));
 
   const next = inWords(value);
+  const { title } = textsOf(setting);
+  const isReset = method === 'DELETE';
   ask({
-    title: `${action} “${setting.title}”?`,
-    text: `It changes from ${inWords(setting.value)} to ${next}, without a restart. Nothing has been changed yet.`,
+    title: isReset ? t('Reset “{title}”?', { title }) : t('Change “{title}”?', { title }),
+    text: t('It changes from {old} to {next}, without a restart. Nothing has been changed yet.', {
+      old: inWords(setting.value),
+      next,
+    }),
     fields: [REASON],
-    action,
-    submit: (values) => change(method, address, { ...body, ...values }, { done: `“${setting.title}” is now ${next}` }),
+    action: isReset ? t('Reset') : t('Change'),
+    submit: (values) =>
+      change(method, address, { ...body, ...values }, { done: t('“{title}” is now {next}.', { title, next }) }),
   });
 }
 
 function Buttons({ setting }: { setting: Setting }) {
+  const { title, description } = textsOf(setting);
+
   return (
     <div class="buttons">
       {setting.source === 'saved' && (
-        <Action scope="server:write" kind="bare" label="Reset…" run={() => confirm(setting, 'Reset')} />
+        <Action scope="server:write" kind="bare" label={t('Reset…')} run={() => confirm(setting, 'DELETE')} />
       )}
       <Action
         scope="server:write"
         kind="bare"
-        label="Change"
-        title={setting.title}
-        text={setting.description}
+        label={t('Change')}
+        title={title}
+        text={description}
         fields={[fieldOf(setting)]}
-        action="Continue"
-        run={(values) => confirm(setting, 'Change', values)}
+        action={t('Continue')}
+        run={(values) => confirm(setting, 'PUT', values)}
       />
     </div>
   );
 }
 
 function SettingItem({ setting, isReasonShown }: { setting: Setting; isReasonShown: boolean }) {
-  const { name, title, value, source, description, locked } = setting;
+  const { name, value, source, locked } = setting;
+  const { title, description } = textsOf(setting);
   const detail = (
     <>
       {description}
@@ -108,7 +112,7 @@ function SettingItem({ setting, isReasonShown }: { setting: Setting; isReasonSho
       {locked && isReasonShown && (
         <>
           <br />
-          {sentence(locked)}
+          {serverSentence(locked)}
         </>
       )}
     </>
@@ -117,7 +121,10 @@ function SettingItem({ setting, isReasonShown }: { setting: Setting; isReasonSho
     <Item
       title={
         <>
-          {title}: <b>{inWords(value)}</b>
+          {title}:{' '}
+          <b>
+            <bdi>{inWords(value)}</bdi>
+          </b>
         </>
       }
       detail={detail}
@@ -134,9 +141,9 @@ function Groups({ settings }: { settings: Setting[] }) {
 
   return (
     <>
-      {commonReason && <Notice level="warning">{sentence(commonReason)}</Notice>}
+      {commonReason && <Notice level="warning">{serverSentence(commonReason)}</Notice>}
       {[...Map.groupBy(settings, ({ group }) => group)].map(([group, members]) => (
-        <Section key={group} title={group}>
+        <Section key={group} title={groupName(group)}>
           <ul class="items">
             {members.map((setting) => (
               <SettingItem key={setting.name} setting={setting} isReasonShown={!commonReason} />
@@ -153,19 +160,22 @@ export default function Configuration() {
 
   return (
     <Page
-      title="Settings"
-      summary="The usual settings of the server. A value that you change here overrides the configuration file."
+      title={t('Settings')}
+      summary={t('The usual settings of the server. A value that you change here overrides the configuration file.')}
       line="setting list"
     >
-      <div class="content narrow" tabindex={0} role="group" aria-label="Settings">
+      <div class="content narrow" tabindex={0} role="group" aria-label={t('Settings')}>
         {loaded(list, (settings) => (
           <Groups settings={settings} />
         ))}
-        <Section title="All other settings">
+        <Section title={t('All other settings')}>
           <p class="secondary">
-            They are changed in the configuration file. The manual describes each in{' '}
-            <code>docs/reference/settings.md</code>, and <code>angarium check config --explain</code> shows their
-            values.
+            {rich(
+              t(
+                'They are changed in the configuration file. The manual describes each in {page}, and {command} shows their values.',
+              ),
+              { page: <code>docs/reference/settings.md</code>, command: <code>angarium check config --explain</code> },
+            )}
           </p>
           <div class="buttons">
             <Reload />

@@ -3,6 +3,7 @@ import { Action, change, REASON } from '../shared/action';
 import { path } from '../shared/api';
 import type { Field } from '../shared/form';
 import { dateTime, shortTime } from '../shared/format';
+import { t } from '../shared/language';
 import { type Updates, useList } from '../shared/live';
 import { Item, items, Section } from '../shared/parts';
 import { DURATION } from './list';
@@ -10,7 +11,11 @@ import { Page } from './page';
 
 const UPDATES: Updates = { every: 5000 };
 
-const NETWORK: Field = { name: 'network', label: 'IP address or network', hint: 'Such as 192.0.2.7 or 2001:db8::/64.' };
+const NETWORK: Field = {
+  name: 'network',
+  label: t('IP address or network'),
+  hint: t('Such as 192.0.2.7 or 2001:db8::/64.'),
+};
 
 function Open() {
   const list = useList<'who'>('/connections', UPDATES);
@@ -19,27 +24,27 @@ function Open() {
     <Action
       scope="server:write"
       kind="bare"
-      label="Disconnect many"
-      action="Disconnect"
-      title="End all connections of a client"
-      text="It may connect again, unless it is banned."
-      fields={[{ name: 'client', label: 'Account or IP address' }]}
+      label={t('Disconnect a client')}
+      action={t('Disconnect')}
+      title={t('End all connections of a client')}
+      text={t('It may connect again, unless it is banned.')}
+      fields={[{ name: 'client', label: t('Account or IP address') }]}
       run={({ client }) => change('DELETE', path`/connections/${client}`)}
     />
   );
   return (
-    <Section title="Connected now" action={endMany}>
-      {items(list, 'No mail program or server is connected.', ({ session, account, listener, peer, since }) => (
+    <Section title={t('Connected now')} action={endMany}>
+      {items(list, t('No mail program or server is connected.'), ({ session, account, listener, peer, since }) => (
         <Item
           key={session}
-          title={account ?? 'Not logged in'}
-          detail={[listener, peer, since && `since ${shortTime(since)}`].filter(Boolean).join(' · ')}
+          title={account ?? t('Not logged in')}
+          detail={[listener, peer, since && t('since {time}', { time: shortTime(since) })].filter(Boolean).join(' · ')}
         >
           <Action
             scope="server:write"
             kind="bare"
-            label="Disconnect"
-            run={() => change('DELETE', path`/connections/${session}`, {}, { done: 'The connection was ended' })}
+            label={t('Disconnect')}
+            run={() => change('DELETE', path`/connections/${session}`, {}, { done: t('The connection was ended.') })}
           />
         </Item>
       ))}
@@ -54,23 +59,25 @@ function Bans() {
     <Action
       scope="server:write"
       kind="bare"
-      label="Add ban"
-      title="Ban an address or a network"
-      text="Its connections are refused. Take care not to ban your own."
+      label={t('Add ban')}
+      title={t('Ban an address or a network')}
+      text={t('Its connections are refused. Take care not to ban your own.')}
       fields={[NETWORK, DURATION, REASON]}
       run={(values) => change('POST', '/bans', values)}
     />
   );
   return (
-    <Section title="Bans" action={add}>
-      {items(list, 'Nobody is banned.', ({ network, active, until, reason }) => {
-        const end = until ? `${active ? 'Until' : 'Ended'} ${dateTime(until)}` : 'For ever';
+    <Section title={t('Bans')} action={add}>
+      {items(list, t('Nobody is banned.'), ({ network, active, until, reason }) => {
+        const time = dateTime(until);
+        const limitedEnd = active ? t('Until {time}', { time }) : t('Ended {time}', { time });
+        const end = until ? limitedEnd : t('For ever');
         return (
           <Item key={network} title={network} detail={[end, reason].filter(Boolean).join(' · ')}>
             <Action
               scope="server:write"
               kind="bare"
-              label="Remove"
+              label={t('Remove')}
               run={() => change('DELETE', path`/bans/${network}`)}
             />
           </Item>
@@ -83,8 +90,8 @@ function Bans() {
 export default function Connections() {
   return (
     <Page
-      title="Connections"
-      summary="Mail programs and servers that are connected, and those that are kept out."
+      title={t('Connections')}
+      summary={t('Mail programs and servers that are connected, and those that are kept out.')}
       line="who"
     >
       <div class="content">

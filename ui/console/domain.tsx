@@ -1,12 +1,17 @@
 // The side panel of a domain: its DNS records, DKIM keys, reports and addresses.
 import { Action, change, REASON } from '../shared/action';
 import { type Answer, path, type Row, withQuery } from '../shared/api';
-import { capital, count, day, plural, sentence } from '../shared/format';
+import { english } from '../shared/english';
+import { day } from '../shared/format';
+import { t } from '../shared/language';
 import { useData, useList } from '../shared/live';
 import { badge, Copyable, facts, Item, items, loaded, Notice, Panel, Section } from '../shared/parts';
 import { Branding } from './branding';
 import { DomainSetup } from './domain-setup';
 import { deleteSelected, type Selected } from './list';
+import { rich } from './rich';
+import { serverSentence } from './server-text';
+import { stateName } from './words';
 
 type DnsRecord = Row<'domain_check'>;
 
@@ -18,11 +23,11 @@ const recordEntry = (record: DnsRecord) => (
     <summary>
       <b>{record.type}</b>
       <span>{record.name}</span>
-      {badge(capital(record.result), record.result === 'fails' && 'warning')}
+      {badge(stateName(record.result), record.result === 'fails' && 'warning')}
     </summary>
-    <p class="secondary">{sentence(`${record.check}: ${record.reason}`)}</p>
-    <Copyable text={record.name} what="name" />
-    <Copyable text={record.value} what="value" />
+    <p class="secondary">{serverSentence(`${record.check}: ${record.reason}`)}</p>
+    <Copyable text={record.name} what={t('name')} />
+    <Copyable text={record.value} what={t('value')} />
   </details>
 );
 
@@ -30,12 +35,15 @@ function recordList(records: DnsRecord[]) {
   const groups = RESULTS.map((result) => records.filter((record) => record.result === result));
   const [failing, unchecked, working] = groups.map((group) => group.length);
 
-  let result = `${working} of ${records.length} records work.`;
-  if (unchecked) {
-    const checks = new Set(records.filter((record) => record.result === 'not checked').map((record) => record.check));
-    result += ` Not checked: ${[...checks].join(', ')}.`;
-  }
-  if (failing || unchecked) result += ' Open a record to see what to do.';
+  const checks = new Set(records.filter((record) => record.result === 'not checked').map((record) => record.check));
+
+  const result = (
+    <>
+      {t('{working, number} of {total, number} records work.', { working, total: records.length })}{' '}
+      {unchecked > 0 && rich(t('Not checked: {checks}.'), { checks: english([...checks].join(', ')) })}{' '}
+      {failing + unchecked > 0 && t('Open a record to see what to do.')}
+    </>
+  );
 
   return (
     <>
@@ -50,7 +58,10 @@ function recordList(records: DnsRecord[]) {
 function Dns({ at }: { at: string }) {
   const records = useList<'domain_check'>(`${at}/dns`);
   return (
-    <Section title="DNS records" action={<Action kind="bare" label="Check again" run={() => records.reload()} />}>
+    <Section
+      title={t('DNS records')}
+      action={<Action kind="bare" label={t('Check again')} run={() => records.reload()} />}
+    >
       {loaded(records, recordList)}
     </Section>
   );
@@ -63,29 +74,29 @@ function Keys({ at }: { at: string }) {
     <Action
       scope="domains:write"
       kind="bare"
-      label="Add keys"
-      title="Add new DKIM keys?"
+      label={t('Add keys')}
+      title={t('Add new DKIM keys?')}
       run={(values) => change('POST', `${at}/keys`, values)}
-      text="To rotate keys, add new ones, publish their DNS records, and then retire the old ones."
+      text={t('To rotate keys, add new ones, publish their DNS records, and then retire the old ones.')}
     />
   );
   const importKey = (
     <Action
       scope="domains:write"
       kind="bare"
-      label="Import key"
-      title="Import a DKIM key"
-      text="Its DNS record must exist already, because it signs at once."
+      label={t('Import key')}
+      title={t('Import a DKIM key')}
+      text={t('Its DNS record must exist already, because it signs at once.')}
       fields={[
-        { name: 'selector', label: 'Selector', hint: 'What precedes ._domainkey in DNS.' },
-        { name: 'key', label: 'Private key in PEM', type: 'lines', attributes: { spellcheck: false } },
+        { name: 'selector', label: t('Selector'), hint: t('What precedes ._domainkey in DNS.') },
+        { name: 'key', label: t('Private key in PEM'), type: 'lines', attributes: { spellcheck: false } },
       ]}
       run={(values) => change('POST', `${at}/keys/import`, values)}
     />
   );
   return (
     <Section
-      title="DKIM keys"
+      title={t('DKIM keys')}
       action={
         <div class="buttons">
           {importKey}
@@ -93,19 +104,25 @@ function Keys({ at }: { at: string }) {
         </div>
       }
     >
-      {items(keys, 'None: mail from this domain is not signed.', ({ selector, algorithm, signs, created }) => (
+      {items(keys, t('None: mail from this domain is not signed.'), ({ selector, algorithm, signs, created }) => (
         <Item
           key={selector}
           title={selector}
-          detail={`${algorithm ?? 'damaged'} · ${signs ? 'signs mail' : 'does not sign'} · made ${day(created)}`}
+          detail={[
+            algorithm ?? t('damaged'),
+            signs ? t('signs mail') : t('does not sign'),
+            t('made {day}', { day: day(created) }),
+          ].join(' · ')}
         >
           <Action
             scope="domains:write"
             kind="bare danger"
-            label="Retire"
-            title={`Retire ${selector}?`}
-            fields={[{ name: 'force', label: 'Also if the next key is not in DNS yet', type: 'checkbox' }, REASON]}
-            text="It no longer signs mail. Keep its DNS record for a week, for mail that is on its way. This cannot be undone."
+            label={t('Retire')}
+            title={t('Retire {name}?', { name: selector })}
+            fields={[{ name: 'force', label: t('Also if the next key is not in DNS yet'), type: 'checkbox' }, REASON]}
+            text={t(
+              'It no longer signs mail. Keep its DNS record for a week, for mail that is on its way. This cannot be undone.',
+            )}
             run={(values) => change('POST', `${at}/keys/retire`, { selectors: [selector], ...values })}
           />
         </Item>
@@ -116,24 +133,29 @@ function Keys({ at }: { at: string }) {
 
 function reportSummary({ reports, reporters, passed, failed, sources }: Answer<'dmarc_reports'>) {
   if (!reports)
-    return <p class="muted">None in the last 30 days. Other servers send them to the address in the DMARC record.</p>;
+    return (
+      <p class="muted">{t('None in the last 30 days. Other servers send them to the address in the DMARC record.')}</p>
+    );
 
   return (
     <>
       {facts({
-        'Last 30 days': `${plural(reports, 'report')} from ${plural(reporters.length, 'receiver')}`,
-        Passed: plural(passed, 'message'),
-        Failed: plural(failed, 'message'),
+        [t('Last 30 days')]: t(
+          '{reports, plural, one {# report} other {# reports}} from {count, plural, one {# receiver} other {# receivers}}',
+          { reports, count: reporters.length },
+        ),
+        [t('Passed')]: t('{count, plural, one {# message} other {# messages}}', { count: passed }),
+        [t('Failed')]: t('{count, plural, one {# message} other {# messages}}', { count: failed }),
       })}
       <details class="entry">
         <summary>
-          <span>Who sent them</span>
+          <span>{t('Who sent them')}</span>
         </summary>
         {sources.map((it) => (
           <p key={it.source}>
             {it.source}{' '}
             <span class="secondary">
-              {count(it.passed)} passed, {count(it.failed)} failed
+              {t('{passed, number} passed, {failed, number} failed', { passed: it.passed, failed: it.failed })}
             </span>
           </p>
         ))}
@@ -143,24 +165,27 @@ function reportSummary({ reports, reporters, passed, failed, sources }: Answer<'
 }
 
 const Reports = ({ at }: { at: string }) => (
-  <Section title="DMARC reports">{loaded(useData<'dmarc_reports'>(`${at}/dmarc-reports`), reportSummary)}</Section>
+  <Section title={t('DMARC reports')}>{loaded(useData<'dmarc_reports'>(`${at}/dmarc-reports`), reportSummary)}</Section>
 );
 
 function tlsSummary({ reports, reporters, passed, failed, failures }: Answer<'tls_reports'>) {
-  if (!reports) return <p class="muted">None in the last 30 days.</p>;
+  if (!reports) return <p class="muted">{t('None in the last 30 days.')}</p>;
 
   return (
     <>
       {facts({
-        'Last 30 days': `${plural(reports, 'report')} from ${plural(reporters.length, 'sender')}`,
-        Passed: plural(passed, 'session'),
-        Failed: plural(failed, 'session'),
+        [t('Last 30 days')]: t(
+          '{reports, plural, one {# report} other {# reports}} from {count, plural, one {# sender} other {# senders}}',
+          { reports, count: reporters.length },
+        ),
+        [t('Passed')]: t('{count, plural, one {# session} other {# sessions}}', { count: passed }),
+        [t('Failed')]: t('{count, plural, one {# session} other {# sessions}}', { count: failed }),
       })}
       {failures.map(({ reporter, result, host, sessions }) => (
         <Item
           key={`${reporter} ${result} ${host}`}
-          title={`${result} ${host}`}
-          detail={`${plural(sessions, 'session')} from ${reporter}`}
+          title={english(`${result} ${host}`)}
+          detail={t('{sessions, plural, one {# session} other {# sessions}} from {reporter}', { sessions, reporter })}
         />
       ))}
     </>
@@ -168,31 +193,33 @@ function tlsSummary({ reports, reporters, passed, failed, failures }: Answer<'tl
 }
 
 const TlsReports = ({ at }: { at: string }) => (
-  <Section title="TLS reports">{loaded(useData<'tls_reports'>(`${at}/tls-reports`), tlsSummary)}</Section>
+  <Section title={t('TLS reports')}>{loaded(useData<'tls_reports'>(`${at}/tls-reports`), tlsSummary)}</Section>
 );
 
 const Addresses = ({ at, domain }: { at: string; domain: Answer<'domain_show'> }) => (
-  <Section title="Addresses">
+  <Section title={t('Addresses')}>
     {facts({
-      'In use': (
+      [t('In use')]: (
         <a href={withQuery('/accounts', { q: `@${domain.domain}` })}>
-          {plural(domain.address_count, 'address', 'addresses')}
+          {t('{count, plural, one {# address} other {# addresses}}', { count: domain.address_count })}
         </a>
       ),
-      'All others': domain.catch_all ? `Go to ${domain.catch_all}` : 'Are refused',
+      [t('Mail for other addresses')]: domain.catch_all
+        ? t('Delivered to {address}', { address: domain.catch_all })
+        : t('Refused'),
     })}
     <div class="buttons">
       <Action
         scope="domains:write"
-        label="Set catch-all"
-        title="Mail for unknown addresses"
+        label={t('Set catch-all')}
+        title={t('Mail for unknown addresses')}
         fields={[
           {
             name: 'address',
-            label: 'Goes to',
+            label: t('Goes to'),
             value: domain.catch_all,
             isOptional: true,
-            hint: 'Empty to refuse such mail.',
+            hint: t('Empty to refuse such mail.'),
           },
         ]}
         run={({ address }) => change('PUT', `${at}/catch-all`, { address, none: !address })}
@@ -201,9 +228,9 @@ const Addresses = ({ at, domain }: { at: string; domain: Answer<'domain_show'> }
         scope="domains:write"
         level="tenant"
         kind="danger"
-        label="Delete domain"
-        title={`Delete ${domain.domain}?`}
-        text="Its mail is refused, and its DKIM keys are lost. Its accounts and aliases must be deleted first."
+        label={t('Delete domain')}
+        title={t('Delete {name}?', { name: domain.domain })}
+        text={t('Its mail is refused, and its DKIM keys are lost. Its accounts and aliases must be deleted first.')}
         run={(values) => deleteSelected(at, values)}
       />
     </div>

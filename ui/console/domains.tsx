@@ -3,6 +3,7 @@ import { Action, change } from '../shared/action';
 import { path, type Row, withQuery } from '../shared/api';
 import type { Fields, Texts } from '../shared/form';
 import { count, day, quoted } from '../shared/format';
+import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { Choice, Copyable, Empty, Notice, Panel, Search, Section } from '../shared/parts';
 import { parameter, setParameters } from '../shared/route';
@@ -15,8 +16,8 @@ import { isOperator } from './roles';
 type Domain = Row<'domain_list'>;
 type Claim = Row<'domain_pending'>;
 
-const NAME: Column<Domain | Claim> = { name: 'Domain', cell: (row) => row.domain };
-const ADDED: Column<Domain | Claim> = { name: 'Added', width: 130, isNumber: true, cell: (row) => day(row.created) };
+const NAME: Column<Domain | Claim> = { name: t('Domain'), cell: (row) => row.domain };
+const ADDED: Column<Domain | Claim> = { name: t('Added'), width: 130, isNumber: true, cell: (row) => day(row.created) };
 
 /** Several tenants can claim the same domain. */
 const claimId = ({ domain, tenant }: Claim): string => (isOperator() && tenant ? `${domain} ${tenant}` : domain);
@@ -28,19 +29,19 @@ async function add(values: Texts): Promise<void> {
 
 function Add({ kind }: { kind?: string }) {
   const fields: Fields = [
-    { name: 'domain', label: 'Domain', attributes: { placeholder: 'example.org' } },
-    tenantField('Empty for the default tenant.'),
+    { name: 'domain', label: t('Domain'), attributes: { placeholder: 'example.org' } },
+    tenantField(t('Empty for the default tenant.')),
   ];
   return (
     <Action
       scope="domains:write"
       level="tenant"
       kind={kind}
-      label="Add domain"
-      title="Add a domain"
+      label={t('Add domain')}
+      title={t('Add a domain')}
       fields={fields}
       run={add}
-      text="Next you will see the DNS records that it needs."
+      text={t('Next you will see the DNS records that it needs.')}
     />
   );
 }
@@ -59,20 +60,20 @@ function ClaimDetails({ row }: Selected<Claim>) {
   return (
     <Panel title={domain}>
       <Notice level="warning">
-        No mail is accepted for this domain until it is verified. Add this TXT record at its DNS provider.
+        {t('No mail is accepted for this domain until it is verified. Add this TXT record at its DNS provider.')}
       </Notice>
-      <Section title="Name">
-        <Copyable text={row.record_name} what="name" />
+      <Section title={t('Name')}>
+        <Copyable text={row.record_name} what={t('name')} />
       </Section>
-      <Section title="Value">
-        <Copyable text={row.record_value} what="value" />
+      <Section title={t('Value')}>
+        <Copyable text={row.record_value} what={t('value')} />
       </Section>
       <div class="buttons">
-        <Action scope="domains:write" kind="primary" label="Verify now" run={verify} />
+        <Action scope="domains:write" kind="primary" label={t('Verify now')} run={verify} />
         <Action
           scope="domains:write"
           kind="danger"
-          label="Remove"
+          label={t('Remove')}
           run={() => deleteSelected(withQuery(at, { tenant }))}
         />
       </div>
@@ -82,7 +83,7 @@ function ClaimDetails({ row }: Selected<Claim>) {
 
 const NoDomains = ({ title }: { title: string }) => (
   <Empty title={title}>
-    <p>Add a domain to receive and send its mail.</p>
+    <p>{t('Add a domain to receive and send its mail.')}</p>
     <Add />
   </Empty>
 );
@@ -97,18 +98,33 @@ export default function Domains() {
   const hasClaims = Boolean(claims.data?.length);
   const summary = domains.data && (
     <>
-      {`${amount(domains, 'domain')}${search && ' found'}. `}
-      {hasClaims && <span class="warning">{amount(claims, 'is', 'are')} waiting for verification.</span>}
+      {search
+        ? t(
+            '{more, select, 1 {More than {count, number} domains found.} other {{count, plural, =0 {No domains found.} one {# domain found.} other {# domains found.}}}}',
+            amount(domains),
+          )
+        : t(
+            '{more, select, 1 {More than {count, number} domains.} other {{count, plural, =0 {No domains.} one {# domain.} other {# domains.}}}}',
+            amount(domains),
+          )}{' '}
+      {hasClaims && (
+        <span class="warning">
+          {t(
+            '{more, select, 1 {More than {count, number} are waiting for verification.} other {{count, plural, one {# is waiting for verification.} other {# are waiting for verification.}}}}',
+            amount(claims),
+          )}
+        </span>
+      )}
     </>
   );
   const tools = (
     <>
-      {!isPending && <Search label="Find a domain" />}
-      {(hasClaims || isPending) && <Choice options={{ '': 'Active', pending: 'To verify' }} />}
+      {!isPending && <Search label={t('Find a domain')} />}
+      {(hasClaims || isPending) && <Choice options={{ '': t('Active'), pending: t('To verify') }} />}
       <Add kind="primary" />
     </>
   );
-  const page = { kind: 'wide', title: 'Domains', summary, tools };
+  const page = { kind: 'wide', title: t('Domains'), summary, tools };
 
   if (isPending) {
     return (
@@ -119,16 +135,16 @@ export default function Domains() {
         columns={[NAME, tenantColumn(claims), ADDED]}
         idOf={claimId}
         details={ClaimDetails}
-        empty={<NoDomains title="No domain waits for verification" />}
+        empty={<NoDomains title={t('No domain waits for verification')} />}
       />
     );
   }
 
   const columns: Columns<Domain> = [
     NAME,
-    { name: 'Addresses', width: 110, isNumber: true, cell: (row) => count(row.addresses) },
+    { name: t('Addresses'), width: 110, isNumber: true, cell: (row) => count(row.addresses) },
     tenantColumn(domains),
-    { name: 'Catch-all', cell: (row) => row.catch_all },
+    { name: t('Catch-all'), cell: (row) => row.catch_all },
     ADDED,
   ];
   return (
@@ -139,7 +155,7 @@ export default function Domains() {
       columns={columns}
       idOf={(row) => row.domain}
       details={DomainDetails}
-      empty={<NoDomains title="No domains yet" />}
+      empty={<NoDomains title={t('No domains yet')} />}
     />
   );
 }

@@ -3,6 +3,7 @@ import { Action, change } from '../shared/action';
 import { type Answer, path, type Row } from '../shared/api';
 import type { Field, Texts, Values } from '../shared/form';
 import { count, quoted } from '../shared/format';
+import { t } from '../shared/language';
 import { useData, useList } from '../shared/live';
 import { Empty, facts, Item, loaded, Panel, Section } from '../shared/parts';
 import { parameter, select } from '../shared/route';
@@ -15,29 +16,29 @@ type Group = Answer<'group_show'>;
 const MAX_SHOWN = 500;
 
 const MAIL = {
-  members: 'Goes to each member',
-  mailbox: 'Goes to its mailbox',
-  both: 'Goes to its mailbox and to each member',
-  refused: 'Is refused',
+  members: t('Goes to each member'),
+  mailbox: t('Goes to its mailbox'),
+  both: t('Goes to its mailbox and to each member'),
+  refused: t('Is refused'),
 };
 const PARTS = [
-  ['mailbox', 'A shared mailbox'],
-  ['own_seen', 'Own read marks for each reader'],
-  ['calendar', 'A shared calendar'],
-  ['send_as', 'The right to send as it'],
+  ['mailbox', t('A shared mailbox')],
+  ['own_seen', t('Own read marks for each reader')],
+  ['calendar', t('A shared calendar')],
+  ['send_as', t('The right to send as it')],
 ] as const;
 const MEMBERS: Field = {
   name: 'members',
-  label: 'Members',
+  label: t('Members'),
   type: 'words',
-  hint: 'Accounts, groups or addresses elsewhere, separated by commas.',
+  hint: t('Accounts, groups or addresses elsewhere, separated by commas.'),
 };
 
 const COLUMNS: Columns<Row<'group_list'>> = [
-  { name: 'Address', cell: (row) => row.address },
-  { name: 'Name', cell: (row) => row.name },
-  { name: 'Mail', cell: (row) => MAIL[row.mail] },
-  { name: 'Members', width: 110, isNumber: true, cell: (row) => count(row.size) },
+  { name: t('Address'), cell: (row) => row.address },
+  { name: t('Name'), cell: (row) => row.name },
+  { name: t('Mail'), cell: (row) => MAIL[row.mail] },
+  { name: t('Members'), width: 110, isNumber: true, cell: (row) => count(row.size) },
 ];
 
 function fieldsOf(group?: Group): Field[] {
@@ -50,9 +51,9 @@ function fieldsOf(group?: Group): Field[] {
   }));
 
   return [
-    { name: 'name', label: 'Name', isOptional: true, value: group?.name },
+    { name: 'name', label: t('Name'), isOptional: true, value: group?.name },
     ...parts,
-    { name: 'mail', label: 'Mail for its address', options: Object.entries(MAIL), value: group?.mail ?? 'members' },
+    { name: 'mail', label: t('Mail for its address'), options: Object.entries(MAIL), value: group?.mail ?? 'members' },
   ];
 }
 
@@ -73,8 +74,8 @@ const Add = ({ kind }: { kind?: string }) => (
   <Action
     scope="accounts:write"
     kind={kind}
-    label="Add group"
-    title="Add a group"
+    label={t('Add group')}
+    title={t('Add a group')}
     run={add}
     fields={[addressField('sales@example.org'), { ...MEMBERS, isOptional: true }, ...fieldsOf()]}
   />
@@ -85,28 +86,30 @@ function Members({ at, group }: { at: string; group: Group }) {
     <Action
       scope="accounts:write"
       kind="bare"
-      label="Add members"
-      title={`Add members to ${group.address}`}
+      label={t('Add members')}
+      title={t('Add members to {address}', { address: group.address })}
       fields={[MEMBERS]}
       run={(values) => change('POST', `${at}/add-members`, values)}
     />
   );
   return (
-    <Section title={`Members (${count(group.size)})`} action={addMembers}>
+    <Section title={t('Members ({count, number})', { count: group.size })} action={addMembers}>
       <ul class="items">
         {group.members.slice(0, MAX_SHOWN).map((member) => (
           <Item key={member} title={member}>
             <Action
               scope="accounts:write"
               kind="bare"
-              label="Remove"
+              label={t('Remove')}
               run={() => change('POST', `${at}/remove-members`, { members: [member] })}
             />
           </Item>
         ))}
       </ul>
       {group.members.length > MAX_SHOWN && (
-        <p class="secondary">These are the first {MAX_SHOWN}; the command below lists all.</p>
+        <p class="secondary">
+          {t('These are the first {count, number}; the command below lists all.', { count: MAX_SHOWN })}
+        </p>
       )}
     </Section>
   );
@@ -117,22 +120,27 @@ function Details({ id }: Selected) {
 
   const show = (group: Group) => (
     <>
-      {facts({ Name: group.name, Mail: MAIL[group.mail], Has: partsOf(group).join(', '), 'Kept by': group.directory })}
+      {facts({
+        [t('Name')]: group.name,
+        [t('Mail')]: MAIL[group.mail],
+        [t('Includes')]: partsOf(group).join(', '),
+        [t('Managed by')]: group.directory,
+      })}
       <div class="buttons">
         <Action
           scope="accounts:write"
-          label="Change"
-          action="Save"
-          title={`Change ${id}`}
+          label={t('Change')}
+          action={t('Save')}
+          title={t('Change {name}', { name: id })}
           fields={fieldsOf(group)}
           run={(values) => change('PATCH', at, switched(values))}
         />
         <Action
           scope="accounts:write"
           kind="danger"
-          label="Delete"
-          title={`Delete ${id}?`}
-          text="For a time it can be brought back: see Accounts, Deleted."
+          label={t('Delete')}
+          title={t('Delete {name}?', { name: id })}
+          text={t('For a time it can be brought back: see Accounts, Deleted.')}
           run={(values) => deleteSelected(at, values)}
         />
       </div>
@@ -146,16 +154,22 @@ export default function Groups() {
   const id = parameter('id');
   const list = useList<'group_list'>('/groups');
   const empty = (
-    <Empty title="No groups yet">
-      <p>The members of a group get its mail, or share its mailbox and its calendar.</p>
+    <Empty title={t('No groups yet')}>
+      <p>{t('The members of a group get its mail, or share its mailbox and its calendar.')}</p>
       <Add />
     </Empty>
   );
 
   return (
     <ListPage
-      title="Groups"
-      summary={list.data && `${amount(list, 'group')}.`}
+      title={t('Groups')}
+      summary={
+        list.data &&
+        t(
+          '{more, select, 1 {More than {count, number} groups.} other {{count, plural, =0 {No groups.} one {# group.} other {# groups.}}}}',
+          amount(list),
+        )
+      }
       tools={<Add kind="primary" />}
       line={id ? `group show ${quoted(id)}` : 'group list'}
       list={list}

@@ -2,9 +2,13 @@
 import { Action } from '../shared/action';
 import { type Answer, get, report } from '../shared/api';
 import { ask, type Question } from '../shared/dialog';
-import { plural, sentence } from '../shared/format';
+import { english } from '../shared/english';
+import { t } from '../shared/language';
 import { refresh } from '../shared/live';
-import { Item, saveAs } from '../shared/parts';
+import { saveAs } from '../shared/parts';
+import { reportLines } from './report';
+import { rich } from './rich';
+import { serverLines } from './server-text';
 
 type Import = 'account_import' | 'directory_sync';
 
@@ -24,30 +28,30 @@ async function textOf(file: File): Promise<string> {
 
 function describe(title: string, answer: Required<Answer<Import>>): Question {
   const { added, changed, suspended, unchanged, problems, notes, changes } = answer;
-  const lines = [...problems.map((line) => `Left out: ${line}`), ...notes, ...changes];
+  const lines = [
+    ...problems.map((line) => rich(t('Left out: {reason}'), { reason: english(line) })),
+    ...serverLines([...notes, ...changes]),
+  ];
 
   return {
     title,
-    text: `Added ${added}, changed ${changed}, suspended ${suspended}, unchanged ${unchanged}; ${plural(problems.length, 'problem')}.`,
-    body: (
-      <ul class="items">
-        {lines.slice(0, MAX_LINES).map((line) => (
-          <Item title={sentence(line)} />
-        ))}
-      </ul>
+    text: t(
+      'Added {added, number}, changed {changed, number}, suspended {suspended, number}, unchanged {unchanged, number}; {problems, plural, one {# problem} other {# problems}}.',
+      { added, changed, suspended, unchanged, problems: problems.length },
     ),
+    body: reportLines(lines.slice(0, MAX_LINES)),
   };
 }
 
 /** Shows the plan, and runs it if that is wanted. */
 export async function planAndRun(address: string, body: object): Promise<void> {
   async function submit(): Promise<void> {
-    ask(describe('Done', await report<Import>(address, body)));
+    ask(describe(t('Done'), await report<Import>(address, body)));
     refresh();
   }
 
   const plan = await report<Import>(address, { ...body, dry_run: true });
-  ask({ ...describe('This would be done', plan), action: 'Do it', submit });
+  ask({ ...describe(t('Planned changes'), plan), action: t('Apply'), submit });
 }
 
 async function importAccounts({ file }: { file: File }): Promise<void> {
@@ -58,11 +62,14 @@ export const ImportAccounts = () => (
   <Action
     scope="accounts:write"
     level="tenant"
-    label="Import"
-    action="Show the plan"
-    title="Import accounts"
-    text="Columns: address, and any of name, password, hash, quota, aliases and groups. Passwords that are set stay as they are."
-    fields={[{ name: 'file', label: 'CSV file', type: 'file' }]}
+    label={t('Import')}
+    action={t('Show the plan')}
+    title={t('Import accounts')}
+    text={t('Columns: {required}, and any of {optional}. Passwords that are set stay as they are.', {
+      required: 'address',
+      optional: 'name, password, hash, quota, aliases, groups',
+    })}
+    fields={[{ name: 'file', label: t('CSV file'), type: 'file' }]}
     run={importAccounts}
   />
 );
@@ -74,4 +81,4 @@ async function exportAccounts(): Promise<void> {
   saveAs(new Blob(['\ufeff', csv], { type: 'text/csv' }), 'accounts.csv');
 }
 
-export const ExportAccounts = () => <Action level="tenant" label="Export" run={exportAccounts} />;
+export const ExportAccounts = () => <Action level="tenant" label={t('Export')} run={exportAccounts} />;

@@ -1,20 +1,21 @@
 // The keys that work on every page.
 import { ask } from '../shared/dialog';
+import { t } from '../shared/language';
 import { facts } from '../shared/parts';
 import { select } from '../shared/route';
 
 const HELP = {
-  '/': 'Search',
-  'Ctrl K': 'Go to a page or run a command',
-  '↑ ↓ Home End': 'Move in a table',
-  '← →': 'Fold and unfold the tree',
-  Enter: 'Open the row',
-  Esc: 'Close the dialog or the details',
+  '/': t('Search'),
+  [t('Ctrl K')]: t('Go to a page or run a command'),
+  [t('↑ ↓ Home End')]: t('Move in a table'),
+  '← →': t('Fold and unfold the tree'),
+  Enter: t('Open the row'),
+  Esc: t('Close the dialog or the details'),
 };
 
 const PLAIN_KEYS: Record<string, (() => void) | undefined> = {
   '/': () => document.querySelector<HTMLElement>('input[type="search"]')?.focus(),
-  '?': () => ask({ title: 'Keyboard shortcuts', body: facts(HELP) }),
+  '?': () => ask({ title: t('Keyboard shortcuts'), body: facts(HELP) }),
   Escape: () => select(null),
 };
 

@@ -3,6 +3,7 @@ import { useLayoutEffect } from 'preact/hooks';
 import { Action } from '../shared/action';
 import { Brand } from '../shared/brand';
 import { userName } from '../shared/format';
+import { t } from '../shared/language';
 import { wantedProof } from '../shared/proof';
 import { ProofForm } from '../shared/proof-dialog';
 import { logOut, user } from '../shared/session';
@@ -15,15 +16,17 @@ export function LapsedRole({ role }: { role: string }) {
     <main class="login asks-proof">
       <Brand />
       <div class="card">
-        <h1>Confirm that it is you</h1>
+        <h1>{t('Confirm that it is you')}</h1>
         <p class="secondary">
-          The role “{ROLES[role]}” needs a confirmation after an hour without administration, and every 12 hours.
+          {t('The role “{role}” needs a confirmation after an hour without administration, and every 12 hours.', {
+            role: ROLES[role],
+          })}
         </p>
         {!wantedProof && <ProofForm proofs={user.proofs} />}
-        {user.address && <a href="/mail">Your mail and calendar</a>}
-        <Action kind="bare" label="Log out" run={() => logOut('/')} />
+        {user.address && <a href="/mail">{t('Your mail and calendar')}</a>}
+        <Action kind="bare" label={t('Log out')} run={() => logOut('/')} />
       </div>
-      <p class="secondary">You are logged in as {userName(user.name)}.</p>
+      <p class="secondary">{t('You are logged in as {address}.', { address: userName(user.name) })}</p>
     </main>
   );
 }

@@ -3,10 +3,11 @@ import type { ComponentChildren, FunctionComponent } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { change } from '../shared/action';
 import type { Field } from '../shared/form';
-import { count, plural } from '../shared/format';
+import { t } from '../shared/language';
 import { Empty, loaded, type Loading } from '../shared/parts';
 import { parameter, select, setParameters } from '../shared/route';
 import { type Column, type Rows, Table, type TableProps } from '../shared/table';
+import { period } from './durations';
 import { Page, type PageProps } from './page';
 import { isOperator } from './roles';
 
@@ -33,8 +34,8 @@ export interface ListPageProps<T> extends PageProps, Pick<TableProps<T>, 'column
 }
 
 const NoMatch = () => (
-  <Empty title={`Nothing matches “${parameter('q')}”`}>
-    <button onClick={() => setParameters({ q: null })}>Clear the search</button>
+  <Empty title={t('Nothing matches “{search}”', { search: parameter('q') })}>
+    <button onClick={() => setParameters({ q: null })}>{t('Clear the search')}</button>
   </Empty>
 );
 
@@ -87,38 +88,34 @@ export async function deleteSelected(address: string, values?: object): Promise<
   select(null);
 }
 
-/** "3 accounts", or "More than 100 accounts" while not all have been read. */
-export function amount({ data, hasMore }: Rows<unknown>, one: string, many = `${one}s`): string {
-  const length = data?.length ?? 0;
-  if (hasMore) return `More than ${count(length)} ${many}`;
-  return length ? plural(length, one, many) : `No ${many}`;
+/** The values for a text that counts the rows. `more` is 1 while not all have been read: "More than 100 accounts". */
+export const amount = ({ data, hasMore }: Rows<unknown>) => ({ count: data?.length ?? 0, more: Number(hasMore) });
+
+/** The summary of a list, and how many of its rows have a problem. */
+export function withAttention(summary: string, problems = 0): string {
+  if (!problems) return summary;
+  return [summary, t('{problems, plural, one {# needs} other {# need}} attention.', { problems })].join(' ');
 }
 
 /** For operators of a server with several tenants. */
 export function tenantColumn<T extends { tenant?: string | null }>({ data }: Rows<T>, width = 150): Column<T> | false {
   const hasTenants = data?.slice(0, SAMPLED_ROWS).some((row) => row.tenant) ?? false;
-  return isOperator() && hasTenants && { name: 'Tenant', width, cell: (row) => row.tenant };
+  return isOperator() && hasTenants && { name: t('Tenant'), width, cell: (row) => row.tenant };
 }
 
 export const tenantField = (hint: string): Field | false =>
-  isOperator() && { name: 'tenant', label: 'Tenant', isOptional: true, hint };
+  isOperator() && { name: 'tenant', label: t('Tenant'), isOptional: true, hint };
 
 export const addressField = (placeholder: string): Field => ({
   name: 'address',
-  label: 'Address',
+  label: t('Address'),
   attributes: { placeholder, inputmode: 'email' },
 });
 
 export const DURATION: Field = {
   name: 'for',
-  label: 'For',
+  label: t('Duration'),
   isOptional: true,
-  options: [
-    ['1h', 'An hour'],
-    ['1d', 'A day'],
-    ['7d', 'A week'],
-    ['30d', '30 days'],
-    ['', 'Ever'],
-  ],
+  options: [...['1h', '1d', '7d', '30d'].map((length) => [length, period(length)]), ['', t('For ever')]],
   value: '7d',
 };

@@ -2,8 +2,10 @@
 import { useState } from 'preact/hooks';
 import { Action, change } from '../shared/action';
 import { type Answer, path, type Row, withQuery } from '../shared/api';
+import { english } from '../shared/english';
 import type { Field, Texts } from '../shared/form';
 import { count, quoted, shortTime } from '../shared/format';
+import { t } from '../shared/language';
 import { useData, useList } from '../shared/live';
 import { badge, Empty, facts, items, loaded, Panel, Search, Section } from '../shared/parts';
 import { parameter, select } from '../shared/route';
@@ -13,30 +15,30 @@ import { addressField, amount, deleteSelected, ListPage, type Selected, tenantCo
 
 type MailingList = Answer<'mailing_list_show'>;
 
-const POLICIES = { members: 'Members', everybody: 'Everybody', moderated: 'Everybody, after approval' };
+const POLICIES = { members: t('Members'), everybody: t('Everybody'), moderated: t('Everybody, after approval') };
 const MEMBERS: Field = {
   name: 'members',
-  label: 'Addresses',
+  label: t('Addresses'),
   type: 'words',
-  hint: 'Here or on other servers, separated by commas.',
+  hint: t('Here or on other servers, separated by commas.'),
 };
 
 const COLUMNS: Columns<Row<'mailing_list_list'>> = [
-  { name: 'List', cell: (row) => row.address },
-  { name: 'Name', cell: (row) => row.name },
-  { name: 'Who may post', width: 220, cell: (row) => POLICIES[row.policy] },
+  { name: t('List'), cell: (row) => row.address },
+  { name: t('Name'), cell: (row) => row.name },
+  { name: t('Who may post'), width: 220, cell: (row) => POLICIES[row.policy] },
 ];
 
 const fieldsOf = (list?: MailingList): Field[] => [
-  { name: 'name', label: 'Name', isOptional: true, value: list?.name },
-  { name: 'policy', label: 'Who may post', options: Object.entries(POLICIES), value: list?.policy },
+  { name: 'name', label: t('Name'), isOptional: true, value: list?.name },
+  { name: 'policy', label: t('Who may post'), options: Object.entries(POLICIES), value: list?.policy },
   {
     name: 'moderators',
-    label: 'Moderators',
+    label: t('Moderators'),
     type: 'words',
     isOptional: true,
     value: list?.moderators.join(', '),
-    hint: 'They may always post, and approve held posts.',
+    hint: t('They may always post, and approve held posts.'),
   },
 ];
 
@@ -49,8 +51,8 @@ const Add = ({ kind }: { kind?: string }) => (
   <Action
     scope="accounts:write"
     kind={kind}
-    label="Add list"
-    title="Add a mailing list"
+    label={t('Add list')}
+    title={t('Add a mailing list')}
     fields={[addressField('team@example.org'), ...fieldsOf()]}
     run={add}
   />
@@ -64,24 +66,28 @@ function HeldPosts({ at }: { at: string }) {
       <details class="entry">
         <summary>
           <time>{shortTime(arrived)}</time>
-          <span>{subject || '(no subject)'}</span>
+          <span>{subject || t('(no subject)')}</span>
         </summary>
-        {facts({ Sender: sender })}
+        {facts({ [t('Sender')]: sender })}
         <div class="buttons">
-          <Action scope="accounts:write" label="Approve" run={() => change('POST', `${at}/held/${message}/approve`)} />
+          <Action
+            scope="accounts:write"
+            label={t('Approve')}
+            run={() => change('POST', `${at}/held/${message}/approve`)}
+          />
           <Action
             scope="accounts:write"
             kind="danger"
-            label="Reject"
-            title="Reject this post?"
-            text="It is deleted, and its sender is told."
+            label={t('Reject|a post')}
+            title={t('Reject this post?')}
+            text={t('It is deleted, and its sender is told.')}
             run={(values) => change('POST', `${at}/held/${message}/reject`, values)}
           />
         </div>
       </details>
     </li>
   );
-  return <Section title="Held posts">{items(posts, 'None.', entry)}</Section>;
+  return <Section title={t('Held posts')}>{items(posts, t('None.'), entry)}</Section>;
 }
 
 function Members({ at }: { at: string }) {
@@ -94,15 +100,21 @@ function Members({ at }: { at: string }) {
       <details class="entry">
         <summary>
           <span>{member}</span>
-          {suspended && badge('Suspended', 'warning')}
+          {suspended && badge(t('Suspended'), 'warning')}
         </summary>
-        {facts({ Since: shortTime(since), 'Last bounce': lastBounce })}
+        {facts({ [t('Since')]: shortTime(since), [t('Last bounce')]: english(lastBounce) })}
         <div class="buttons">
-          {suspended && <Action scope="accounts:write" label="Resume" run={() => addMembers({ members: [member] })} />}
+          {suspended && (
+            <Action
+              scope="accounts:write"
+              label={t('Resume|after a suspension')}
+              run={() => addMembers({ members: [member] })}
+            />
+          )}
           <Action
             scope="accounts:write"
             kind="danger"
-            label="Remove"
+            label={t('Remove')}
             run={() => change('DELETE', at + path`/members/${member}`)}
           />
         </div>
@@ -111,13 +123,13 @@ function Members({ at }: { at: string }) {
   );
   return (
     <Section
-      title="Members"
+      title={t('Members')}
       action={
         <Action
           scope="accounts:write"
           kind="bare"
-          label="Add members"
-          title="Add members"
+          label={t('Add members')}
+          title={t('Add members')}
           fields={[MEMBERS]}
           run={addMembers}
         />
@@ -125,12 +137,12 @@ function Members({ at }: { at: string }) {
     >
       <input
         type="search"
-        aria-label="Find a member"
-        placeholder="Find a member"
+        aria-label={t('Find a member')}
+        placeholder={t('Find a member')}
         value={search}
         onInput={(event) => setSearch(event.currentTarget.value)}
       />
-      {items(members, 'None.', entry)}
+      {items(members, t('None.'), entry)}
     </Section>
   );
 }
@@ -141,27 +153,27 @@ function Details({ id }: Selected) {
   const show = (list: MailingList) => (
     <>
       {facts({
-        Name: list.name,
-        'Who may post': POLICIES[list.policy],
-        Moderators: list.moderators.join(', ') || 'None',
-        Members: count(list.members),
-        Suspended: count(list.suspended),
+        [t('Name')]: list.name,
+        [t('Who may post')]: POLICIES[list.policy],
+        [t('Moderators')]: list.moderators.join(', ') || t('None'),
+        [t('Members')]: count(list.members),
+        [t('Suspended')]: count(list.suspended),
       })}
       <div class="buttons">
         <Action
           scope="accounts:write"
-          label="Edit"
-          title="Edit the list"
-          action="Save"
+          label={t('Edit')}
+          title={t('Edit the list')}
+          action={t('Save')}
           fields={fieldsOf(list)}
           run={(values) => change('PATCH', at, { name: '', moderators: [], ...values })}
         />
         <Action
           scope="accounts:write"
           kind="danger"
-          label="Delete"
-          title={`Delete ${id}?`}
-          text="Its members are deleted with it. This cannot be undone."
+          label={t('Delete')}
+          title={t('Delete {name}?', { name: id })}
+          text={t('Its members are deleted with it. This cannot be undone.')}
           run={(values) => deleteSelected(at, values)}
         />
       </div>
@@ -177,19 +189,30 @@ export default function Lists() {
   const id = parameter('id');
   const list = useList<'mailing_list_list'>(withQuery('/lists', { search }));
   const empty = (
-    <Empty title="No mailing lists yet">
-      <p>A list passes mail on to its members, who can unsubscribe with one click.</p>
+    <Empty title={t('No mailing lists yet')}>
+      <p>{t('A list passes mail on to its members, who can unsubscribe with one click.')}</p>
       <Add />
     </Empty>
   );
 
   return (
     <ListPage
-      title="Lists"
-      summary={list.data && `${amount(list, 'mailing list')}${search && ' found'}.`}
+      title={t('Lists')}
+      summary={
+        list.data &&
+        (search
+          ? t(
+              '{more, select, 1 {More than {count, number} mailing lists found.} other {{count, plural, =0 {No mailing lists found.} one {# mailing list found.} other {# mailing lists found.}}}}',
+              amount(list),
+            )
+          : t(
+              '{more, select, 1 {More than {count, number} mailing lists.} other {{count, plural, =0 {No mailing lists.} one {# mailing list.} other {# mailing lists.}}}}',
+              amount(list),
+            ))
+      }
       tools={
         <>
-          <Search label="Find a list" />
+          <Search label={t('Find a list')} />
           <Add kind="primary" />
         </>
       }

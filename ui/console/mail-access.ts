@@ -54,7 +54,7 @@ export async function changeWithToken<K extends Operation = 'undo'>(
   const content = await withToken(withQuery(address, { reason }), { method, body: JSON.stringify(body) }, grant);
 
   const answer = JSON.parse(await content.text()) as Changed;
-  toast({ text: confirmation(answer) });
+  toast(confirmation(answer));
   return answer as Required<Answer<K>>;
 }
 

@@ -4,6 +4,7 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { asError } from '../shared/api';
 import { brandName, readBranding } from '../shared/brand';
 import { ask, Dialog } from '../shared/dialog';
+import { t } from '../shared/language';
 import { lazy, type LazyComponent } from '../shared/lazy';
 import { connect, follow, refresh } from '../shared/live';
 import { Empty, Failure } from '../shared/parts';
@@ -46,10 +47,10 @@ function Content({ view: View }: { view: LazyComponent<object> }) {
 }
 
 const NotFound = () => (
-  <Page title="Page not found" line="help">
-    <Empty title="There is no such page for your role">
+  <Page title={t('Page not found')} line="help">
+    <Empty title={t('There is no such page for your role')}>
       <a class="button" href="/">
-        Go to the first page
+        {t('Go to the first page')}
       </a>
     </Empty>
   </Page>
@@ -73,7 +74,7 @@ function Console() {
   const id = location.pathname.split('/')[1];
   const current = id ? pages.find((page) => page.id === id) : pages[0];
 
-  const title = `${current?.name ?? 'Page not found'} · ${brandName()}`;
+  const title = [current?.name ?? t('Page not found'), brandName()].join(' · ');
   useLayoutEffect(() => {
     document.title = title;
   }, [title]);
@@ -142,7 +143,7 @@ Promise.all([readUser(), readBranding().catch(showError)]).then(
   (error: unknown) =>
     render(
       <main class="login">
-        <h1>The console cannot start</h1>
+        <h1>{t('The console cannot start')}</h1>
         <Failure error={asError(error)} />
       </main>,
       document.body,

@@ -2,16 +2,21 @@
 import type { ComponentChild } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Answer, path, type Row, withQuery } from '../shared/api';
-import { capital, clock, dateTime, duration, phrase, quoted, sentence, shortTime, size } from '../shared/format';
+import { english } from '../shared/english';
+import { clock, dateTime, quoted, shortTime, size } from '../shared/format';
+import { t } from '../shared/language';
 import { type Updates, useData, useList } from '../shared/live';
 import { badge, Empty, facts, loaded, Notice, Search, Section } from '../shared/parts';
 import { go, parameter } from '../shared/route';
 import { can, user } from '../shared/session';
 import type { Columns } from '../shared/table';
+import { duration } from './durations';
 import { ListPage } from './list';
 import { Page, paragraphs } from './page';
 import { QueueActions } from './queue-actions';
 import { RefusalNotice } from './refusals';
+import { serverPhrase, serverSentence } from './server-text';
+import { stateName } from './words';
 
 type Step = Answer<'trail'>['steps'][number];
 
@@ -25,19 +30,19 @@ const LEVELS: Partial<Record<string, string>> = {
 };
 const WAITING_STATES = ['queued', 'deferred', 'held'];
 
-const senderOf = ({ from }: { from: string }): string => from || 'a mail system';
+const senderOf = ({ from }: { from: string }): string => from || t('a mail system');
 
 function stateOf({ state, to, junk_for: junkFor }: Row<'find'>): ComponentChild {
-  if (state !== 'delivered' || junkFor.length === 0) return badge(capital(state), LEVELS[state]);
-  return badge(junkFor.length < to.length ? 'Partly Junk' : 'In Junk', 'warning');
+  if (state !== 'delivered' || junkFor.length === 0) return badge(stateName(state), LEVELS[state]);
+  return badge(junkFor.length < to.length ? t('Partly Junk') : t('In Junk'), 'warning');
 }
 
 const COLUMNS: Columns<Row<'find'>> = [
-  { name: 'Subject', cell: (row) => row.subject || <span class="muted">No subject shown</span> },
-  { name: 'From', cell: senderOf },
-  { name: 'To', cell: (row) => row.to.join(', ') },
-  { name: 'State', width: 120, isEssential: true, cell: stateOf },
-  { name: 'Arrived', width: 140, isNumber: true, cell: (row) => shortTime(row.at) },
+  { name: t('Subject'), cell: (row) => row.subject || <span class="muted">{t('No subject shown')}</span> },
+  { name: t('From'), cell: senderOf },
+  { name: t('To'), cell: (row) => row.to.join(', ') },
+  { name: t('State'), width: 120, isEssential: true, cell: stateOf },
+  { name: t('Arrived'), width: 140, isNumber: true, cell: (row) => shortTime(row.at) },
 ];
 
 function StepLine({ step, before }: { step: Step; before?: Step }) {
@@ -51,8 +56,8 @@ function StepLine({ step, before }: { step: Step; before?: Step }) {
       </time>
       <span class="elapsed muted">{elapsed > 0 && `+${duration(elapsed)}`}</span>
       <div>
-        <h2>{phrase(what)}</h2>
-        {why && <p class="secondary">{sentence(why)}</p>}
+        <h2>{serverPhrase(what)}</h2>
+        {why && <p class="secondary">{serverSentence(why)}</p>}
       </div>
       <code class="muted truncate" title={actor ?? undefined}>
         {actor}
@@ -68,16 +73,16 @@ function Reasons({ id, address }: { id: string; address: string }) {
 
   const show = (it: Answer<'mail_explain'>) =>
     facts({
-      Verdict: sentence(it.verdict),
-      Mailbox: it.mailbox,
-      'Signs of junk': paragraphs(it.for_junk),
-      'Signs of good mail': paragraphs(it.against_junk),
-      Learned: it.learned,
-      'At delivery': paragraphs(it.at_delivery),
+      [t('Verdict')]: serverSentence(it.verdict),
+      [t('Folder')]: it.mailbox,
+      [t('Signs of junk')]: paragraphs(it.for_junk.map(english)),
+      [t('Signs of good mail')]: paragraphs(it.against_junk.map(english)),
+      [t('Learned')]: english(it.learned),
+      [t('At delivery')]: paragraphs(it.at_delivery.map(english)),
     });
-  const toggle = <button onClick={() => setShown(!isShown)}>{isShown ? 'Hide reasons' : 'Show reasons'}</button>;
+  const toggle = <button onClick={() => setShown(!isShown)}>{isShown ? t('Hide reasons') : t('Show reasons')}</button>;
   return (
-    <Section title={`Spam filter of ${address}`} action={toggle}>
+    <Section title={t('Spam filter of {address}', { address })} action={toggle}>
       {isShown && loaded(reasons, show)}
     </Section>
   );
@@ -98,7 +103,7 @@ function Trail({ id }: { id: string }) {
     <>
       {data && WAITING_STATES.includes(data.state) && <QueueActions message={id} isHeld={data.state === 'held'} />}
       <a class="button" href="/messages">
-        All messages
+        {t('All messages')}
       </a>
     </>
   );
@@ -106,8 +111,9 @@ function Trail({ id }: { id: string }) {
     <>
       <div role="status">
         <Notice level={LEVELS[it.state] ?? (it.junk_for.length > 0 ? 'warning' : undefined)}>
-          <b>{phrase(it.result)}</b>
-          {it.junk_for.length > 0 && ` It was stored in Junk for ${it.junk_for.join(', ')}.`}
+          <b>{serverPhrase(it.result)}</b>{' '}
+          {it.junk_for.length > 0 &&
+            t('It was stored in Junk for {recipients}.', { recipients: it.junk_for.join(', ') })}
         </Notice>
       </div>
       <ol class="trail">
@@ -116,11 +122,11 @@ function Trail({ id }: { id: string }) {
         ))}
       </ol>
       {facts({
-        Arrived: dateTime(it.at),
-        Size: size(it.size),
-        'Message-ID': it.message_id,
-        'Queue id': it.id,
-        Tenant: it.tenant,
+        [t('Arrived')]: dateTime(it.at),
+        [t('Size')]: size(it.size),
+        [t('Message-ID')]: it.message_id,
+        [t('Queue id')]: it.id,
+        [t('Tenant')]: it.tenant,
       })}
       {readableRecipients(it.steps).map((address) => (
         <Reasons id={id} address={address} />
@@ -130,12 +136,12 @@ function Trail({ id }: { id: string }) {
 
   return (
     <Page
-      title={data?.subject || 'Message'}
-      summary={data && `From ${senderOf(data)} to ${data.to.join(', ')}`}
+      title={data?.subject || t('Message')}
+      summary={data && t('From {sender} to {recipients}', { sender: senderOf(data), recipients: data.to.join(', ') })}
       tools={tools}
       line={`trail ${quoted(id)}`}
     >
-      <div class="content" tabindex={0} role="group" aria-label="Trail">
+      <div class="content" tabindex={0} role="group" aria-label={t('Trail')}>
         {loaded(trail, show)}
       </div>
     </Page>
@@ -146,16 +152,16 @@ function Results() {
   const search = parameter('q');
   const list = useList<'find'>(withQuery('/messages', { search }), UPDATES);
   const empty = (
-    <Empty title="No mail yet">
-      <p>Each message that is received or sent appears here at once, with every step of its delivery.</p>
+    <Empty title={t('No mail yet')}>
+      <p>{t('Each message that is received or sent appears here at once, with every step of its delivery.')}</p>
     </Empty>
   );
 
   return (
     <ListPage
-      title="Messages"
-      summary="Received and sent mail, newest first. Open a message to see what happened to it."
-      tools={<Search label="Address, subject or id" />}
+      title={t('Messages')}
+      summary={t('Received and sent mail, newest first. Open a message to see what happened to it.')}
+      tools={<Search label={t('Address, subject or id')} />}
       line={search ? `find ${quoted(search)}` : 'find'}
       notice={<RefusalNotice search={search} />}
       list={list}

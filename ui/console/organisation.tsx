@@ -5,7 +5,8 @@ import { Action, change } from '../shared/action';
 import { get, path, type Row, withQuery } from '../shared/api';
 import { ask } from '../shared/dialog';
 import type { Field, Texts } from '../shared/form';
-import { dateTime, plural, sentence, shortTime } from '../shared/format';
+import { dateTime, shortTime } from '../shared/format';
+import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { facts, Item, items, Section } from '../shared/parts';
 import { user } from '../shared/session';
@@ -16,23 +17,24 @@ import { Page } from './page';
 import { isOperator } from './roles';
 import { SecondFactorRule } from './second-factor';
 import { SelfService } from './self-service';
+import { serverSentence } from './server-text';
 import { SessionPolicy } from './session-policy';
 import { SignatureTemplate } from './signature';
 
 const STAGES = {
-  before: 'Before the scripts of each account',
-  after: 'After the scripts of each account',
-  included: 'Only where a script includes it',
+  before: t('Before the scripts of each account'),
+  after: t('After the scripts of each account'),
+  included: t('Only where a script includes it'),
 };
 
 const NEW_FOLDER: Field[] = [
-  { name: 'folder', label: 'Name' },
+  { name: 'folder', label: t('Name') },
   {
     name: 'rights',
-    label: 'Anyone may',
+    label: t('Access for everybody'),
     options: [
-      ['', 'Read and write'],
-      ['read', 'Only read'],
+      ['', t('Read and write')],
+      ['read', t('Only read')],
     ],
     isOptional: true,
   },
@@ -45,27 +47,29 @@ function Suppressions() {
     <Action
       scope="queue:write"
       kind="bare"
-      label="Add recipient"
-      title="Refuse mail to an address"
-      fields={[addressField('gone@example.net'), DURATION, tenantField('Empty for the default tenant.')]}
+      label={t('Add recipient')}
+      title={t('Refuse mail to an address')}
+      fields={[addressField('gone@example.net'), DURATION, tenantField(t('Empty for the default tenant.'))]}
       run={(values) => change('POST', '/suppressions', values)}
     />
   );
   return (
-    <Section title="Blocked recipients" action={add}>
+    <Section title={t('Blocked recipients')} action={add}>
       {items(
         list,
-        'None. Addresses that have refused mail or complained appear here.',
+        t('None. Addresses that have refused mail or complained appear here.'),
         ({ address, until, reason, tenant }) => (
           <Item
             key={`${tenant} ${address}`}
             title={address}
-            detail={[until ? `Until ${dateTime(until)}` : 'For ever', reason, tenant].filter(Boolean).join(' · ')}
+            detail={[until ? t('Until {time}', { time: dateTime(until) }) : t('For ever'), reason, tenant]
+              .filter(Boolean)
+              .join(' · ')}
           >
             <Action
               scope="queue:write"
               kind="bare"
-              label="Allow again"
+              label={t('Allow again')}
               run={() => change('DELETE', withQuery(path`/suppressions/${address}`, { tenant }))}
             />
           </Item>
@@ -78,14 +82,14 @@ function Suppressions() {
 async function lookUp(directory: string, person: string): Promise<void> {
   const found = await get<'directory_test'>(withQuery(path`/directory-entries/${person}`, { name: directory }));
   ask({
-    title: `${person} in ${directory}`,
+    title: t('{person} in {directory}', { person, directory }),
     body: facts({
-      Entry: found.entry,
-      Address: found.address,
-      Name: found.name,
-      Aliases: found.aliases.join(', '),
-      Active: found.active ? 'Yes' : 'No',
-      Synchronised: found.synchronised ? 'Yes' : 'No',
+      [t('Entry')]: found.entry,
+      [t('Address')]: found.address,
+      [t('Name')]: found.name,
+      [t('Aliases')]: found.aliases.join(', '),
+      [t('Active')]: found.active ? t('Yes') : t('No'),
+      [t('Synchronised')]: found.synchronised ? t('Yes') : t('No'),
     }),
   });
 }
@@ -93,33 +97,41 @@ async function lookUp(directory: string, person: string): Promise<void> {
 function Directories() {
   const list = useList<'directory_status'>('/directories');
   return (
-    <Section title="LDAP directories">
+    <Section title={t('LDAP directories')}>
       {items(
         list,
-        'None. The section [directory.NAME] of the configuration adds one.',
+        t('None. The section [directory.NAME] of the configuration adds one.'),
         ({ name, url, last, result, problem }) => (
           <Item
             key={name}
             title={`${name}: ${url}`}
-            detail={last ? `${shortTime(last)}: ${sentence(problem ?? result ?? '')}` : 'Not synchronised yet.'}
+            detail={
+              last ? (
+                <>
+                  {shortTime(last)}: {serverSentence(problem ?? result ?? '')}
+                </>
+              ) : (
+                t('Not synchronised yet.')
+              )
+            }
           >
             <div class="buttons">
               <Action
                 scope="server:write"
                 kind="bare"
-                label="Look up"
-                title={`Look a person up in ${name}`}
-                fields={[{ name: 'person', label: 'User name or address' }]}
+                label={t('Look up')}
+                title={t('Look a person up in {name}', { name })}
+                fields={[{ name: 'person', label: t('User name or address') }]}
                 run={({ person }) => lookUp(name, person)}
               />
               <Action
                 scope="server:write"
                 kind="bare"
-                label="Synchronise"
-                action="Show the plan"
-                title={`Synchronise ${name}`}
+                label={t('Synchronise')}
+                action={t('Show the plan')}
+                title={t('Synchronise {name}', { name })}
                 fields={[
-                  { name: 'force', label: 'Force it, also if many accounts would be suspended', type: 'checkbox' },
+                  { name: 'force', label: t('Force it, also if many accounts would be suspended'), type: 'checkbox' },
                 ]}
                 run={(values) => planAndRun('/directory-syncs', { name, ...values })}
               />
@@ -138,22 +150,26 @@ function PublicFolders() {
     <Action
       scope="accounts:write"
       kind="bare"
-      label="Add folder"
-      title="Add a public folder"
+      label={t('Add folder')}
+      title={t('Add a public folder')}
       fields={NEW_FOLDER}
       run={(values) => change('POST', '/public-folders', values)}
     />
   );
   return (
-    <Section title="Public folders" action={add}>
-      {items(list, 'None.', ({ folder, messages }) => (
-        <Item key={folder} title={folder} detail={plural(messages, 'message')}>
+    <Section title={t('Public folders')} action={add}>
+      {items(list, t('None.'), ({ folder, messages }) => (
+        <Item
+          key={folder}
+          title={folder}
+          detail={t('{count, plural, one {# message} other {# messages}}', { count: messages })}
+        >
           <Action
             scope="accounts:write"
             kind="bare"
-            label="Delete"
-            title={`Delete ${folder}?`}
-            text="The folders below it are deleted, too."
+            label={t('Delete')}
+            title={t('Delete {name}?', { name: folder })}
+            text={t('The folders below it are deleted, too.')}
             run={(values) => change('DELETE', path`/public-folders/${folder}`, values)}
           />
         </Item>
@@ -166,13 +182,13 @@ async function editScript(old?: Row<'sieve_global_list'>): Promise<void> {
   const stored = old && (await get<'sieve_global_show'>(path`/global-scripts/${old.name}`));
 
   ask({
-    title: old ? `Change ${old.name}` : 'Add a script',
+    title: old ? t('Change {name}', { name: old.name }) : t('Add a script'),
     fields: [
-      !old && { name: 'name', label: 'Name' },
-      { name: 'stage', label: 'Runs', options: Object.entries(STAGES), value: old?.stage },
-      { name: 'script', label: 'Script', type: 'lines', value: stored?.script },
+      !old && { name: 'name', label: t('Name') },
+      { name: 'stage', label: t('Runs'), options: Object.entries(STAGES), value: old?.stage },
+      { name: 'script', label: t('Script'), type: 'lines', value: stored?.script },
     ],
-    action: 'Save',
+    action: t('Save'),
     submit: ({ name, ...values }: Texts) => change('PUT', path`/global-scripts/${old?.name ?? name}`, values),
   });
 }
@@ -181,18 +197,18 @@ function Scripts() {
   const list = useList<'sieve_global_list'>('/global-scripts');
   return (
     <Section
-      title="Sieve scripts of the server"
-      action={<Action scope="server:write" kind="bare" label="Add script…" run={() => editScript()} />}
+      title={t('Sieve scripts of the server')}
+      action={<Action scope="server:write" kind="bare" label={t('Add script…')} run={() => editScript()} />}
     >
-      {items(list, 'None.', (script) => (
+      {items(list, t('None.'), (script) => (
         <Item key={script.name} title={script.name} detail={STAGES[script.stage]}>
           <div class="buttons">
-            <Action scope="server:write" kind="bare" label="Change…" run={() => editScript(script)} />
+            <Action scope="server:write" kind="bare" label={t('Change…')} run={() => editScript(script)} />
             <Action
               scope="server:write"
               kind="bare"
-              label="Delete"
-              title={`Delete ${script.name}?`}
+              label={t('Delete')}
+              title={t('Delete {name}?', { name: script.name })}
               run={(values) => change('DELETE', path`/global-scripts/${script.name}`, values)}
             />
           </div>
@@ -205,7 +221,7 @@ function Scripts() {
 export default function Organisation() {
   const tenant = user.tenant ?? 'default';
   return (
-    <Page title="Organisation" summary="What applies to all accounts." line="sender list">
+    <Page title={t('Organisation')} summary={t('What applies to all accounts.')} line="sender list">
       <div class="content narrow">
         <SecondFactorRule tenant={tenant} />
         <SessionPolicy tenant={tenant} />

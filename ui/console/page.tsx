@@ -2,12 +2,13 @@
 import type { ComponentChildren } from 'preact';
 import { classes } from '../shared/classes';
 import { FactorReminder } from '../shared/factor-reminder';
+import { t } from '../shared/language';
 import { connection } from '../shared/live';
 import { Copyable, Notice, type Parent } from '../shared/parts';
 
 const OUTDATED: Partial<Record<typeof connection, string>> = {
-  lost: 'No connection to the server. The figures are outdated; the page reconnects automatically.',
-  paused: 'Updates are paused while you are away. The figures may be outdated.',
+  lost: t('No connection to the server. The figures are outdated; the page reconnects automatically.'),
+  paused: t('Updates are paused while you are away. The figures may be outdated.'),
 };
 
 export interface PageProps {
@@ -36,11 +37,11 @@ export const Page = ({ title, summary, tools, line, kind, children }: PageProps 
     <FactorReminder href="/security" />
     {children}
     <footer class="shell">
-      <Copyable text={`angarium ${line}`} what="command" />
+      <Copyable text={`angarium ${line}`} what={t('command')} />
     </footer>
   </main>
 );
 
 /** Each text on a line of its own, or nothing. */
-export const paragraphs = (texts: string[]): ComponentChildren =>
+export const paragraphs = (texts: ComponentChildren[]): ComponentChildren =>
   texts.length > 0 && texts.map((text) => <p>{text}</p>);

@@ -2,6 +2,8 @@
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { type Answer, asError, request, withQuery } from '../shared/api';
 import { Modal } from '../shared/dialog';
+import { IN_ENGLISH } from '../shared/english';
+import { t } from '../shared/language';
 import { refresh, useJson } from '../shared/live';
 import type { Description } from '../shared/openapi';
 import { Failure } from '../shared/parts';
@@ -20,7 +22,7 @@ interface Result {
 async function execute(line: string, isPreview?: boolean): Promise<Result> {
   try {
     const { text } = await request<Answer<'command'>>('POST', withQuery('/commands', { dry_run: isPreview }), { line });
-    return { line, text: text || 'Nothing to show.', isPreview };
+    return { line, text, isPreview };
   } catch (error) {
     return { line, error: asError(error) };
   }
@@ -35,7 +37,9 @@ const Label = ({ match }: { match: Match }) => (
         {match.name} <span class="muted">{match.needs.join(' ')}</span>
       </code>
     )}
-    <span class="secondary truncate">{match.summary}</span>
+    <span class="secondary truncate" {...(!match.page && IN_ENGLISH)}>
+      {match.summary}
+    </span>
   </>
 );
 
@@ -59,7 +63,7 @@ export function Palette({ pages, onClose }: { pages: PageEntry[]; onClose: () =>
 
   async function run(command: string, isPreview?: boolean): Promise<void> {
     type(command);
-    setResult({ line: command, text: 'Running…', isBusy: true });
+    setResult({ line: command, isBusy: true });
     setResult(await execute(command, isPreview));
     refresh();
   }
@@ -94,7 +98,7 @@ export function Palette({ pages, onClose }: { pages: PageEntry[]; onClose: () =>
   return (
     <Modal
       class="palette"
-      aria-label="Commands"
+      aria-label={t('Commands')}
       aria-busy={!api.data && !api.error}
       onClose={onClose}
       onClick={closeOnBackdrop}
@@ -103,18 +107,18 @@ export function Palette({ pages, onClose }: { pages: PageEntry[]; onClose: () =>
         ref={input}
         type="text"
         role="combobox"
-        aria-label="Page or command"
+        aria-label={t('Page or command')}
         aria-expanded={hasList}
         aria-controls="commands"
         autocapitalize="none"
         spellcheck={false}
         aria-activedescendant={hasList ? `command-${selected}` : undefined}
-        placeholder="Type a page or a command"
+        placeholder={t('Type a page or a command')}
         value={line}
         onInput={(event) => type(event.currentTarget.value)}
         onKeyDown={onKeyDown}
       />
-      <ul id="commands" role="listbox" aria-label="Matches" hidden={!hasList}>
+      <ul id="commands" role="listbox" aria-label={t('Matches')} hidden={!hasList}>
         {found.map((match, index) => (
           <li id={`command-${index}`} role="option" aria-selected={index === selected} onClick={() => choose(match)}>
             <Label match={match} />
@@ -123,9 +127,15 @@ export function Palette({ pages, onClose }: { pages: PageEntry[]; onClose: () =>
       </ul>
       <Failure error={result?.error ?? api.error} />
       <div role="status">
-        {result?.text && <pre tabindex={0}>{result.text}</pre>}
-        {result?.isPreview && <p>Nothing has been changed yet. Press Enter again to do it.</p>}
-        {api.data && !found.length && <p class="secondary">No page or command matches “{line}”.</p>}
+        {result?.isBusy && <p>{t('Running…')}</p>}
+        {result?.text === '' && <p>{t('Nothing to show.')}</p>}
+        {result?.text && (
+          <pre tabindex={0} {...IN_ENGLISH}>
+            {result.text}
+          </pre>
+        )}
+        {result?.isPreview && <p>{t('Nothing has been changed yet. Press Enter again to do it.')}</p>}
+        {api.data && !found.length && <p class="secondary">{t('No page or command matches “{line}”.', { line })}</p>}
       </div>
     </Modal>
   );

@@ -3,7 +3,9 @@ import { previewOf } from '../account/mail';
 import { Action, change } from '../shared/action';
 import { type Answer, path, type Row, statusOf, withQuery } from '../shared/api';
 import { ask } from '../shared/dialog';
-import { capital, count, dateTime, quoted, sentence, shortTime, size } from '../shared/format';
+import { english } from '../shared/english';
+import { dateTime, quoted, shortTime, size } from '../shared/format';
+import { t } from '../shared/language';
 import { type Updates, useData, useList } from '../shared/live';
 import { badge, Choice, Empty, facts, loaded, Notice, Panel, Search, Section } from '../shared/parts';
 import { parameter } from '../shared/route';
@@ -12,6 +14,8 @@ import type { Columns } from '../shared/table';
 import { amount, ListPage, type Selected, tenantColumn } from './list';
 import { readWithToken } from './mail-access';
 import { ChangeMany, QueueActions } from './queue-actions';
+import { serverSentence } from './server-text';
+import { stateName } from './words';
 
 type Queued = Answer<'queue_show'>;
 
@@ -19,53 +23,57 @@ type Queued = Answer<'queue_show'>;
 type Filter = { held: boolean; why?: string; recipient?: string };
 
 const UPDATES: Updates = { on: ['queue'] };
-const VIEWS = { '': 'All', held: 'Held', quarantined: 'Quarantine' };
+const VIEWS = { '': t('All'), held: t('Held'), quarantined: t('Quarantine') };
 const EMPTY_TITLES = new Map([
-  ['held', 'No mail is held'],
-  ['quarantined', 'No mail is in quarantine'],
+  ['held', t('No mail is held')],
+  ['quarantined', t('No mail is in quarantine')],
 ]);
 
 const COLUMNS: Columns<Row<'queue_list'>> = [
-  { name: 'Recipient', cell: (row) => row.address },
+  { name: t('Recipient'), cell: (row) => row.address },
   {
-    name: 'State',
+    name: t('State'),
     width: 100,
     isEssential: true,
-    cell: (row) => badge(capital(row.state), ['held', 'paused'].includes(row.state) && 'warning'),
+    cell: (row) => badge(stateName(row.state), ['held', 'paused'].includes(row.state) && 'warning'),
   },
-  { name: 'Why', cell: (row) => row.last_error ?? row.why },
+  { name: t('Reason'), isEnglish: true, cell: (row) => row.last_error ?? row.why },
   {
-    name: 'Next attempt',
+    name: t('Next attempt'),
     width: 140,
     isNumber: true,
     cell: (row) => (row.state === 'held' ? null : shortTime(row.when)),
   },
-  { name: 'Arrived', width: 140, isNumber: true, cell: (row) => shortTime(row.arrived) },
-  { name: 'Attempts', width: 90, isNumber: true, cell: (row) => row.attempts },
+  { name: t('Arrived'), width: 140, isNumber: true, cell: (row) => shortTime(row.arrived) },
+  { name: t('Attempts'), width: 90, isNumber: true, cell: (row) => row.attempts },
 ];
 
 const QUARANTINE_COLUMNS: Columns<Row<'quarantine_list'>> = [
-  { name: 'From', cell: (row) => row.from },
-  { name: 'Subject', isEssential: true, cell: (row) => row.subject },
-  { name: 'To', cell: (row) => row.to.join(', ') },
-  { name: 'Arrived', width: 140, isNumber: true, cell: (row) => shortTime(row.arrived) },
+  { name: t('From'), cell: (row) => row.from },
+  { name: t('Subject'), isEssential: true, cell: (row) => row.subject },
+  { name: t('To'), cell: (row) => row.to.join(', ') },
+  { name: t('Arrived'), width: 140, isNumber: true, cell: (row) => shortTime(row.arrived) },
 ];
 
 function Recipient({ pending }: { pending: Queued['pending'][number] }) {
   const { address, others, state, why, advice, attempts, route, setting } = pending;
   return (
-    <Section title={others > 0 ? `To ${address} and ${count(others)} more` : `To ${address}`}>
-      <Notice level={state === 'due' ? undefined : 'warning'}>{sentence(why)}</Notice>
+    <Section
+      title={
+        others > 0 ? t('To {address} and {others, number} more', { address, others }) : t('To {address}', { address })
+      }
+    >
+      <Notice level={state === 'due' ? undefined : 'warning'}>{serverSentence(why)}</Notice>
       {facts({
-        Route: route,
-        Attempts: attempts,
-        'Next attempt': dateTime(pending.next_attempt),
-        'Given up': dateTime(pending.expires),
-        Setting: setting,
+        [t('Route')]: english(route),
+        [t('Attempts')]: attempts,
+        [t('Next attempt')]: dateTime(pending.next_attempt),
+        [t('Tried until')]: dateTime(pending.expires),
+        [t('Setting')]: english(setting),
       })}
       <details class="entry">
-        <summary>Advice, with commands for the shell</summary>
-        <p>{advice}</p>
+        <summary>{t('Advice, with commands for the shell')}</summary>
+        <p>{english(advice)}</p>
       </details>
     </Section>
   );
@@ -81,10 +89,10 @@ function Details({ id, row }: Selected<Row<'queue_list'>>) {
         <QueueActions message={message} isHeld={(row ?? it.pending.at(0))?.state === 'held'} />
       </div>
       {facts({
-        From: it.from.replace(/^<|>$/g, '') || 'A mail system',
-        Arrived: dateTime(it.arrived),
-        Size: size(it.size),
-        Client: it.peer,
+        [t('From')]: it.from.replace(/^<|>$/g, '') || t('A mail system'),
+        [t('Arrived')]: dateTime(it.arrived),
+        [t('Size')]: size(it.size),
+        [t('Client')]: it.peer,
       })}
       {it.pending.map((pending) => (
         <Recipient key={pending.recipient} pending={pending} />
@@ -92,9 +100,9 @@ function Details({ id, row }: Selected<Row<'queue_list'>>) {
     </>
   );
   return (
-    <Panel title="Queued message">
-      {statusOf(queued.error) === 404 ? <Notice>It is no longer in the queue.</Notice> : loaded(queued, show)}
-      <a href={path`/messages/${message}`}>Show its trail</a>
+    <Panel title={t('Queued message')}>
+      {statusOf(queued.error) === 404 ? <Notice>{t('It is no longer in the queue.')}</Notice> : loaded(queued, show)}
+      <a href={path`/messages/${message}`}>{t('Show its trail')}</a>
     </Panel>
   );
 }
@@ -127,14 +135,14 @@ function Recipients() {
   const verb = filter.held ? 'release' : 'retry';
   const tools = (
     <>
-      <Search label="Recipient or domain" />
+      <Search label={t('Recipient or domain')} />
       <Choice options={VIEWS} />
       {(filter.held || filter.recipient) && Boolean(list.data?.length) && (
         <Action
           scope="queue:write"
-          label={`${capital(verb)} all`}
-          title={`${capital(verb)} all of these?`}
-          text="Delivery is attempted now for every recipient that matches the filter."
+          label={filter.held ? t('Release all') : t('Retry all')}
+          title={filter.held ? t('Release all of these?') : t('Retry all of these?')}
+          text={t('Delivery is attempted now for every recipient that matches the filter.')}
           run={(values) => change('POST', `/queue/${verb}`, { ...filter, ...values })}
         />
       )}
@@ -142,20 +150,28 @@ function Recipients() {
     </>
   );
   const empty = (
-    <Empty title={EMPTY_TITLES.get(parameter('show')) ?? 'The queue is empty'}>
-      <p>Mail that cannot be delivered at once waits here, with the reason.</p>
+    <Empty title={EMPTY_TITLES.get(parameter('show')) ?? t('The queue is empty')}>
+      <p>{t('Mail that cannot be delivered at once waits here, with the reason.')}</p>
       <a class="button" href="/messages">
-        Find a message
+        {t('Find a message')}
       </a>
     </Empty>
   );
 
   return (
     <ListPage
-      title="Queue"
+      title={t('Queue')}
       summary={
         list.data &&
-        `${amount(list, 'recipient is', 'recipients are')} ${filter.held ? 'held' : 'waiting for delivery'}.`
+        (filter.held
+          ? t(
+              '{more, select, 1 {More than {count, number} recipients are held.} other {{count, plural, =0 {No recipients are held.} one {# recipient is held.} other {# recipients are held.}}}}',
+              amount(list),
+            )
+          : t(
+              '{more, select, 1 {More than {count, number} recipients are waiting for delivery.} other {{count, plural, =0 {No recipients are waiting for delivery.} one {# recipient is waiting for delivery.} other {# recipients are waiting for delivery.}}}}',
+              amount(list),
+            ))
       }
       tools={tools}
       line={lineOf(filter)}
@@ -171,32 +187,32 @@ function Recipients() {
 async function preview(id: string): Promise<void> {
   const message = await readWithToken<'quarantine_show'>(path`/quarantine/${id}`, 'quarantine preview');
   ask({
-    title: 'Message in quarantine',
-    text: 'The audit log records that you have read it.',
+    title: t('Message in quarantine'),
+    text: t('The audit log records that you have read it.'),
     body: previewOf(message),
   });
 }
 
 const QuarantineDetails = ({ id, row }: Selected<Row<'quarantine_list'>>) => (
-  <Panel title="Message in quarantine">
+  <Panel title={t('Message in quarantine')}>
     {row ? (
       <>
         <div class="buttons">
           <QueueActions message={id} isHeld mayBounce={false} />
-          <Action scope="tokens:write" label="Preview" run={() => preview(id)} />
+          <Action scope="tokens:write" label={t('Preview')} run={() => preview(id)} />
         </div>
         {facts({
-          From: row.from,
-          Subject: row.subject,
-          'Held because': sentence(row.why),
-          To: row.to.join(', '),
-          Arrived: dateTime(row.arrived),
+          [t('From')]: row.from,
+          [t('Subject')]: row.subject,
+          [t('Held because')]: serverSentence(row.why),
+          [t('To')]: row.to.join(', '),
+          [t('Arrived')]: dateTime(row.arrived),
         })}
       </>
     ) : (
-      <Notice>It is no longer in quarantine.</Notice>
+      <Notice>{t('It is no longer in quarantine.')}</Notice>
     )}
-    <a href={path`/messages/${id}`}>Show its trail</a>
+    <a href={path`/messages/${id}`}>{t('Show its trail')}</a>
   </Panel>
 );
 
@@ -206,30 +222,36 @@ function Quarantine() {
   const releaseAll = Boolean(list.data?.length) && (
     <Action
       scope="queue:write"
-      label="Release all"
-      title="Release all mail in quarantine?"
-      text="It may be forged or harmful."
+      label={t('Release all')}
+      title={t('Release all mail in quarantine?')}
+      text={t('It may be forged or harmful.')}
       run={(values) => change('POST', '/queue/release', { why: 'quarantined', ...values })}
     />
   );
   const empty = (
-    <Empty title="No mail is in quarantine">
-      <p>Mail that fails a check waits here, if your policy says so.</p>
+    <Empty title={t('No mail is in quarantine')}>
+      <p>{t('Mail that fails a check waits here, if your policy says so.')}</p>
     </Empty>
   );
 
   return (
     <ListPage
-      title="Queue"
-      summary={list.data && `${amount(list, 'message is', 'messages are')} in quarantine.`}
+      title={t('Queue')}
+      summary={
+        list.data &&
+        t(
+          '{more, select, 1 {More than {count, number} messages are in quarantine.} other {{count, plural, =0 {No messages are in quarantine.} one {# message is in quarantine.} other {# messages are in quarantine.}}}}',
+          amount(list),
+        )
+      }
       tools={
         <>
           <Choice options={VIEWS} />
           <Action
             scope="server:write"
-            label="Send digests"
-            title="Send the digests now?"
-            text="Each user is told of their new mail in quarantine, as otherwise once a day."
+            label={t('Send digests')}
+            title={t('Send the digests now?')}
+            text={t('Each user is told of their new mail in quarantine, as otherwise once a day.')}
             run={(values) => change('POST', '/quarantine-digests', values)}
           />
           {releaseAll}

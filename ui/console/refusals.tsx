@@ -1,26 +1,37 @@
 // Refusals: the senders, recipients and messages that were refused, with the reasons.
 import { type Row, withQuery } from '../shared/api';
-import { count, dateTime, quoted, sentence, shortTime } from '../shared/format';
+import { english } from '../shared/english';
+import { count, dateTime, quoted, shortTime } from '../shared/format';
+import { t } from '../shared/language';
 import { type Updates, useData, useList } from '../shared/live';
 import { Empty, facts, Notice, Panel, Search } from '../shared/parts';
 import { parameter } from '../shared/route';
 import type { Columns } from '../shared/table';
 import { ListPage, type Selected, tenantColumn } from './list';
+import { rich } from './rich';
+import { serverSentence } from './server-text';
 
 type Refusal = Row<'refusals'>;
 
 /** Refusals have no events, because anybody can cause them. */
 const UPDATES: Updates = { every: 5000 };
 
-const senderOf = ({ from }: Refusal): Refusal['from'] => (from === '' ? 'a mail system' : from);
+const TITLES = {
+  client: t('Refused client'),
+  sender: t('Refused sender'),
+  recipient: t('Refused recipient'),
+  message: t('Refused message'),
+};
+
+const senderOf = ({ from }: Refusal): Refusal['from'] => (from === '' ? t('a mail system') : from);
 
 const COLUMNS: Columns<Refusal> = [
-  { name: 'Reason', cell: (row) => row.reason },
-  { name: 'To', width: 220, cell: (row) => row.to },
-  { name: 'From', width: 220, cell: senderOf },
-  { name: 'Last', width: 110, isNumber: true, isEssential: true, cell: (row) => shortTime(row.at) },
-  { name: 'Times', width: 72, isNumber: true, cell: (row) => count(row.count) },
-  { name: 'Client', width: 140, cell: (row) => row.client },
+  { name: t('Reason'), isEnglish: true, cell: (row) => row.reason },
+  { name: t('To'), width: 220, cell: (row) => row.to },
+  { name: t('From'), width: 220, cell: senderOf },
+  { name: t('Last time'), width: 110, isNumber: true, isEssential: true, cell: (row) => shortTime(row.at) },
+  { name: t('Count'), width: 88, isNumber: true, cell: (row) => count(row.count) },
+  { name: t('Client'), width: 140, cell: (row) => row.client },
 ];
 
 function Details({ row }: Selected<Refusal>) {
@@ -28,20 +39,20 @@ function Details({ row }: Selected<Refusal>) {
 
   const isTemporary = row.reason.startsWith('4');
   return (
-    <Panel title={`Refused ${row.refused}`}>
-      <Notice level={isTemporary ? 'warning' : 'error'}>{row.reason}</Notice>
+    <Panel title={TITLES[row.refused]}>
+      <Notice level={isTemporary ? 'warning' : 'error'}>{english(row.reason)}</Notice>
       {facts({
-        Result: isTemporary && 'The client may try again',
-        From: senderOf(row),
-        To: row.to,
-        Command: row.command && <code>{row.command}</code>,
-        Client: row.client,
-        'Its name': row.helo,
-        Account: row.login,
-        Times: count(row.count),
-        First: row.count > 1 && dateTime(row.first),
-        Last: dateTime(row.at),
-        Tenant: row.tenant,
+        [t('Result')]: isTemporary && t('The client may try again'),
+        [t('From')]: senderOf(row),
+        [t('To')]: row.to,
+        [t('Command')]: row.command && <code>{row.command}</code>,
+        [t('Client')]: row.client,
+        [t('Name of the client')]: row.helo,
+        [t('Account')]: row.login,
+        [t('Count')]: count(row.count),
+        [t('First time')]: row.count > 1 && dateTime(row.first),
+        [t('Last time')]: dateTime(row.at),
+        [t('Tenant')]: row.tenant,
       })}
     </Panel>
   );
@@ -55,8 +66,11 @@ export function RefusalNotice({ search }: { search: string }) {
 
   return (
     <Notice level="warning">
-      Mail that matches was refused on {dateTime(newest.at)}: <b>{newest.reason}</b>{' '}
-      <a href={withQuery('/refusals', { q: search })}>Show refusals</a>
+      {rich(t('Mail that matches was refused on {time}: {reason}'), {
+        time: dateTime(newest.at),
+        reason: <b>{english(newest.reason)}</b>,
+      })}{' '}
+      <a href={withQuery('/refusals', { q: search })}>{t('Show refusals')}</a>
     </Notice>
   );
 }
@@ -66,19 +80,19 @@ export default function Refusals() {
   const list = useList<'refusals'>(withQuery('/refusals', { search }), UPDATES);
   const notes = useData<'refusals'>('/refusals?limit=1', UPDATES).data?.notes ?? [];
   const empty = (
-    <Empty title="Nothing was refused">
-      <p>Each sender, recipient or message that this server refuses appears here, with the reason.</p>
+    <Empty title={t('Nothing was refused')}>
+      <p>{t('Each sender, recipient or message that this server refuses appears here, with the reason.')}</p>
     </Empty>
   );
 
   return (
     <ListPage
-      title="Refusals"
-      summary="Senders, recipients and messages that this server has refused, newest first. Repeats are counted."
-      tools={<Search label="Address, client or reason" />}
+      title={t('Refusals')}
+      summary={t('Senders, recipients and messages that this server has refused, newest first. Repeats are counted.')}
+      tools={<Search label={t('Address, client or reason')} />}
       line={search ? `refusals ${quoted(search)}` : 'refusals'}
       notice={notes.map((note) => (
-        <Notice level="warning">{sentence(note)}</Notice>
+        <Notice level="warning">{serverSentence(note)}</Notice>
       ))}
       list={list}
       columns={[...COLUMNS, tenantColumn(list)]}

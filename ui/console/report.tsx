@@ -1,20 +1,22 @@
 // The results of work that has more to tell than fits into a toast.
+import type { ComponentChildren } from 'preact';
 import { type Answer, Problem } from '../shared/api';
 import { ask } from '../shared/dialog';
-import { plural, sentence } from '../shared/format';
+import { t } from '../shared/language';
 import { refresh } from '../shared/live';
 import { Item } from '../shared/parts';
+import { serverLines } from './server-text';
 
-export const reportLines = (lines: string[]) =>
+export const reportLines = (lines: ComponentChildren[]) =>
   lines.length > 0 && (
     <ul class="items">
       {lines.map((line) => (
-        <Item title={sentence(line)} />
+        <Item title={line} />
       ))}
     </ul>
   );
 
-export function showReport(title: string, lines: string[]): void {
+export function showReport(title: string, lines: ComponentChildren[]): void {
   ask({ title, body: reportLines(lines) });
   refresh();
 }
@@ -31,6 +33,8 @@ export async function evenIfPartial<T>(work: Promise<T>): Promise<T> {
 
 export async function showCopied(work: Promise<Required<Answer<'mail_import'>>>): Promise<void> {
   const { copied, failed, not_copied: problems, notes } = await evenIfPartial(work);
-  const result = `${plural(copied, 'message')} copied`;
-  showReport(failed ? `${result}, ${failed} failed` : result, [...problems, ...notes]);
+  const title = failed
+    ? t('{copied, plural, one {# message} other {# messages}} copied, {failed, number} failed', { copied, failed })
+    : t('{copied, plural, one {# message} other {# messages}} copied', { copied });
+  showReport(title, serverLines([...problems, ...notes]));
 }

@@ -3,16 +3,22 @@ import { useState } from 'preact/hooks';
 import { Action, type ActionProps, change, REASON } from '../shared/action';
 import { type Answer, path, type Row } from '../shared/api';
 import { ask } from '../shared/dialog';
+import { english } from '../shared/english';
 import type { Field } from '../shared/form';
-import { capital, dateTime, day, period, phrase, plural, sentence } from '../shared/format';
+import { capital, dateTime, day } from '../shared/format';
+import { t } from '../shared/language';
 import { useData, useList } from '../shared/live';
 import { badge, facts, Item, items, loaded, Section } from '../shared/parts';
 import { can, user } from '../shared/session';
 import { ArchiveSearch } from './archive';
 import { authorOf } from './changes';
+import { period } from './durations';
 import { exportAccount } from './mail-access';
 import { Page, paragraphs } from './page';
+import { rich } from './rich';
 import { isOperator } from './roles';
+import { serverLines, serverPhrase, serverSentence } from './server-text';
+import { stateName } from './words';
 
 interface OfTenant {
   /** The path of the tenant, which is empty for its own administrators. */
@@ -26,8 +32,8 @@ interface WithPolicy extends OfTenant {
 const SEARCHED_ENTRIES = 200;
 const SHOWN_EXPORTS = 10;
 
-const ACCOUNT: Field = { name: 'account', label: 'Account', attributes: { inputmode: 'email' } };
-const KEEP: Field = { name: 'keep', label: 'Keep for', hint: 'Such as 365d for 365 days.' };
+const ACCOUNT: Field = { name: 'account', label: t('Account'), attributes: { inputmode: 'email' } };
+const KEEP: Field = { name: 'keep', label: t('Keep for'), hint: t('Such as 365d for 365 days.') };
 
 const Edit = (props: ActionProps) => <Action scope="archive:write" {...props} />;
 
@@ -38,20 +44,24 @@ function Exports({ at }: OfTenant) {
   const start = (
     <Action
       scope="accounts:write"
-      label="Export account"
-      title="Export all data of an account"
+      label={t('Export account')}
+      title={t('Export all data of an account')}
       fields={[ACCOUNT, REASON]}
       run={(values) => exportAccount(values, at)}
-      text="A ZIP file with its mail, calendars, contacts, files, settings and log-ins. Its owner can see that you did this."
+      text={t(
+        'A ZIP file with its mail, calendars, contacts, files, settings and logins. Its owner can see that you did this.',
+      )}
     />
   );
   return (
-    <Section title="Exports" action={start}>
+    <Section title={t('Exports')} action={start}>
       {items(
         { data: exports, error },
-        `No export or search is among the last ${SEARCHED_ENTRIES} entries of the audit log.`,
+        t('No export or search is among the last {count, number} entries of the audit log.', {
+          count: SEARCHED_ENTRIES,
+        }),
         (row) => (
-          <Item title={phrase(row.what)} detail={`${authorOf(row)}, ${dateTime(row.at)}`} />
+          <Item title={serverPhrase(row.what)} detail={`${authorOf(row)}, ${dateTime(row.at)}`} />
         ),
       )}
     </Section>
@@ -62,19 +72,30 @@ function showReceipt({ address, state, requested, finished, gone, stays }: Row<'
   const body = (
     <>
       <div tabindex={-1} autofocus>
-        {facts({ State: capital(state), Requested: dateTime(requested), Finished: dateTime(finished) })}
+        {facts({
+          [t('State')]: stateName(state),
+          [t('Requested')]: dateTime(requested),
+          [t('Finished')]: dateTime(finished),
+        })}
       </div>
-      {gone.length > 0 && <Section title="Gone">{paragraphs(gone.map(sentence))}</Section>}
-      <Section title="Stays">
+      {gone.length > 0 && <Section title={t('Erased data')}>{paragraphs(serverLines(gone))}</Section>}
+      <Section title={t('Data that stays')}>
         <ul class="items">
           {stays.map(({ what, why, until }) => (
-            <Item title={capital(what)} detail={sentence(until ? `until ${day(until)}: ${why}` : why)} />
+            <Item
+              title={english(capital(what))}
+              detail={
+                until
+                  ? rich(t('Until {day}: {reason}'), { day: day(until), reason: english(why) })
+                  : serverSentence(why)
+              }
+            />
           ))}
         </ul>
       </Section>
     </>
   );
-  ask({ title: `Erasure of ${address}`, body });
+  ask({ title: t('Erasure of {address}', { address }), body });
 }
 
 function Erasures({ at }: OfTenant) {
@@ -84,19 +105,27 @@ function Erasures({ at }: OfTenant) {
     <Action
       scope="accounts:write"
       kind="danger"
-      label="Erase account"
-      title="Erase an account"
+      label={t('Erase account')}
+      title={t('Erase an account')}
       fields={[ACCOUNT, REASON]}
-      text="All its data is deleted. This cannot be undone. Under a legal hold it is suspended, and erased when the hold is released."
+      text={t(
+        'All its data is deleted. This cannot be undone. Under a legal hold it is suspended, and erased when the hold is released.',
+      )}
       run={({ account, reason }) => change('POST', at + path`/accounts/${account}/erase`, { reason })}
     />
   );
   return (
-    <Section title="Erasures" action={erase}>
-      {items(erasures, 'No account has been erased.', (row) => (
-        <Item title={row.address} detail={`${plural(row.messages, 'message')}, requested ${day(row.requested)}`}>
-          {row.state !== 'erased' && badge(capital(row.state), 'warning')}
-          <button onClick={() => showReceipt(row)}>Receipt</button>
+    <Section title={t('Erasures')} action={erase}>
+      {items(erasures, t('No account has been erased.'), (row) => (
+        <Item
+          title={row.address}
+          detail={t('{count, plural, one {# message} other {# messages}}, requested {day}', {
+            count: row.messages,
+            day: day(row.requested),
+          })}
+        >
+          {row.state !== 'erased' && badge(stateName(row.state), 'warning')}
+          <button onClick={() => showReceipt(row)}>{t('Receipt')}</button>
         </Item>
       ))}
     </Section>
@@ -108,67 +137,75 @@ function Folders({ at, policy }: WithPolicy) {
 
   const set = (
     <Edit
-      label="Set retention"
-      title="Set the retention of a folder"
-      text="Messages that have been in it or its subfolders for longer are deleted from all accounts. This cannot be undone."
+      label={t('Set retention')}
+      title={t('Set the retention of a folder')}
+      text={t(
+        'Messages that have been in it or its subfolders for longer are deleted from all accounts. This cannot be undone.',
+      )}
       fields={[
-        { name: 'folder', label: 'Folder', hint: 'Its name, or * for all others, also the INBOX.' },
-        { ...KEEP, hint: 'Such as 30d for 30 days; 0s is for ever.' },
+        { name: 'folder', label: t('Folder'), hint: t('Its name, or * for all others, also the inbox.') },
+        { ...KEEP, hint: t('Such as 30d for 30 days; 0s is for ever.') },
       ]}
       run={({ folder, keep }) => change('PUT', addressOf(folder), { keep })}
     />
   );
   return (
-    <Section title="Retention" action={set}>
-      {items({ data: policy.folders }, 'Only the server’s settings for Junk and Trash apply.', ({ folder, keep }) => (
-        <Item
-          key={folder}
-          title={folder === '*' ? 'All other folders' : folder}
-          detail={keep === '0s' ? 'For ever' : period(keep)}
-        >
-          <Edit
-            kind="danger"
-            label="Remove"
-            title={`Remove the retention of ${folder}?`}
-            text="If a shorter one applies then, older messages are deleted."
-            run={(values) => change('DELETE', addressOf(folder), values)}
-          />
-        </Item>
-      ))}
+    <Section title={t('Retention')} action={set}>
+      {items(
+        { data: policy.folders },
+        t('Only the server’s settings for Junk and Trash apply.'),
+        ({ folder, keep }) => (
+          <Item
+            key={folder}
+            title={folder === '*' ? t('All other folders') : folder}
+            detail={keep === '0s' ? t('For ever') : period(keep)}
+          >
+            <Edit
+              kind="danger"
+              label={t('Remove')}
+              title={t('Remove the retention of {name}?', { name: folder })}
+              text={t('If a shorter one applies then, older messages are deleted.')}
+              run={(values) => change('DELETE', addressOf(folder), values)}
+            />
+          </Item>
+        ),
+      )}
     </Section>
   );
 }
 
+function archivingOf({ archiving, archive }: WithPolicy['policy']): string {
+  if (!archive) return archiving ? t('On') : t('Off');
+  return archiving
+    ? t('On; mail stays for {period}', { period: period(archive) })
+    : t('Off; mail stays for {period}', { period: period(archive) });
+}
+
 const Archives = ({ at, policy }: WithPolicy) => (
-  <Section title="Archive">
+  <Section title={t('Archive|of a tenant')}>
     <ul class="items">
-      <Item
-        title="Internal archive"
-        detail={
-          (policy.archiving ? 'On' : 'Off') + (policy.archive ? `; mail stays for ${period(policy.archive)}` : '')
-        }
-      >
+      <Item title={t('Internal archive')} detail={archivingOf(policy)}>
         <Edit
-          label="Keep mail"
-          title="Keep all mail in the archive"
-          text="The time applies to what is in the archive already, too."
+          label={t('Keep mail')}
+          title={t('Keep all mail in the archive')}
+          text={t('The time applies to what is in the archive already, too.')}
           fields={[{ ...KEEP, value: policy.archive }]}
           run={(values) => change('PUT', `${at}/retention/archive`, values)}
         />
-        {policy.archiving && <Edit label="Stop" run={() => change('DELETE', `${at}/retention/archive`)} />}
+        {policy.archiving && <Edit label={t('Stop')} run={() => change('DELETE', `${at}/retention/archive`)} />}
       </Item>
-      <Item title="External archive" detail={policy.copy_to ?? 'Off'}>
+      <Item title={t('External archive')} detail={policy.copy_to ?? t('Off')}>
         <Edit
-          label="Send copies"
-          title="Send copies of all mail"
+          label={t('Send copies')}
+          title={t('Send copies of all mail')}
           run={(values) => change('PUT', `${at}/retention/copies`, values)}
           fields={[
             {
               name: 'to',
-              label: 'Address',
+              label: t('Address'),
               value: policy.copy_to,
               isOptional: true,
-              hint: 'Without one, no copies are sent.',
+              hint: t('Without one, no copies are sent.'),
             },
           ]}
         />
@@ -182,25 +219,32 @@ function Holds({ at }: OfTenant) {
 
   const add = (
     <Edit
-      label="Add hold"
-      title="Add a legal hold"
-      text="Nothing expires or is erased until it is released."
+      label={t('Add hold')}
+      title={t('Add a legal hold')}
+      text={t('Nothing expires or is erased until it is released.')}
       run={(values) => change('POST', `${at}/holds`, values)}
       fields={[
-        { name: 'name', label: 'Case' },
-        { ...ACCOUNT, isOptional: true, hint: 'Without one, the whole tenant.' },
+        { name: 'name', label: t('Case') },
+        { ...ACCOUNT, isOptional: true, hint: t('Without one, the whole tenant.') },
       ]}
     />
   );
   return (
-    <Section title="Legal holds" action={add}>
-      {items(holds, 'Nothing is held.', ({ name, account, since }) => (
-        <Item title={name} detail={`${account ?? 'The whole tenant'}, since ${day(since)}`}>
+    <Section title={t('Legal holds')} action={add}>
+      {items(holds, t('Nothing is held.'), ({ name, account, since }) => (
+        <Item
+          title={name}
+          detail={
+            account
+              ? t('{account}, since {day}', { account, day: day(since) })
+              : t('The whole tenant, since {day}', { day: day(since) })
+          }
+        >
           <Edit
             kind="danger"
-            label="Release"
-            title={`Release all holds of ${name}?`}
-            text="What has expired meanwhile is deleted, and waiting erasures continue."
+            label={t('Release|a legal hold')}
+            title={t('Release all holds of {name}?', { name })}
+            text={t('What has expired meanwhile is deleted, and waiting erasures continue.')}
             run={(values) => change('DELETE', at + path`/holds/${name}`, values)}
           />
         </Item>
@@ -214,7 +258,7 @@ function TenantChoice({ tenant, choose }: { tenant: string; choose: (tenant: str
   if (tenants.length < 2) return null;
 
   return (
-    <select aria-label="Tenant" value={tenant} onChange={(event) => choose(event.currentTarget.value)}>
+    <select aria-label={t('Tenant')} value={tenant} onChange={(event) => choose(event.currentTarget.value)}>
       {tenants.map((row) => (
         <option value={row.tenant}>{row.tenant}</option>
       ))}
@@ -229,9 +273,11 @@ export default function Retention() {
 
   return (
     <Page
-      title="Personal data"
+      title={t('Personal data')}
       line="retention show"
-      summary={`Exports, erasures, retention and archives of the tenant ${isOperator() ? tenant : user.tenant}.`}
+      summary={t('Exports, erasures, retention and archives of the tenant {tenant}.', {
+        tenant: isOperator() ? tenant : (user.tenant ?? ''),
+      })}
       tools={isOperator() && <TenantChoice tenant={tenant} choose={choose} />}
     >
       <div class="content">

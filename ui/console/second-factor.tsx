@@ -2,20 +2,22 @@
 import { Action, change, REASON } from '../shared/action';
 import { type Answer, type Row, withQuery } from '../shared/api';
 import type { Field, Texts } from '../shared/form';
-import { dateTime, period, plural } from '../shared/format';
+import { dateTime } from '../shared/format';
+import { t } from '../shared/language';
 import { useData, useList } from '../shared/live';
 import { badge, facts, Item, items, loaded, Section } from '../shared/parts';
+import { period } from './durations';
 import { pathOf } from './person/account';
 
 const EXEMPTION: Field[] = [
-  { name: 'for', label: 'For how long', isOptional: true, hint: 'Such as 3d. Empty for no end.' },
+  { name: 'for', label: t('For how long'), isOptional: true, hint: t('Such as 3d. Empty for no end.') },
   REASON,
 ];
 
 function stateOf({ state, deadline }: Row<'second_factor_list'>): string {
-  if (state === 'exempt') return deadline ? `Exempt until ${dateTime(deadline)}` : 'Exempt';
-  if (state === 'overdue') return `Overdue since ${dateTime(deadline)}`;
-  return deadline ? `Due on ${dateTime(deadline)}` : 'No second factor';
+  if (state === 'exempt') return deadline ? t('Exempt until {time}', { time: dateTime(deadline) }) : t('Exempt');
+  if (state === 'overdue') return t('Overdue since {time}', { time: dateTime(deadline) });
+  return deadline ? t('Due on {time}', { time: dateTime(deadline) }) : t('No second factor');
 }
 
 function Person({ row }: { row: Row<'second_factor_list'> }) {
@@ -28,16 +30,20 @@ function Person({ row }: { row: Row<'second_factor_list'> }) {
       detail={[name, stateOf(row)].filter(Boolean).join(' · ')}
     >
       {state === 'exempt' ? (
-        <Action scope="accounts:write" kind="bare" label="End exemption" run={() => change('DELETE', at)} />
+        <Action scope="accounts:write" kind="bare" label={t('End exemption')} run={() => change('DELETE', at)} />
       ) : (
         <Action
           scope="accounts:write"
           kind="bare"
-          label="Exempt"
-          title={`Exempt ${address}?`}
-          text="The password alone will log in. For a printer or a script, an app password is safer and needs no exemption."
+          label={t('Exempt|verb')}
+          title={t('Exempt {address}?', { address })}
+          text={t(
+            'The password alone will log in. For a printer or a script, an app password is safer and needs no exemption.',
+          )}
           fields={EXEMPTION}
-          run={(values) => change('PUT', at, values, { done: `${address} is exempt from the second factor` })}
+          run={(values) =>
+            change('PUT', at, values, { done: t('{address} is exempt from the second factor.', { address }) })
+          }
         />
       )}
     </Item>
@@ -47,48 +53,60 @@ function Person({ row }: { row: Row<'second_factor_list'> }) {
 function Requirement({ tenant, rule }: { tenant: string; rule: Answer<'second_factor_show'> }) {
   const grace: Field = {
     name: 'grace',
-    label: 'Period of grace',
+    label: t('Grace period'),
     value: rule.grace ?? '14d',
-    hint: 'Such as 14d, or 0s for none. It counts from when the rule was made, or from when a later account is added.',
+    hint: t(
+      'Such as 14d, or 0s for none. It counts from when the rule was made, or from when a later account is added.',
+    ),
   };
   const save = (values: Texts): Promise<unknown> =>
-    change('PUT', '/second-factor', { ...values, tenant }, { done: 'A second factor is now required' });
+    change('PUT', '/second-factor', { ...values, tenant }, { done: t('A second factor is now required.') });
 
   return (
     <>
       {facts({
-        Required: rule.required ? `From ${dateTime(rule.deadline)}` : 'No',
-        Grace: rule.grace && period(rule.grace),
-        'Without one': plural(rule.lacking, 'account'),
-        Overdue: rule.overdue > 0 && badge(plural(rule.overdue, 'account'), 'warning'),
-        Exempt: rule.exempt > 0 && plural(rule.exempt, 'account'),
+        [t('Required')]: rule.required ? t('From {time}', { time: dateTime(rule.deadline) }) : t('No'),
+        [t('Grace period')]: rule.grace && period(rule.grace),
+        [t('No second factor')]: t('{count, plural, one {# account} other {# accounts}}', { count: rule.lacking }),
+        [t('Overdue')]:
+          rule.overdue > 0 &&
+          badge(t('{count, plural, one {# account} other {# accounts}}', { count: rule.overdue }), 'warning'),
+        [t('Exempt')]:
+          rule.exempt > 0 && t('{count, plural, one {# account} other {# accounts}}', { count: rule.exempt }),
       })}
       <div class="buttons">
         <Action
           scope="accounts:write"
-          label={rule.required ? 'Change the grace' : 'Require a second factor'}
-          title="Require a second factor"
-          text="After the grace, a password alone only opens the page that sets up a second factor, and mail programs need app passwords. This holds for administrators, too."
+          label={rule.required ? t('Change grace period') : t('Require a second factor')}
+          title={t('Require a second factor')}
+          text={t(
+            'After the grace period, a password alone only opens the page that sets up a second factor, and mail programs need app passwords. This holds for administrators, too.',
+          )}
           fields={[grace, REASON]}
           run={save}
         />
         {rule.required && rule.lacking > 0 && (
           <Action
             scope="accounts:write"
-            label="Send a reminder"
-            title="Remind everybody who lacks a second factor?"
-            text="Each person gets a message with their deadline and the steps."
+            label={t('Send a reminder')}
+            title={t('Remind everybody who lacks a second factor?')}
+            text={t('Each person gets a message with their deadline and the steps.')}
             run={(values) =>
-              change('POST', '/second-factor/reminders', { ...values, tenant }, { done: 'The reminders are queued' })
+              change(
+                'POST',
+                '/second-factor/reminders',
+                { ...values, tenant },
+                { done: t('The reminders are queued.') },
+              )
             }
           />
         )}
         {rule.required && (
           <Action
             scope="accounts:write"
-            label="Stop requiring"
-            title="Stop requiring a second factor?"
-            text="People keep their second factors, and can turn them off."
+            label={t('Stop requiring')}
+            title={t('Stop requiring a second factor?')}
+            text={t('People keep their second factors, and can turn them off.')}
             run={(values) => change('DELETE', withQuery('/second-factor', { tenant }), values)}
           />
         )}
@@ -102,13 +120,13 @@ export function SecondFactorRule({ tenant }: { tenant: string }) {
   const people = useList<'second_factor_list'>(withQuery('/second-factor/accounts', { tenant }));
 
   return (
-    <Section title="Second factor">
+    <Section title={t('Second factor')}>
       {loaded(rule, (data) => (
         <Requirement tenant={tenant} rule={data} />
       ))}
       <details class="entry">
-        <summary>Who lacks one</summary>
-        {items(people, 'Nobody: every account with a password has a second factor.', (row) => (
+        <summary>{t('Who has no second factor')}</summary>
+        {items(people, t('Nobody: every account with a password has a second factor.'), (row) => (
           <Person key={row.address} row={row} />
         ))}
       </details>

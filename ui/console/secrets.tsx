@@ -1,26 +1,29 @@
 // Secrets of the configuration: whether they can be read. The server never sends their values.
 import type { Row } from '../shared/api';
-import { capital, dateTime, plural, sentence } from '../shared/format';
+import { dateTime } from '../shared/format';
+import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { badge, Empty, facts, Notice, Panel } from '../shared/parts';
 import type { Columns } from '../shared/table';
-import { amount, ListPage, type Selected } from './list';
+import { amount, ListPage, type Selected, withAttention } from './list';
+import { serverSentence } from './server-text';
+import { stateName } from './words';
 
 type Secret = Row<'secret_list'>;
 
 const LEVELS: Partial<Record<string, string>> = { stale: 'warning', missing: 'error' };
 const EFFECTS: Partial<Record<string, string>> = {
-  stale: 'The last value stays in use.',
-  missing: 'What needs this secret waits.',
+  stale: t('The last value stays in use.'),
+  missing: t('What needs this secret waits.'),
 };
 
-const stateOf = ({ state }: Secret) => badge(state === 'ok' ? 'OK' : capital(state), LEVELS[state]);
+const stateOf = ({ state }: Secret) => badge(stateName(state), LEVELS[state]);
 
 const COLUMNS: Columns<Secret> = [
-  { name: 'Setting', cell: (row) => row.setting },
-  { name: 'State', width: 120, isEssential: true, cell: stateOf },
-  { name: 'Reference', cell: (row) => row.reference },
-  { name: 'Last read', width: 190, cell: (row) => dateTime(row.read) },
+  { name: t('Setting'), cell: (row) => row.setting },
+  { name: t('State'), width: 120, isEssential: true, cell: stateOf },
+  { name: t('Reference'), cell: (row) => row.reference },
+  { name: t('Last read'), width: 190, cell: (row) => dateTime(row.read) },
 ];
 
 function Details({ id, row }: Selected<Secret>) {
@@ -30,14 +33,14 @@ function Details({ id, row }: Selected<Secret>) {
     <Panel title={id}>
       {row.error && (
         <Notice level={LEVELS[row.state]}>
-          {sentence(row.error)} {EFFECTS[row.state]} The server tries again within a minute.
+          {serverSentence(row.error)} {EFFECTS[row.state]} {t('The server tries again within a minute.')}
         </Notice>
       )}
       {facts({
-        State: stateOf(row),
-        Reference: row.reference,
-        'Last read': dateTime(row.read),
-        'Same value since': dateTime(row.changed),
+        [t('State')]: stateOf(row),
+        [t('Reference')]: row.reference,
+        [t('Last read')]: dateTime(row.read),
+        [t('Same value since')]: dateTime(row.changed),
       })}
     </Panel>
   );
@@ -47,17 +50,26 @@ export default function Secrets() {
   const list = useList<'secret_list'>('/secrets', { every: 10_000 });
 
   const problems = list.data?.filter(({ state }) => LEVELS[state]).length;
-  const attention = problems ? ` ${plural(problems, 'needs', 'need')} attention.` : '';
+
   const empty = (
-    <Empty title="No secrets">
-      <p>Settings that refer to a secret, such as the password of a smart host, appear here.</p>
+    <Empty title={t('No secrets')}>
+      <p>{t('Settings that refer to a secret, such as the password of a smart host, appear here.')}</p>
     </Empty>
   );
 
   return (
     <ListPage
-      title="Secrets"
-      summary={list.data && `${amount(list, 'secret')}.${attention}`}
+      title={t('Secrets')}
+      summary={
+        list.data &&
+        withAttention(
+          t(
+            '{more, select, 1 {More than {count, number} secrets.} other {{count, plural, =0 {No secrets.} one {# secret.} other {# secrets.}}}}',
+            amount(list),
+          ),
+          problems,
+        )
+      }
       line="secret list"
       list={list}
       columns={COLUMNS}

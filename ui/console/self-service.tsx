@@ -1,36 +1,43 @@
 // Whether the users of a tenant can have masked addresses and connected accounts, and send through other providers.
 import { Action, change } from '../shared/action';
 import { type Row, withQuery } from '../shared/api';
+import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { badge, Item, items, Section } from '../shared/parts';
 
 type Feature = Row<'self_service_show'>;
 
-const WORDS: Record<string, { name: string; ifOn: string; ifOff: string }> = {
+const WORDS: Record<string, { name: string; ifOn: string; ifOff: string; askOn: string; askOff: string }> = {
   masks: {
-    name: 'Masked addresses',
-    ifOn: 'People can make addresses that hide their own, and send from them.',
-    ifOff: 'Nobody can make one or send from one. Those that exist still receive mail.',
+    name: t('Masked addresses'),
+    ifOn: t('People can make addresses that hide their own, and send from them.'),
+    ifOff: t('Nobody can make one or send from one. Those that exist still receive mail.'),
+    askOn: t('Turn on masked addresses?'),
+    askOff: t('Turn off masked addresses?'),
   },
   connected_accounts: {
-    name: 'Connected accounts',
-    ifOn: 'People can have their mail fetched from other providers.',
-    ifOff: 'Nobody can connect an account. Those that exist are kept, but neither fetch nor send.',
+    name: t('Connected accounts'),
+    ifOn: t('People can have their mail fetched from other providers.'),
+    ifOff: t('Nobody can connect an account. Those that exist are kept, but neither fetch nor send.'),
+    askOn: t('Turn on connected accounts?'),
+    askOff: t('Turn off connected accounts?'),
   },
   provider_sending: {
-    name: 'Sending through other providers',
-    ifOn: 'Mail from the address of a connected account leaves through its provider.',
-    ifOff: 'Nobody can send from the address of a connected account. Queued mail waits until it expires.',
+    name: t('Sending through other providers'),
+    ifOn: t('Mail from the address of a connected account leaves through its provider.'),
+    ifOff: t('Nobody can send from the address of a connected account. Queued mail waits until it expires.'),
+    askOn: t('Turn on sending through other providers?'),
+    askOff: t('Turn off sending through other providers?'),
   },
 };
 
 function causeOf({ tier, tenant }: Feature): string {
-  if (tier === 'off') return 'The tier does not allow this.';
-  return tenant === 'on' ? 'This needs connected accounts.' : '';
+  if (tier === 'off') return t('The tier does not allow this.');
+  return tenant === 'on' ? t('This needs connected accounts.') : '';
 }
 
 function FeatureItem({ feature, tenant }: { feature: Feature; tenant: string }) {
-  const { name, ifOn, ifOff } = WORDS[feature.feature];
+  const { name, ifOn, ifOff, askOn, askOff } = WORDS[feature.feature];
   const isOn = feature.state === 'on';
   const wanted = isOn ? 'off' : 'on';
   const canSwitch = feature.tier === 'on' && feature.tenant === feature.state;
@@ -39,7 +46,7 @@ function FeatureItem({ feature, tenant }: { feature: Feature; tenant: string }) 
     <Item
       title={
         <>
-          {name} {!isOn && badge('Off', 'warning')}
+          {name} {!isOn && badge(t('Off'), 'warning')}
         </>
       }
       detail={isOn ? ifOn : `${causeOf(feature)} ${ifOff}`}
@@ -48,8 +55,8 @@ function FeatureItem({ feature, tenant }: { feature: Feature; tenant: string }) 
         <Action
           scope="accounts:write"
           kind="bare"
-          label={`Turn ${wanted}`}
-          title={`Turn ${wanted} ${name.toLowerCase()}?`}
+          label={isOn ? t('Turn off') : t('Turn on')}
+          title={isOn ? askOff : askOn}
           text={isOn ? ifOff : ifOn}
           run={(values) => change('PATCH', '/self-service', { ...values, [feature.feature]: wanted, tenant })}
         />
@@ -61,7 +68,7 @@ function FeatureItem({ feature, tenant }: { feature: Feature; tenant: string }) 
 export function SelfService({ tenant }: { tenant: string }) {
   const features = useList<'self_service_show'>(withQuery('/self-service', { tenant }));
   return (
-    <Section title="What people can set up">
+    <Section title={t('What people can set up')}>
       {items(features, '', (feature) => (
         <FeatureItem key={feature.feature} feature={feature} tenant={tenant} />
       ))}

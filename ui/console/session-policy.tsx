@@ -2,14 +2,16 @@
 import { Action, change, REASON } from '../shared/action';
 import { type Answer, withQuery } from '../shared/api';
 import type { Field, Texts } from '../shared/form';
-import { plural } from '../shared/format';
+import { t } from '../shared/language';
 import { useData } from '../shared/live';
 import { Item, loaded, Section } from '../shared/parts';
 
 const MAX_DAYS = 90;
 
 const effectOf = (days: number): string =>
-  days ? `A device can stay logged in for ${plural(days, 'day')} without use` : 'No device can stay logged in';
+  days
+    ? t('A device can stay logged in for {days, plural, one {# day} other {# days}} without use.', { days })
+    : t('No device can stay logged in.');
 
 export function SessionPolicy({ tenant }: { tenant: string }) {
   const policy = useData<'session_policy_show'>(withQuery('/session-policy', { tenant }));
@@ -22,24 +24,24 @@ export function SessionPolicy({ tenant }: { tenant: string }) {
   function show({ remember_days: days }: Answer<'session_policy_show'>) {
     const field: Field = {
       name: 'remember_days',
-      label: 'Days without use',
+      label: t('Days without use'),
       type: 'number',
       value: String(days),
-      hint: `At most ${MAX_DAYS}. With 0, no device stays logged in.`,
+      hint: t('At most {days, number}. With 0, no device stays logged in.', { days: MAX_DAYS }),
       attributes: { min: 0, max: MAX_DAYS },
     };
     return (
       <ul class="items">
         <Item
-          title={`${effectOf(days)}.`}
-          detail="Without “Stay logged in”, a session ends with the browser, or after 12 hours without use."
+          title={effectOf(days)}
+          detail={t('Without “Stay logged in”, a session ends with the browser, or after 12 hours without use.')}
         >
           <Action
             scope="accounts:write"
             kind="bare"
-            label="Change the time"
-            title="How long devices stay logged in"
-            text="This applies to those who choose “Stay logged in on this device” when they log in."
+            label={t('Change the time')}
+            title={t('How long devices stay logged in')}
+            text={t('This applies to those who choose “Stay logged in on this device” when they log in.')}
             fields={[field, REASON]}
             run={save}
           />
@@ -48,5 +50,5 @@ export function SessionPolicy({ tenant }: { tenant: string }) {
     );
   }
 
-  return <Section title="Staying logged in">{loaded(policy, show)}</Section>;
+  return <Section title={t('Staying logged in')}>{loaded(policy, show)}</Section>;
 }

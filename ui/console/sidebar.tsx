@@ -5,6 +5,7 @@ import { API } from '../shared/api';
 import { Brand } from '../shared/brand';
 import { userName } from '../shared/format';
 import { Icon } from '../shared/icons';
+import { t } from '../shared/language';
 import { useData } from '../shared/live';
 import { can, logOut, user } from '../shared/session';
 import type { PageEntry } from './pages';
@@ -50,13 +51,13 @@ const UserBox = () => (
       {userName(user.name)}
     </p>
     <p class="muted">{ROLES[user.role]}</p>
-    <p class="muted truncate">{user.tenant ? `Tenant ${user.tenant}` : user.hostname}</p>
+    <p class="muted truncate">{user.tenant ? t('Tenant {tenant}', { tenant: user.tenant }) : user.hostname}</p>
     {user.address && (
       <p>
-        <a href="/mail">Your mail and calendar</a>
+        <a href="/mail">{t('Your mail and calendar')}</a>
       </p>
     )}
-    <Action label="Log out" run={() => logOut('/')} />
+    <Action label={t('Log out')} run={() => logOut('/')} />
   </div>
 );
 
@@ -87,14 +88,13 @@ export function Sidebar({ pages, current, openPalette }: SidebarProps) {
   );
 
   return (
-    <nav class="sidebar" aria-label="Pages">
+    <nav class="sidebar" aria-label={t('Pages')}>
       <a class="skip button" href="#content">
-        Skip to the page
+        {t('Skip to the page')}
       </a>
       <Brand />
       <button class="bare menu" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-        <Icon name={isOpen ? 'close' : 'menu'} />
-        Menu
+        <Icon name={isOpen ? 'close' : 'menu'} /> {t('Menu')}{' '}
       </button>
       <div class="links" onClick={() => setOpen(false)}>
         {groups.map(([group, members]) => (
@@ -105,19 +105,18 @@ export function Sidebar({ pages, current, openPalette }: SidebarProps) {
         ))}
         {showsAll && (
           <a class="nav-item" href={`${API}/docs`}>
-            <Icon name="code" />
-            API
+            <Icon name="code" /> {t('API')}{' '}
           </a>
         )}
         {canFold && (
           <button class="nav-item" onClick={onToggle}>
             <Icon name="more" />
-            {showsAll ? 'Fewer pages' : 'More pages'}
+            {showsAll ? t('Fewer pages') : t('More pages')}
           </button>
         )}
         <button class="nav-item commands" onClick={openPalette}>
-          <Icon name="open" />
-          Commands<kbd>Ctrl K</kbd>
+          <Icon name="open" /> {t('Commands')}
+          <kbd>{t('Ctrl K')}</kbd>
         </button>
         <UserBox />
       </div>

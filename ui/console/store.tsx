@@ -2,30 +2,49 @@
 import { Action, change } from '../shared/action';
 import { type Answer, withQuery } from '../shared/api';
 import { ask } from '../shared/dialog';
+import { english } from '../shared/english';
 import type { Field, Texts } from '../shared/form';
-import { capital, count, dateTime, duration, plural, sentence, size } from '../shared/format';
+import { capital, dateTime, size } from '../shared/format';
+import { t } from '../shared/language';
 import { type Updates, useData } from '../shared/live';
 import { facts, Item, loaded, Notice, Section } from '../shared/parts';
 import { redraw } from '../shared/redraw';
 import { attempt } from '../shared/toast';
 import { Cluster } from './cluster';
+import { duration } from './durations';
 import { Page } from './page';
 import { DIRECTORY_KEY, Restore } from './restore';
+import { rich } from './rich';
+import { serverSentence } from './server-text';
 import { Shards } from './shards';
+import { stateName } from './words';
 
 type Job = NonNullable<Answer<'maintenance'>['now']>;
 
 const UPDATES: Updates = { every: 10_000 };
 const CONTENTS: Partial<Record<string, string>> = {
-  meta: 'Server data',
-  directory: 'Domains and accounts',
-  spool: 'Queue',
-  mailbox: 'Mailboxes',
-  blob: 'Message texts',
-  trail: 'Trails',
-  once: 'Results of recent commands',
-  summary: 'Message summaries',
-  journals: 'Journal of recent writes',
+  meta: t('Server data'),
+  directory: t('Domains and accounts'),
+  spool: t('Queue'),
+  mailbox: t('Mailboxes'),
+  blob: t('Message texts'),
+  trail: t('Trails'),
+  once: t('Results of recent commands'),
+  summary: t('Message summaries'),
+  journals: t('Journal of recent writes'),
+};
+
+const JOBS: Partial<Record<string, string>> = {
+  check: t('Check of the store'),
+  backup: t('Backup'),
+  'space reclamation': t('Reclaiming space'),
+};
+
+const STAGES: Partial<Record<string, string>> = {
+  ...CONTENTS,
+  records: t('Records'),
+  messages: t('Messages'),
+  segments: t('Files'),
 };
 
 async function runJob(address: string, values?: object): Promise<void> {
@@ -33,12 +52,12 @@ async function runJob(address: string, values?: object): Promise<void> {
   if (!findings.length) return;
 
   ask({
-    title: 'Findings',
-    text: sentence(result),
+    title: t('Findings'),
+    text: serverSentence(result),
     body: (
       <ul class="items">
         {findings.map((finding) => (
-          <li>{finding}</li>
+          <li>{english(finding)}</li>
         ))}
       </ul>
     ),
@@ -58,16 +77,23 @@ function startBackup({ directory, keep }: Texts): Promise<void> {
 const backupList = ({ items, damaged }: Answer<'backup_list'>) => (
   <>
     {damaged.map((file) => (
-      <Notice level="error">Cannot be read: {file}</Notice>
+      <Notice level="error">{t('Cannot be read: {file}', { file })}</Notice>
     ))}
     {items.length ? (
       <ul class="items">
         {items.map((it) => (
-          <Item title={dateTime(it.at)} detail={`${it.name} · ${size(it.size)} · ${plural(it.records, 'record')}`} />
+          <Item
+            title={dateTime(it.at)}
+            detail={[
+              it.name,
+              size(it.size),
+              t('{count, plural, one {# record} other {# records}}', { count: it.records }),
+            ].join(' · ')}
+          />
         ))}
       </ul>
     ) : (
-      <p class="warning">There are none.</p>
+      <p class="warning">{t('There are none.')}</p>
     )}
   </>
 );
@@ -79,28 +105,28 @@ function Backups() {
   const fields: Field[] = [
     {
       name: 'directory',
-      label: 'Directory on the server',
+      label: t('Directory on the server'),
       value: directory,
       attributes: { placeholder: '/var/backups/angarium' },
     },
     {
       name: 'keep',
-      label: 'Backups to keep',
+      label: t('Backups to keep'),
       type: 'number',
       isOptional: true,
-      hint: 'Older ones are deleted.',
+      hint: t('Older ones are deleted.'),
       attributes: { min: 1 },
     },
   ];
   return (
     <Section
-      title="Backups"
+      title={t('Backups')}
       action={
         <Action
           scope="server:write"
           kind="primary"
-          label="Back up"
-          title="Back up the store"
+          label={t('Back up')}
+          title={t('Back up the store')}
           fields={fields}
           run={startBackup}
         />
@@ -108,13 +134,13 @@ function Backups() {
     >
       {directory ? (
         <>
-          <p class="secondary">
-            In <code>{directory}</code>
-          </p>
+          <p class="secondary">{rich(t('In {directory}'), { directory: <code>{directory}</code> })}</p>
           {loaded(backups, backupList)}
         </>
       ) : (
-        <p class="secondary">A backup is a consistent copy of all mail and accounts. It is taken while mail flows.</p>
+        <p class="secondary">
+          {t('A backup is a consistent copy of all mail and accounts. It is taken while mail flows.')}
+        </p>
       )}
       <div class="buttons">
         <Restore />
@@ -124,11 +150,27 @@ function Backups() {
 }
 
 function RunningJob({ job, stage, done, total, since }: Job) {
-  const progress = total == null ? count(done) : `${count(done)} of ${count(total)}`;
+  const time = dateTime(since);
+  const progress =
+    total == null
+      ? t('{done, number} done since {time}', { done, time })
+      : t('{done, number} of {total, number} done since {time}', { done, total, time });
   return (
     <ul class="items">
-      <Item title={`${capital(job)}: ${stage}`} detail={`${progress} done since ${dateTime(since)}`}>
-        <Action scope="server:write" kind="danger" label="Stop" run={() => change('DELETE', '/store/maintenance')} />
+      <Item
+        title={
+          <>
+            {JOBS[job] ?? english(job)}: {STAGES[stage] ?? english(stage)}
+          </>
+        }
+        detail={progress}
+      >
+        <Action
+          scope="server:write"
+          kind="danger"
+          label={t('Stop')}
+          run={() => change('DELETE', '/store/maintenance')}
+        />
       </Item>
     </ul>
   );
@@ -136,17 +178,15 @@ function RunningJob({ job, stage, done, total, since }: Job) {
 
 const LastJob = ({ job, since, findings, error, result }: Job) => (
   <Notice level={error || findings ? 'error' : undefined}>
-    <b>
-      Last job: {job}, {dateTime(since)}
-    </b>
-    <p>{sentence(error ?? result ?? '')}</p>
+    <b>{t('Last job: {job}, {time}', { job: JOBS[job] ?? job, time: dateTime(since) })}</b>
+    <p>{serverSentence(error ?? result ?? '')}</p>
   </Notice>
 );
 
 function Maintenance() {
   const jobs = useData<'maintenance'>('/store/maintenance', { every: 2000 });
   return (
-    <Section title="Maintenance">
+    <Section title={t('Maintenance')}>
       {loaded(jobs, ({ now, last }) => (
         <>
           {now && <RunningJob {...now} />}
@@ -154,18 +194,18 @@ function Maintenance() {
         </>
       ))}
       <ul class="items">
-        <Item title="Consistency" detail="Reads every record and message, and reports damage.">
-          <Action scope="server:write" label="Check the store" run={() => runJob('/store/check')} />
+        <Item title={t('Consistency')} detail={t('Reads every record and message, and reports damage.')}>
+          <Action scope="server:write" label={t('Check the store')} run={() => runJob('/store/check')} />
         </Item>
-        <Item title="Deleted data" detail="Gives its space back to the file system.">
-          <Action scope="server:write" label="Reclaim space" run={() => runJob('/store/reclaim')} />
+        <Item title={t('Deleted data')} detail={t('Gives its space back to the file system.')}>
+          <Action scope="server:write" label={t('Reclaim space')} run={() => runJob('/store/reclaim')} />
         </Item>
-        <Item title="Spam filter of the server" detail="Deletes the word counts that it has learned.">
+        <Item title={t('Spam filter of the server')} detail={t('Deletes the word counts that it has learned.')}>
           <Action
             scope="server:write"
-            label="Forget training"
-            title="Reset the spam filter of the server?"
-            text="It has to learn again. This cannot be undone."
+            label={t('Forget training')}
+            title={t('Reset the spam filter of the server?')}
+            text={t('It has to learn again. This cannot be undone.')}
             run={(values) => change('DELETE', '/filter', values)}
           />
         </Item>
@@ -178,9 +218,9 @@ const spaceTable = ({ keyspaces }: Answer<'space'>) => (
   <table class="plain figures">
     <thead>
       <tr>
-        <th>Content</th>
-        <th>Used</th>
-        <th>Deleted</th>
+        <th>{t('Content')}</th>
+        <th>{t('Used')}</th>
+        <th>{t('Deleted')}</th>
       </tr>
     </thead>
     <tbody>
@@ -197,18 +237,20 @@ const spaceTable = ({ keyspaces }: Answer<'space'>) => (
 
 const encryptionFacts = (it: Answer<'encryption_status'>) => (
   <>
-    {it.problem && <Notice level="error">{sentence(it.problem)}</Notice>}
+    {it.problem && <Notice level="error">{serverSentence(it.problem)}</Notice>}
     {it.state === 'off' ? (
       <p class="secondary">
-        Mail is not encrypted on disk. <code>angarium encryption enable</code> turns that on.
+        {rich(t('Mail is not encrypted on disk. {command} turns that on.'), {
+          command: <code>angarium encryption enable</code>,
+        })}
       </p>
     ) : (
       facts({
-        State: capital(it.state),
-        Since: dateTime(it.since),
-        'Not encrypted': capital(it.not_encrypted ?? ''),
-        'Master key': it.master_key && <code>{it.master_key}</code>,
-        'Key changed': dateTime(it.master_key_since),
+        [t('State')]: stateName(it.state),
+        [t('Since')]: dateTime(it.since),
+        [t('Not encrypted')]: english(capital(it.not_encrypted ?? '')),
+        [t('Master key')]: it.master_key && <code>{it.master_key}</code>,
+        [t('Key changed')]: dateTime(it.master_key_since),
       })
     )}
   </>
@@ -216,16 +258,19 @@ const encryptionFacts = (it: Answer<'encryption_status'>) => (
 
 const serverFacts = (it: Answer<'status'>) =>
   facts({
-    Version: it.version,
-    'Running for': duration(it.uptime),
-    Directory: <code>{it.data}</code>,
-    Writes: `${count(it.commands)}, and ${count(it.waiting_commands)} waiting`,
-    'Longest write': duration(it.longest_write),
+    [t('Version')]: it.version,
+    [t('Running for')]: duration(it.uptime),
+    [t('Data directory')]: <code>{it.data}</code>,
+    [t('Writes')]: t('{done, number}, and {waiting, number} waiting', {
+      done: it.commands,
+      waiting: it.waiting_commands,
+    }),
+    [t('Longest write')]: duration(it.longest_write),
   });
 
 function summaryOf({ used, free_on_disk: free }: Answer<'space'>): string {
-  const usage = `The store uses ${size(used)}.`;
-  return free == null ? usage : `${usage} ${size(free)} are free on its disk.`;
+  if (free == null) return t('The store uses {used}.', { used: size(used) });
+  return t('The store uses {used}. {free} are free on its disk.', { used: size(used), free: size(free) });
 }
 
 export default function Store() {
@@ -235,10 +280,15 @@ export default function Store() {
   const damaged = status.data?.damaged_records ?? 0;
 
   return (
-    <Page title="Store" line="space" summary={space.data && summaryOf(space.data)}>
+    <Page title={t('Store')} line="space" summary={space.data && summaryOf(space.data)}>
       <div class="content">
         {damaged > 0 && (
-          <Notice level="error">{plural(damaged, 'record')} could not be read. Check the store to learn which.</Notice>
+          <Notice level="error">
+            {t(
+              '{damaged, plural, one {# record} other {# records}} could not be read. Check the store to learn which.',
+              { damaged },
+            )}
+          </Notice>
         )}
         <Shards />
         <Cluster />
@@ -248,9 +298,9 @@ export default function Store() {
             <Maintenance />
           </div>
           <div>
-            <Section title="Space">{loaded(space, spaceTable)}</Section>
-            <Section title="Encryption">{loaded(encryption, encryptionFacts)}</Section>
-            <Section title="Server">{loaded(status, serverFacts)}</Section>
+            <Section title={t('Space')}>{loaded(space, spaceTable)}</Section>
+            <Section title={t('Encryption')}>{loaded(encryption, encryptionFacts)}</Section>
+            <Section title={t('Server')}>{loaded(status, serverFacts)}</Section>
           </div>
         </div>
       </div>

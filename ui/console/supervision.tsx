@@ -2,17 +2,22 @@
 import { useMemo, useState } from 'preact/hooks';
 import { Action, change } from '../shared/action';
 import { type Answer, path, type Row, withQuery } from '../shared/api';
+import { english, IN_ENGLISH } from '../shared/english';
 import type { Texts } from '../shared/form';
-import { capital, count, dateTime, duration, plural, quoted, sentence, shortTime } from '../shared/format';
+import { count, dateTime, quoted, shortTime } from '../shared/format';
 import { Icon } from '../shared/icons';
+import { isRightToLeft, t } from '../shared/language';
 import { type Updates, useData, useList } from '../shared/live';
 import { badge, Choice, Empty, facts, loaded, Notice, Panel, Search, Section } from '../shared/parts';
 import { parameter } from '../shared/route';
 import type { Columns } from '../shared/table';
 import { rateOf, record, SAMPLE_MS, timeline } from './activity';
 import { type Actor, type Branch, levelOf, lossOf, purposeOf, treeRows } from './actors';
+import { duration } from './durations';
 import { ListPage, type ListPageProps, type Selected } from './list';
 import type { PageProps } from './page';
+import { serverSentence } from './server-text';
+import { stateName } from './words';
 
 /** What differs between the views of this page. */
 type View<T> = Omit<ListPageProps<T>, 'title'>;
@@ -22,18 +27,24 @@ const UPDATES: Updates = { on: ['actor'], every: SAMPLE_MS };
 const FIGURES: Columns<Branch> = [
   {
     name: (
-      <span class="span">
-        <span>5 min ago</span> <span>now</span>
+      <span class="span" dir="ltr">
+        {' '}
+        <bdi>{t('5 min ago')}</bdi> <bdi>{t('now')}</bdi>
       </span>
     ),
     width: 220,
     cell: timeline,
   },
-  { name: 'Per s', width: 70, isNumber: true, cell: (row) => (rateOf(row) ? count(Math.ceil(rateOf(row))) : null) },
-  { name: 'Queued', width: 76, isNumber: true, cell: (row) => (row.depth ? count(row.depth) : null) },
   {
-    name: 'Restarts',
-    width: 88,
+    name: t('Per second'),
+    width: 104,
+    isNumber: true,
+    cell: (row) => (rateOf(row) ? count(Math.ceil(rateOf(row))) : null),
+  },
+  { name: t('Queued'), width: 96, isNumber: true, cell: (row) => (row.depth ? count(row.depth) : null) },
+  {
+    name: t('Restarts'),
+    width: 108,
     isNumber: true,
     isEssential: true,
     cell: (row) => (row.restarts ? <b class="error">{row.restarts}</b> : null),
@@ -41,40 +52,44 @@ const FIGURES: Columns<Branch> = [
 ];
 
 const CRASH_COLUMNS: Columns<Row<'crash_list'>> = [
-  { name: 'Actor', cell: (row) => row.path },
-  { name: 'Time', width: 140, cell: (row) => shortTime(row.at) },
-  { name: 'Error', cell: (row) => row.error },
+  { name: t('Actor'), cell: (row) => row.path },
+  { name: t('Time'), width: 140, cell: (row) => shortTime(row.at) },
+  { name: t('Error'), isEnglish: true, cell: (row) => row.error },
 ];
 
-const phaseOf = (actor: Actor) => badge(actor.phase === 'up' ? 'Running' : capital(actor.phase), levelOf(actor));
+const phaseOf = (actor: Actor) => badge(stateName(actor.phase), levelOf(actor));
 
 function Controls({ actor }: { actor: Actor }) {
   const run = (verb: string) => (values: Texts) => change('POST', path`/actors/${actor.path}/${verb}`, values);
-  const effect = `${lossOf(actor)} No acknowledged mail is lost.`;
+  const effect = [lossOf(actor), t('No acknowledged mail is lost.')].join(' ');
 
   const suspend = !actor.class.endsWith('supervisor') && (
     <Action
       scope="server:write"
-      label="Suspend"
-      title={`Suspend ${actor.path}?`}
+      label={t('Suspend')}
+      title={t('Suspend {name}?', { name: actor.path })}
       run={run('suspend')}
-      text="It handles no messages until it is resumed. Whatever depends on it waits or fails."
+      text={t('It handles no messages until it is resumed. Whatever depends on it waits or fails.')}
     />
   );
   return (
     <>
-      <Section title="Effect of a restart">
+      <Section title={t('Effect of a restart')}>
         <p>{effect}</p>
       </Section>
       <div class="buttons">
         <Action
           scope="server:write"
-          label="Restart"
-          title={`Restart ${actor.path}?`}
+          label={t('Restart')}
+          title={t('Restart {name}?', { name: actor.path })}
           text={effect}
           run={run('restart')}
         />
-        {actor.phase === 'suspended' ? <Action scope="server:write" label="Resume" run={run('resume')} /> : suspend}
+        {actor.phase === 'suspended' ? (
+          <Action scope="server:write" label={t('Resume|after a suspension')} run={run('resume')} />
+        ) : (
+          suspend
+        )}
       </div>
     </>
   );
@@ -83,27 +98,34 @@ function Controls({ actor }: { actor: Actor }) {
 function ActorDetails({ id }: Selected) {
   const show = (actor: Answer<'actor'>) => (
     <>
-      {actor.reason && <Notice level="warning">{sentence(actor.reason)}</Notice>}
+      {actor.reason && <Notice level="warning">{serverSentence(actor.reason)}</Notice>}
       {actor.last_failure && (
         <Notice level="error">
-          <b>Last failure</b>
-          <p>{sentence(actor.last_failure.replace('killed: killed', 'killed'))}</p>
+          <b>{t('Last failure')}</b>
+          <p>{serverSentence(actor.last_failure.replace('killed: killed', 'killed'))}</p>
         </Notice>
       )}
       {facts({
-        Purpose: capital(purposeOf(actor)),
-        State: phaseOf(actor),
-        Started: dateTime(actor.since),
-        Restarts: actor.restarts,
-        Handled: plural(actor.handled, 'message'),
-        Latency: actor.handled > 0 && `${duration(actor.mean)}, at most ${duration(actor.longest)}`,
-        Queued: actor.depth > 0 && `${count(actor.depth)}, the oldest for ${duration(actor.oldest ?? 0)}`,
-        'Working on': actor.subject,
+        [t('Purpose')]: purposeOf(actor),
+        [t('State')]: phaseOf(actor),
+        [t('Started')]: dateTime(actor.since),
+        [t('Restarts')]: actor.restarts,
+        [t('Handled')]: t('{count, plural, one {# message} other {# messages}}', { count: actor.handled }),
+        [t('Latency')]:
+          actor.handled > 0 &&
+          t('{mean}, at most {longest}', { mean: duration(actor.mean), longest: duration(actor.longest) }),
+        [t('Queued')]:
+          actor.depth > 0 &&
+          t('{count, number}, the oldest for {duration}', {
+            count: actor.depth,
+            duration: duration(actor.oldest ?? 0),
+          }),
+        [t('Working on')]: english(actor.subject),
       })}
       {id !== '/' && <Controls actor={actor} />}
       {Object.keys(actor.state ?? {}).length > 0 && (
-        <Section title="Its state">
-          <pre>{JSON.stringify(actor.state, null, 2)}</pre>
+        <Section title={t('Its state')}>
+          <pre {...IN_ENGLISH}>{JSON.stringify(actor.state, null, 2)}</pre>
         </Section>
       )}
     </>
@@ -125,7 +147,7 @@ function BranchName({ row, fold }: { row: Branch; fold: (row: Branch) => void })
         {row.hasChildren && <Icon name="open" size={12} />}
       </span>
       <span class="truncate">
-        {row.hasChildren ? <b>{row.name}</b> : row.name} <span class="muted">{purposeOf(row)}</span>
+        <bdi>{row.hasChildren ? <b>{row.name}</b> : row.name}</bdi> <span class="muted">{purposeOf(row)}</span>
       </span>
       {(row.phase !== 'up' || levelOf(row)) && <span class="muted">{phaseOf(row)}</span>}
     </div>
@@ -150,18 +172,18 @@ function useTree(isShown: boolean): View<Branch> {
     if (key !== 'ArrowLeft' && key !== 'ArrowRight') return undefined;
 
     const row = rows[index];
-    const isRight = key === 'ArrowRight';
-    if (row.hasChildren && row.isFolded === isRight) {
+    const isInward = key === (isRightToLeft ? 'ArrowLeft' : 'ArrowRight');
+    if (row.hasChildren && row.isFolded === isInward) {
       fold(row);
       return index;
     }
 
-    if (isRight) return row.hasChildren ? index + 1 : index;
+    if (isInward) return row.hasChildren ? index + 1 : index;
     return row.parent ? rows.indexOf(row.parent) : 0;
   }
 
   return {
-    label: 'Actors',
+    label: t('Actors'),
     line: id ? `actor ${quoted(id)}` : 'tree',
     list: {
       address: `${view} ${search}`,
@@ -170,7 +192,7 @@ function useTree(isShown: boolean): View<Branch> {
       hasMore: actors.hasMore,
       show: (from, to) => actors.show(rows.at(from)?.index ?? 0, rows.at(to)?.index ?? Infinity),
     },
-    columns: [{ name: 'Actor', cell: (row) => <BranchName row={row} fold={fold} /> }, ...FIGURES],
+    columns: [{ name: t('Actor'), cell: (row) => <BranchName row={row} fold={fold} /> }, ...FIGURES],
     tree: {
       onKey,
       attributes: (row) => ({
@@ -181,8 +203,8 @@ function useTree(isShown: boolean): View<Branch> {
     idOf: (row) => row.path,
     details: ActorDetails,
     empty: (
-      <Empty title="No actor has a problem">
-        <p>None has been restarted, suspended or parked, and none is stuck.</p>
+      <Empty title={t('No actor has a problem')}>
+        <p>{t('None has been restarted, suspended or parked, and none is stuck.')}</p>
       </Empty>
     ),
   };
@@ -191,30 +213,30 @@ function useTree(isShown: boolean): View<Branch> {
 function CrashDetails({ id }: Selected) {
   const show = (crash: Answer<'crash_show'>) => (
     <>
-      <Notice level="error">{sentence(crash.error)}</Notice>
+      <Notice level="error">{serverSentence(crash.error)}</Notice>
       {facts({
-        Actor: <a href={withQuery('/supervision', { id: crash.path })}>{crash.path}</a>,
-        Kind: capital(crash.kind),
-        Time: dateTime(crash.at),
-        'Had run for': duration(crash.uptime),
-        'Working on': crash.subject,
+        [t('Actor')]: <a href={withQuery('/supervision', { id: crash.path })}>{crash.path}</a>,
+        [t('Kind')]: stateName(crash.kind),
+        [t('Time')]: dateTime(crash.at),
+        [t('Had run for')]: duration(crash.uptime),
+        [t('Working on')]: english(crash.subject),
       })}
     </>
   );
-  return <Panel title={`Crash ${id}`}>{loaded(useData<'crash_show'>(path`/crashes/${id}`), show)}</Panel>;
+  return <Panel title={t('Crash {id}', { id })}>{loaded(useData<'crash_show'>(path`/crashes/${id}`), show)}</Panel>;
 }
 
 function useCrashes(isShown: boolean): View<Row<'crash_list'>> {
   return {
-    label: 'Crashes',
+    label: t('Crashes'),
     line: 'crash list',
     list: useList<'crash_list'>(isShown && '/crashes', { on: ['actor'] }),
     columns: CRASH_COLUMNS,
     idOf: (row) => row.crash,
     details: CrashDetails,
     empty: (
-      <Empty title="No crashes">
-        <p>No actor has crashed since the server started.</p>
+      <Empty title={t('No crashes')}>
+        <p>{t('No actor has crashed since the server started.')}</p>
       </Empty>
     ),
   };
@@ -223,9 +245,14 @@ function useCrashes(isShown: boolean): View<Row<'crash_list'>> {
 const summaryOf = ({ parked, actors, restarts, uptime }: Answer<'status'>) => (
   <>
     {parked > 0 && (
-      <span class="error">{plural(parked, 'actor was', 'actors were')} parked after too many crashes. </span>
+      <span class="error">
+        {t('{parked, plural, one {# actor was} other {# actors were}} parked after too many crashes.', { parked })}{' '}
+      </span>
     )}
-    {`${count(actors)} actors are running, with ${restarts ? plural(restarts, 'restart') : 'no restart'} in ${duration(uptime)}.`}
+    {t(
+      '{actors, plural, one {# actor is} other {# actors are}} running, with {restarts, plural, =0 {no restart} one {# restart} other {# restarts}} in {duration}.',
+      { actors, restarts, duration: duration(uptime) },
+    )}
   </>
 );
 
@@ -237,12 +264,12 @@ export default function Supervision() {
 
   const page: Omit<PageProps, 'line'> = {
     kind: 'tree',
-    title: 'Supervision',
+    title: t('Supervision'),
     summary: status && summaryOf(status),
     tools: (
       <>
-        {!isCrashes && <Search label="Find an actor" />}
-        <Choice options={{ '': 'All', problems: 'Problems', crashes: 'Crashes' }} />
+        {!isCrashes && <Search label={t('Find an actor')} />}
+        <Choice options={{ '': t('All'), problems: t('Problems'), crashes: t('Crashes') }} />
       </>
     ),
   };

@@ -2,11 +2,13 @@
 import { Action, change, REASON } from '../shared/action';
 import { type Answer, API, path, type Row } from '../shared/api';
 import type { Field, Texts } from '../shared/form';
-import { capital, count, dateTime, day, plural, size } from '../shared/format';
+import { capital, count, dateTime, day, size } from '../shared/format';
+import { t } from '../shared/language';
 import { type Updates, useData, useList } from '../shared/live';
 import { facts, loaded, meter, Notice, Section } from '../shared/parts';
 import { select } from '../shared/route';
 import { can } from '../shared/session';
+import { exactSize, sizeLimit } from '../shared/size-limit';
 import { type Bar, Chart } from './chart';
 import { InboundPolicy } from './inbound-policy';
 import { deleteSelected } from './list';
@@ -14,6 +16,7 @@ import { SecondFactorRule } from './second-factor';
 import { SelfService } from './self-service';
 import { SessionPolicy } from './session-policy';
 import { SignatureTemplate } from './signature';
+import { stateName } from './words';
 
 type Tenant = Answer<'tenant_show'>;
 type Day = Row<'tenant_usage'>;
@@ -26,38 +29,64 @@ export const UPDATES: Updates = { on: ['message', 'limit'] };
 export const LEVELS: Partial<Record<string, string>> = { restricted: 'warning', suspended: 'error', deleted: 'error' };
 
 const EFFECTS: Record<string, string> = {
-  restricted: 'It cannot send mail or add anything. Its mail is still received and can be read.',
-  suspended: 'None of its users can log in.',
-  deleted: 'None of its users can log in, and its mail is refused.',
+  restricted: t('It cannot send mail or add anything. Its mail is still received and can be read.'),
+  suspended: t('None of its users can log in.'),
+  deleted: t('None of its users can log in, and its mail is refused.'),
 };
 
 /** The limits whose use is counted. */
 const LIMITS = [
-  ['accounts', 'Accounts'],
-  ['domains', 'Domains'],
-  ['size', 'Storage'],
-  ['messages', 'Stored messages'],
-  ['sent', 'Sent per day'],
+  ['accounts', t('Accounts')],
+  ['domains', t('Domains')],
+  ['size', t('Storage')],
+  ['messages', t('Stored messages')],
+  ['sent', t('Sent per day')],
 ] as const;
 
-const formatOf = (limit: string): typeof count => (limit === 'size' ? size : count);
+const FEATURES: Partial<Record<string, string>> = {
+  api: t('API'),
+  webhooks: t('Webhooks'),
+  'own-domains': t('Own domains'),
+  'virus-filter': t('Virus filter'),
+  'spam-filter': t('Spam filter'),
+  lists: t('Mailing lists'),
+  archive: t('Archive|of a tenant'),
+};
 
-export const used = (tenant: Tenant, limit: (typeof LIMITS)[number][0]) =>
-  meter(tenant[limit], tenant[`limit_${limit}`], formatOf(limit));
+/** What can differ from the tier, by its name in the API. */
+const ADJUSTABLE: Record<string, string> = {
+  ...Object.fromEntries(LIMITS),
+  deliveries: t('Deliveries at a time'),
+  features: t('Features'),
+};
+
+export function used(tenant: Tenant, limit: (typeof LIMITS)[number][0]) {
+  if (limit === 'size') return meter(tenant.size, tenant.limit_size, size, sizeLimit);
+  return meter(tenant[limit], tenant[`limit_${limit}`]);
+}
+
+function tierOf({ tier, adjusted }: Tenant): string {
+  const name = tier ? capital(tier) : t('None');
+  if (!adjusted.length) return name;
+  return t('{tier}; adjusted: {limits}', {
+    tier: name,
+    limits: adjusted.map((limit) => ADJUSTABLE[limit] ?? limit).join(', '),
+  });
+}
 
 function tierOption(it: Row<'tier_list'>): string[] {
   const limits = [
-    it.accounts && plural(it.accounts, 'account'),
-    it.size && size(it.size),
-    it.sent && `${count(it.sent)} sent a day`,
+    it.accounts && t('{count, plural, one {# account} other {# accounts}}', { count: it.accounts }),
+    it.size && sizeLimit(it.size),
+    it.sent && t('{count, number} sent a day', { count: it.sent }),
   ];
-  return [it.tier, `${capital(it.tier)}: ${limits.filter(Boolean).join(', ') || 'no limits'}`];
+  return [it.tier, `${capital(it.tier)}: ${limits.filter(Boolean).join(', ') || t('no limits')}`];
 }
 
 /** Null until the tiers have been read. */
 export function useTierField(value?: string | null): Field | null {
   const tiers = useList<'tier_list'>('/tiers').data;
-  return tiers && { name: 'tier', label: 'Tier', value, options: tiers.map(tierOption) };
+  return tiers && { name: 'tier', label: t('Tier'), value, options: tiers.map(tierOption) };
 }
 
 /** Each is empty, and shows the present value as it would be typed. */
@@ -69,11 +98,12 @@ function limitFields(tenant: Tenant): Field[] {
     attributes: { placeholder },
   });
 
-  const limits = [...LIMITS, ['deliveries', 'Deliveries at a time'] as const].map(([name, label]) => {
+  const limits = [...LIMITS, ['deliveries', ADJUSTABLE.deliveries] as const].map(([name, label]) => {
     const limit = tenant[`limit_${name}`];
-    return field(name, label, limit == null ? 'none' : formatOf(name)(limit).replace(/,/g, ''));
+    if (limit == null) return field(name, label, 'none');
+    return field(name, label, name === 'size' ? exactSize(limit) : String(limit));
   });
-  return [...limits, field('features', 'Features', tenant.features.join(',') || 'none')];
+  return [...limits, field('features', t('Features'), tenant.features.join(',') || 'none')];
 }
 
 function Actions({ tenant }: { tenant: Tenant }) {
@@ -87,57 +117,67 @@ function Actions({ tenant }: { tenant: Tenant }) {
   if (status === 'deleted') {
     return (
       <>
-        <Action kind="primary" label="Restore" run={post('restore')} />
+        <Action kind="primary" label={t('Restore')} run={post('restore')} />
         <Action
           kind="danger"
-          label="Erase now"
-          title={`Erase ${name}?`}
+          label={t('Erase now')}
+          title={t('Erase {name}?', { name })}
           run={(values) => change('POST', `${at}/erase`, values).then(() => select(null))}
-          text={`Its ${plural(tenant.accounts, 'account')} and ${plural(tenant.messages, 'message')} are erased. This cannot be undone.`}
+          text={t(
+            'Its {accounts, plural, one {# account} other {# accounts}} and {messages, plural, one {# message} other {# messages}} are erased. This cannot be undone.',
+            { accounts: tenant.accounts, messages: tenant.messages },
+          )}
         />
       </>
     );
   }
 
   const deletion = tenant.domains
-    ? `${EFFECTS.deleted} Its data can be restored for 30 days, and is then erased.`
-    : 'It has no domains, so it is erased at once, unless it has mail in the queue.';
+    ? [EFFECTS.deleted, t('Its data can be restored for 30 days, and is then erased.')].join(' ')
+    : t('It has no domains, so it is erased at once, unless it has mail in the queue.');
   return (
     <>
       {tier && (
         <Action
-          label="Change tier"
-          title={`Tier of ${name}`}
-          text="Existing accounts, domains and mail stay."
+          label={t('Change tier')}
+          title={t('Tier of {name}', { name })}
+          text={t('Existing accounts, domains and mail stay.')}
           fields={[tier, REASON]}
           run={patch}
         />
       )}
       <Action
-        label="Adjust limits"
-        title={`Limits of ${name}`}
+        label={t('Adjust limits')}
+        title={t('Limits of {name}', { name })}
         fields={limitFields(tenant)}
         run={patch}
-        text="Enter a value such as 25 or 5 GB, “none”, or “tier” to follow the tier again. Empty fields stay as they are."
+        text={t(
+          'Enter a value such as 25 or 5 GB, “none”, or “tier” to follow the tier again. Empty fields stay as they are.',
+        )}
       />
       {status === 'active' ? (
-        <Action label="Restrict" title={`Restrict ${name}?`} text={EFFECTS.restricted} run={post('restrict')} />
+        <Action
+          label={t('Restrict')}
+          title={t('Restrict {name}?', { name })}
+          text={EFFECTS.restricted}
+          run={post('restrict')}
+        />
       ) : (
-        <Action label="Resume" run={post('resume')} />
+        <Action label={t('Resume|after a suspension')} run={post('resume')} />
       )}
       {status !== 'suspended' && (
         <Action
-          label="Suspend"
-          title={`Suspend ${name}?`}
+          label={t('Suspend')}
+          title={t('Suspend {name}?', { name })}
           text={EFFECTS.suspended}
           run={post('suspend')}
-          fields={[{ name: 'refuse_mail', label: 'Also refuse new mail', type: 'checkbox' }, REASON]}
+          fields={[{ name: 'refuse_mail', label: t('Also refuse new mail'), type: 'checkbox' }, REASON]}
         />
       )}
       <Action
         kind="danger"
-        label="Delete"
-        title={`Delete ${name}?`}
+        label={t('Delete')}
+        title={t('Delete {name}?', { name })}
         text={deletion}
         run={(values) => deleteSelected(at, values)}
       />
@@ -153,18 +193,17 @@ function DailyChart({ days }: { days: Day[] }) {
   });
 
   const ticks = bars.filter((_, index) => index % 10 === 0).map((bar) => bar.name);
-  return <Chart bars={bars} ticks={ticks} label="Mail by day; the table below has the figures" />;
+  return <Chart bars={bars} ticks={ticks} label={t('Mail by day; the table below has the figures')} />;
 }
 
 const DailyFigures = ({ days }: { days: Day[] }) => (
   <table class="plain figures">
     <thead>
       <tr>
-        <th>Day (UTC)</th>
-        <th>Received</th>
-        <th>Sent</th>
-        <th>API calls</th>
-        <th>Storage</th>
+        <th>{t('Day (UTC)')}</th>
+        <th>{t('Received|mail')}</th> <th>{t('Sent|mail')}</th>
+        <th>{t('API calls')}</th>
+        <th>{t('Storage')}</th>
       </tr>
     </thead>
     <tbody>
@@ -187,11 +226,11 @@ function Usage({ name }: { name: string }) {
 
   const download = (
     <a class="button bare" href={`${API}${at}.csv?days=${KEPT_DAYS}`} download={`${name}-usage.csv`}>
-      Download CSV
+      {t('Download CSV')}
     </a>
   );
   return (
-    <Section title={`Last ${CHART_DAYS} days`} action={download}>
+    <Section title={t('Last {days, number} days', { days: CHART_DAYS })} action={download}>
       {loaded(usage, (days) => (
         <>
           <DailyChart days={days} />
@@ -207,16 +246,15 @@ export function TenantOverview({ name }: { name: string }) {
     <>
       {LEVELS[tenant.status] && (
         <Notice level={LEVELS[tenant.status]}>
-          <b>{capital(tenant.status)}.</b> {EFFECTS[tenant.status]}{' '}
-          {tenant.erased_after && `It is erased after ${dateTime(tenant.erased_after)}.`}
+          <b>{stateName(tenant.status)}:</b> {EFFECTS[tenant.status]}{' '}
+          {tenant.erased_after && t('It is erased after {time}.', { time: dateTime(tenant.erased_after) })}
         </Notice>
       )}
       {facts({
-        Tier:
-          capital(tenant.tier ?? 'none') + (tenant.adjusted.length ? `; adjusted: ${tenant.adjusted.join(', ')}` : ''),
+        [t('Tier')]: tierOf(tenant),
         ...Object.fromEntries(LIMITS.map(([limit, label]) => [label, used(tenant, limit)])),
-        Features: tenant.features.join(', ') || 'None',
-        Created: day(tenant.created),
+        [t('Features')]: tenant.features.map((feature) => FEATURES[feature] ?? feature).join(', ') || t('None'),
+        [t('Created')]: day(tenant.created),
       })}
       {can('tenants:write', 'server') && (
         <div class="buttons">

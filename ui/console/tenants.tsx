@@ -3,6 +3,7 @@ import { Action, change } from '../shared/action';
 import type { Row } from '../shared/api';
 import type { Texts } from '../shared/form';
 import { capital, count, dateTime, quoted, size } from '../shared/format';
+import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { badge, Choice, Empty, facts, Panel } from '../shared/parts';
 import { parameter, select } from '../shared/route';
@@ -12,25 +13,26 @@ import { amount, ListPage, type Selected } from './list';
 import { Page } from './page';
 import { isOperator } from './roles';
 import { LEVELS, TenantOverview, UPDATES, used, useTierField } from './tenant';
+import { stateName } from './words';
 
 type Erasure = Row<'tenant_erasures'>;
 
 const LIST_UPDATES = { ...UPDATES, every: 10_000 };
 
 const COLUMNS: Columns<Row<'tenant_list'>> = [
-  { name: 'Tenant', cell: (row) => row.tenant },
-  { name: 'State', width: 132, isEssential: true, cell: (row) => badge(capital(row.status), LEVELS[row.status]) },
-  { name: 'Tier', width: 120, cell: (row) => row.tier && capital(row.tier) },
-  { name: 'Accounts', width: 170, isNumber: true, cell: (row) => used(row, 'accounts') },
-  { name: 'Storage', width: 230, isNumber: true, cell: (row) => used(row, 'size') },
-  { name: 'Sent today', width: 210, isNumber: true, cell: (row) => used(row, 'sent') },
+  { name: t('Tenant'), cell: (row) => row.tenant },
+  { name: t('State'), width: 132, isEssential: true, cell: (row) => badge(stateName(row.status), LEVELS[row.status]) },
+  { name: t('Tier'), width: 120, cell: (row) => row.tier && capital(row.tier) },
+  { name: t('Accounts'), width: 170, isNumber: true, cell: (row) => used(row, 'accounts') },
+  { name: t('Storage'), width: 230, isNumber: true, cell: (row) => used(row, 'size') },
+  { name: t('Sent today'), width: 210, isNumber: true, cell: (row) => used(row, 'sent') },
 ];
 
-const erasedAt = ({ finished }: Erasure): string => dateTime(finished) || 'In progress';
+const erasedAt = ({ finished }: Erasure): string => dateTime(finished) || t('In progress');
 
 const ERASURE_COLUMNS: Columns<Erasure> = [
-  { name: 'Tenant', cell: (row) => row.tenant },
-  { name: 'Erased', cell: erasedAt },
+  { name: t('Tenant'), cell: (row) => row.tenant },
+  { name: t('Erased'), cell: erasedAt },
 ];
 
 async function add(values: Texts): Promise<void> {
@@ -42,15 +44,15 @@ function Tools() {
   const tier = useTierField();
   return (
     <>
-      <Choice options={{ '': 'Current', erased: 'Erased' }} />
+      <Choice options={{ '': t('Current'), erased: t('Erased') }} />
       {tier && (
         <Action
           scope="tenants:write"
           kind="primary"
-          label="Add tenant"
-          title="Add a tenant"
-          text="An organisation with its own domains, accounts and administrators."
-          fields={[{ name: 'tenant', label: 'Name' }, tier]}
+          label={t('Add tenant')}
+          title={t('Add a tenant')}
+          text={t('An organisation with its own domains, accounts and administrators.')}
+          fields={[{ name: 'tenant', label: t('Name') }, tier]}
           run={add}
         />
       )}
@@ -70,12 +72,12 @@ function ErasureDetails({ row }: Selected<Erasure>) {
   return (
     <Panel title={row.tenant}>
       {facts({
-        Deleted: dateTime(row.deleted),
-        Erased: erasedAt(row),
-        Accounts: count(row.accounts),
-        Domains: count(row.domains),
-        'Stored messages': count(row.messages),
-        Storage: size(row.size),
+        [t('Deleted')]: dateTime(row.deleted),
+        [t('Erased')]: erasedAt(row),
+        [t('Accounts')]: count(row.accounts),
+        [t('Domains')]: count(row.domains),
+        [t('Stored messages')]: count(row.messages),
+        [t('Storage')]: size(row.size),
       })}
     </Panel>
   );
@@ -89,8 +91,14 @@ function AllTenants() {
   if (isErased) {
     return (
       <ListPage
-        title="Tenants"
-        summary={erasures.data && `${amount(erasures, 'erased tenant')}.`}
+        title={t('Tenants')}
+        summary={
+          erasures.data &&
+          t(
+            '{more, select, 1 {More than {count, number} erased tenants.} other {{count, plural, =0 {No erased tenants.} one {# erased tenant.} other {# erased tenants.}}}}',
+            amount(erasures),
+          )
+        }
         tools={<Tools />}
         line="tenant erasures"
         list={erasures}
@@ -98,8 +106,8 @@ function AllTenants() {
         idOf={(row) => `${row.tenant} ${row.begun}`}
         details={ErasureDetails}
         empty={
-          <Empty title="No tenant has been erased">
-            <p>A tenant is erased 30 days after it was deleted. The report stays here.</p>
+          <Empty title={t('No tenant has been erased')}>
+            <p>{t('A tenant is erased 30 days after it was deleted. The report stays here.')}</p>
           </Empty>
         }
       />
@@ -108,8 +116,14 @@ function AllTenants() {
 
   return (
     <ListPage
-      title="Tenants"
-      summary={tenants.data && `${amount(tenants, 'tenant')}.`}
+      title={t('Tenants')}
+      summary={
+        tenants.data &&
+        t(
+          '{more, select, 1 {More than {count, number} tenants.} other {{count, plural, =0 {No tenants.} one {# tenant.} other {# tenants.}}}}',
+          amount(tenants),
+        )
+      }
       tools={<Tools />}
       line="tenant list"
       list={tenants}
@@ -117,8 +131,8 @@ function AllTenants() {
       idOf={(row) => row.tenant}
       details={Details}
       empty={
-        <Empty title="No tenants yet">
-          <p>Tenants keep organisations apart. If you serve only one, just add its domain.</p>
+        <Empty title={t('No tenants yet')}>
+          <p>{t('Tenants keep organisations apart. If you serve only one, just add its domain.')}</p>
         </Empty>
       }
     />
@@ -131,8 +145,8 @@ export default function Tenants() {
   const name = user.tenant ?? '';
   return (
     <Page
-      title={`Tenant ${name}`}
-      summary="Your limits and usage. The operator of this server can raise the limits."
+      title={t('Tenant {name}', { name })}
+      summary={t('Your limits and usage. The operator of this server can raise the limits.')}
       line={`tenant show ${quoted(name)}`}
     >
       <div class="content narrow">

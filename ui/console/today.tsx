@@ -3,8 +3,10 @@ import { useRef } from 'preact/hooks';
 import { Action, change } from '../shared/action';
 import { type Answer, request, type Row, withQuery } from '../shared/api';
 import { classes } from '../shared/classes';
-import { capital, count, day, hour, phrase, plural, sentence, shortTime } from '../shared/format';
+import { english } from '../shared/english';
+import { capital, day, hour, shortTime } from '../shared/format';
 import { Icon } from '../shared/icons';
+import { t } from '../shared/language';
 import { type List, refresh, type Updates, useData, useList } from '../shared/live';
 import { Failure, Item, items, loaded, type Loading, Section } from '../shared/parts';
 import { go } from '../shared/route';
@@ -13,6 +15,8 @@ import { authorOf, Undo } from './changes';
 import { Chart } from './chart';
 import { amount } from './list';
 import { Page } from './page';
+import { serverPhrase, serverSentence } from './server-text';
+import { checkName, stateName } from './words';
 
 type Report = Answer<'today'>;
 type Problem = Report['problems'][number];
@@ -31,39 +35,39 @@ interface Remedy {
 const UPDATES: Updates = { on: ['message', 'queue', 'actor', 'limit', 'certificate', 'backup'], every: 60_000 };
 
 const REMEDIES: Partial<Record<Problem['kind'], Remedy>> = {
-  held: { label: 'Show held mail', page: '/queue?show=held', scope: 'queue:read' },
-  waiting: { label: 'Show queue', page: '/queue', parameter: 'q', scope: 'queue:read' },
-  paused: { label: 'Show queue', page: '/queue', parameter: 'q', scope: 'queue:read' },
-  blocked: { label: 'Show queue', page: '/queue', scope: 'queue:read' },
-  crash: { label: 'Show crash', page: '/supervision?show=crashes', parameter: 'id' },
-  parked: { label: 'Show actors', page: '/supervision?show=problems' },
-  scanner: { label: 'Show actors', page: '/supervision' },
-  certificate: { label: 'Show certificate', page: '/certificates', parameter: 'id' },
-  secret: { label: 'Show secret', page: '/secrets', parameter: 'id' },
-  edge: { label: 'Show edge', page: '/edges', parameter: 'id' },
-  disk: { label: 'Reclaim space', page: '/store' },
-  store: { label: 'Check the store', page: '/store' },
-  bucket: { label: 'Show store', page: '/store' },
-  encryption: { label: 'Show store', page: '/store' },
-  backup: { label: 'Back up', page: '/store' },
-  dns: { label: 'Show records', page: '/domains', parameter: 'id' },
-  dns_provider: { label: 'Show records', page: '/domains', parameter: 'id' },
-  authentication: { label: 'Show domains', page: '/domains' },
-  tls_report: { label: 'Show records', page: '/domains', parameter: 'id' },
-  pending_domain: { label: 'Verify domain', page: '/domains?show=pending' },
-  tenant: { label: 'Show limits', page: '/tenants', parameter: 'id', scope: 'tenants:read' },
-  mailbox: { label: 'Show account', page: '/accounts', parameter: 'id' },
-  password: { label: 'Show account', page: '/accounts', parameter: 'id' },
-  notify: { label: 'Show receivers', page: '/alerts' },
-  webhook: { label: 'Show webhook', page: '/webhooks', parameter: 'id', scope: 'webhooks:read' },
+  held: { label: t('Show held mail'), page: '/queue?show=held', scope: 'queue:read' },
+  waiting: { label: t('Show queue'), page: '/queue', parameter: 'q', scope: 'queue:read' },
+  paused: { label: t('Show queue'), page: '/queue', parameter: 'q', scope: 'queue:read' },
+  blocked: { label: t('Show queue'), page: '/queue', scope: 'queue:read' },
+  crash: { label: t('Show crash'), page: '/supervision?show=crashes', parameter: 'id' },
+  parked: { label: t('Show actors'), page: '/supervision?show=problems' },
+  scanner: { label: t('Show actors'), page: '/supervision' },
+  certificate: { label: t('Show certificate'), page: '/certificates', parameter: 'id' },
+  secret: { label: t('Show secret'), page: '/secrets', parameter: 'id' },
+  edge: { label: t('Show edge'), page: '/edges', parameter: 'id' },
+  disk: { label: t('Reclaim space'), page: '/store' },
+  store: { label: t('Check the store'), page: '/store' },
+  bucket: { label: t('Show store'), page: '/store' },
+  encryption: { label: t('Show store'), page: '/store' },
+  backup: { label: t('Back up'), page: '/store' },
+  dns: { label: t('Show records'), page: '/domains', parameter: 'id' },
+  dns_provider: { label: t('Show records'), page: '/domains', parameter: 'id' },
+  authentication: { label: t('Show domains'), page: '/domains' },
+  tls_report: { label: t('Show records'), page: '/domains', parameter: 'id' },
+  pending_domain: { label: t('Verify domain'), page: '/domains?show=pending' },
+  tenant: { label: t('Show limits'), page: '/tenants', parameter: 'id', scope: 'tenants:read' },
+  mailbox: { label: t('Show account'), page: '/accounts', parameter: 'id' },
+  password: { label: t('Show account'), page: '/accounts', parameter: 'id' },
+  notify: { label: t('Show receivers'), page: '/alerts' },
+  webhook: { label: t('Show webhook'), page: '/webhooks', parameter: 'id', scope: 'webhooks:read' },
 };
 
 const AcceptTime = () => (
   <Action
     scope="server:write"
-    label="Accept the time"
-    title="Accept the time of the system"
-    text="Do this only if the clock is right. Mail that is due by this time is then sent, returned or deleted."
+    label={t('Accept the time')}
+    title={t('Accept the time of the system')}
+    text={t('Do this only if the clock is right. Mail that is due by this time is then sent, returned or deleted.')}
     run={(values) => change('POST', '/clock/accept', values)}
   />
 );
@@ -75,11 +79,11 @@ function ProblemLine({ level, kind, what, why, object }: Problem) {
   return (
     <li>
       <span class={level}>
-        <Icon name="alert" label={level} />
+        <Icon name="alert" label={level === 'error' ? t('Error') : t('Warning')} />
       </span>
       <div>
-        <h2>{phrase(what)}</h2>
-        <p class="secondary">{why && sentence(why)}</p>
+        <h2>{serverPhrase(what)}</h2>
+        <p class="secondary">{why && serverSentence(why)}</p>
       </div>
       {remedy && can(remedy.scope) && (
         <a class="button" href={withQuery(remedy.page, query)}>
@@ -92,14 +96,14 @@ function ProblemLine({ level, kind, what, why, object }: Problem) {
 }
 
 const Problems = ({ problems, more_problems: more }: Report) => (
-  <ul class="problems" aria-label="Problems">
+  <ul class="problems" aria-label={t('Problems')}>
     {problems.map((problem) => (
       <ProblemLine key={`${problem.kind} ${problem.tenant} ${problem.object}`} {...problem} />
     ))}
     {more > 0 && (
       <li class="secondary">
         <span />
-        And {count(more)} more of these kinds.
+        {t('And {more, number} more of these kinds.', { more })}
       </li>
     )}
   </ul>
@@ -110,14 +114,17 @@ function Quarantine({ list }: { list: Quarantined }) {
   if (!list.data?.length) return <Failure error={list.error} />;
 
   return (
-    <Section title="Quarantine">
+    <Section title={t('Quarantine')}>
       <ul class="items">
         <Item
-          title={`${amount(list, 'message is', 'messages are')} in quarantine`}
-          detail="What nobody releases is deleted when it expires."
+          title={t(
+            '{more, select, 1 {More than {count, number} messages are in quarantine.} other {{count, plural, =0 {No messages are in quarantine.} one {# message is in quarantine.} other {# messages are in quarantine.}}}}',
+            amount(list),
+          )}
+          detail={t('What nobody releases is deleted when it expires.')}
         >
           <a class="button" href="/queue?show=quarantined">
-            Show quarantine
+            {t('Show quarantine')}
           </a>
         </Item>
       </ul>
@@ -133,31 +140,31 @@ function FirstSteps() {
 
   const domain = domains.at(0)?.domain;
   return (
-    <Section title="First steps">
+    <Section title={t('First steps')}>
       <ol class="items">
-        <Item title="1. Add your domain" detail="The part of your addresses after the @.">
+        <Item title={t('1. Add your domain')} detail={t('The part of your addresses after the @.')}>
           {domain ? (
-            <Icon name="done" label="done" />
+            <Icon name="done" label={t('Done')} />
           ) : (
             <a class="button primary" href="/domains">
-              Add a domain
+              {t('Add a domain')}
             </a>
           )}
         </Item>
         <Item
-          title="2. Publish its DNS records"
-          detail="They tell other servers where its mail goes, and that yours is genuine."
+          title={t('2. Publish its DNS records')}
+          detail={t('They tell other servers where its mail goes, and that yours is genuine.')}
         >
           {domain && (
             <a class="button" href={withQuery('/domains', { id: domain })}>
-              Show records
+              {t('Show records')}
             </a>
           )}
         </Item>
-        <Item title="3. Add an account" detail="A mail program then needs only its address and password.">
+        <Item title={t('3. Add an account')} detail={t('A mail program then needs only its address and password.')}>
           {domain && (
             <a class="button primary" href="/accounts">
-              Add an account
+              {t('Add an account')}
             </a>
           )}
         </Item>
@@ -175,15 +182,15 @@ function Find() {
   }
 
   return (
-    <Section title="Find a message">
+    <Section title={t('Find a message')}>
       <form class="search large" role="search" onSubmit={onSubmit}>
         <Icon name="find" />
         <input
           ref={input}
           name="q"
           type="search"
-          aria-label="Find a message"
-          placeholder="Address, subject or message id"
+          aria-label={t('Find a message')}
+          placeholder={t('Address, subject or message id')}
         />
         <kbd>/</kbd>
       </form>
@@ -194,14 +201,17 @@ function Find() {
 function volumeOf({ last_hours: hours }: Report): string {
   const received = hours.reduce((sum, row) => sum + row.received, 0);
   const sent = hours.reduce((sum, row) => sum + row.sent, 0);
-  return `${plural(received, 'message')} received and ${count(sent)} sent in the last 24 hours`;
+  return t(
+    '{received, plural, one {# message} other {# messages}} received and {sent, number} sent in the last 24 hours.',
+    { received, sent },
+  );
 }
 
 function Hours(report: Report) {
   const bars = report.last_hours.map((row) => ({ ...row, name: hour(row.start) }));
   const ticks = bars.filter((_, index) => index % 6 === 0).map((bar) => bar.name);
   return (
-    <Section title="Mail by hour">
+    <Section title={t('Mail by hour')}>
       <Chart bars={bars} ticks={ticks} label={volumeOf(report)} />
     </Section>
   );
@@ -210,20 +220,20 @@ function Hours(report: Report) {
 function Checks({ checks }: Report) {
   const checkNow = (
     <Action
-      label="Check now"
+      label={t('Check now')}
       kind="bare"
       scope="server:write"
       run={() => request('POST', '/today/checks').then(refresh)}
     />
   );
   return (
-    <Section title="Routine checks" action={checkNow}>
+    <Section title={t('Routine checks')} action={checkNow}>
       <table class="plain">
         <tbody>
           {checks.map(({ name, result, at, is_problem: isProblem }) => (
             <tr>
-              <th scope="row">{name}</th>
-              <td class={classes(isProblem && 'warning')}>{phrase(result)}</td>
+              <th scope="row">{checkName(name)}</th>
+              <td class={classes(isProblem && 'warning')}>{serverPhrase(result)}</td>
               <td class="muted number">{shortTime(at)}</td>
             </tr>
           ))}
@@ -234,10 +244,10 @@ function Checks({ checks }: Report) {
 }
 
 const NotChecked = ({ not_checked: gaps }: Report) => (
-  <Section title="Not checked">
+  <Section title={t('Not checked')}>
     <ul class="items">
       {gaps.map(({ what, how }) => (
-        <Item key={what} title={capital(what)} detail={sentence(how)} />
+        <Item key={what} title={english(capital(what))} detail={serverSentence(how)} />
       ))}
     </ul>
   </Section>
@@ -247,7 +257,12 @@ function Changes({ data, error }: Loading<Answer<'audit_list'>>) {
   const line = (entry: Row<'audit_list'>) => (
     <Item
       key={entry.receipt}
-      title={phrase(entry.what) + (entry.outcome === 'done' ? '' : ` (${entry.outcome})`)}
+      title={
+        <>
+          {serverPhrase(entry.what)}
+          {entry.outcome !== 'done' && ` (${stateName(entry.outcome)})`}
+        </>
+      }
       detail={`${shortTime(entry.at)} · ${authorOf(entry)}`}
     >
       <Undo entry={entry} kind="bare" />
@@ -255,27 +270,29 @@ function Changes({ data, error }: Loading<Answer<'audit_list'>>) {
   );
   return (
     <Section
-      title="Recent changes"
+      title={t('Recent changes')}
       action={
         <a class="button bare" href="/audit">
-          All changes
+          {t('All changes')}
         </a>
       }
     >
-      {items({ data: data?.items, error }, 'Nothing has been changed yet.', line)}
+      {items({ data: data?.items, error }, t('Nothing has been changed yet.'), line)}
     </Section>
   );
 }
 
 function titleOf(report: Report | null | undefined, quarantined: Quarantined): string {
-  if (!report) return 'Today';
-  if (report.problems.length === 0 && quarantined.data?.length) return 'Mail waits in quarantine.';
-  if (report.not_checked.length === 0) return report.summary;
+  if (!report) return t('Today');
+  if (report.problems.length === 0 && quarantined.data?.length) return t('Mail waits in quarantine.');
 
-  // The summary lists what was not checked, which is too long for a title and has its own section.
+  // The server's own summary is in English, and lists what was not checked, which has its own section.
   const problems = report.problems.length + report.more_problems;
-  if (problems === 0) return 'No problem was found, but not all was checked.';
-  return `${plural(problems, 'problem needs', 'problems need')} attention.`;
+  if (problems > 0)
+    return t('{problems, plural, one {# problem needs} other {# problems need}} attention.', { problems });
+  return report.not_checked.length
+    ? t('No problem was found, but not all was checked.')
+    : t('Nothing needs attention.');
 }
 
 export default function Today() {
@@ -285,7 +302,7 @@ export default function Today() {
   const quarantined = useList<'quarantine_list'>(seesQuarantine && '/quarantine', { on: ['queue'] });
 
   const { data } = today;
-  const summary = data && `${day(data.at)}. ${volumeOf(data)}.`;
+  const summary = data && `${day(data.at)} · ${volumeOf(data)}`;
 
   const show = (report: Report) => (
     <>

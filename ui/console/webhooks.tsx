@@ -2,15 +2,19 @@
 import { Action, change } from '../shared/action';
 import { type Answer, path, type Row } from '../shared/api';
 import { showSecret } from '../shared/dialog';
+import { english } from '../shared/english';
 import type { Field, Fields, Texts } from '../shared/form';
-import { day, duration, quoted, sentence, shortTime } from '../shared/format';
+import { day, quoted, shortTime } from '../shared/format';
+import { t } from '../shared/language';
 import { type Updates, useData, useList } from '../shared/live';
 import { badge, Empty, facts, items, loaded, Notice, Panel, Section } from '../shared/parts';
 import { parameter, select } from '../shared/route';
 import { can } from '../shared/session';
 import type { Columns } from '../shared/table';
+import { duration } from './durations';
 import { amount, deleteSelected, ListPage, type Selected, tenantColumn, tenantField } from './list';
 import { isOperator } from './roles';
+import { serverSentence } from './server-text';
 
 type Webhook = Answer<'webhook_show'>;
 
@@ -30,24 +34,29 @@ const SERVER_EVENTS = ['actor.crashed', 'certificate.expiring', 'backup.done'];
 const CONFIGURED = 'config';
 
 const PERIOD: Field[] = [
-  { name: 'since', label: 'From', type: 'datetime-local' },
-  { name: 'until', label: 'Until', type: 'datetime-local', isOptional: true },
+  { name: 'since', label: t('Since'), type: 'datetime-local' },
+  { name: 'until', label: t('Until'), type: 'datetime-local', isOptional: true },
 ];
 
 const COLUMNS: Columns<Row<'webhook_list'>> = [
   { name: 'URL', cell: (row) => row.url },
   {
-    name: 'State',
+    name: t('State'),
     width: 104,
     isEssential: true,
-    cell: (row) => (row.enabled ? 'Enabled' : badge('Disabled', 'warning')),
+    cell: (row) => (row.enabled ? t('Enabled') : badge(t('Disabled'), 'warning')),
   },
   {
-    name: 'Last attempt',
+    name: t('Last attempt'),
     width: 260,
-    cell: (row) => row.last_attempt && `${shortTime(row.last_attempt)} · ${row.last_result}`,
+    cell: (row) =>
+      row.last_attempt && (
+        <>
+          {shortTime(row.last_attempt)} · {english(row.last_result)}
+        </>
+      ),
   },
-  { name: 'Events', cell: (row) => row.events.join(', ') },
+  { name: t('Events|of webhooks'), cell: (row) => row.events.join(', ') },
 ];
 
 function fieldsOf(hook: Partial<Webhook>): Fields {
@@ -64,21 +73,21 @@ function fieldsOf(hook: Partial<Webhook>): Fields {
     },
     {
       name: 'events',
-      label: 'Events',
+      label: t('Events|of webhooks'),
       type: 'several',
       value: hook.events,
       options: events.map((event) => [event, event]),
     },
     (hook.text || can('mail:read')) && {
       name: 'text',
-      label: 'Include the text of messages',
+      label: t('Include the text of messages'),
       type: 'checkbox',
       value: hook.text,
     },
     hasOwnUrl &&
       isOperator() && {
         name: 'private',
-        label: 'Allow http and private addresses',
+        label: t('Allow http and private addresses'),
         type: 'checkbox',
         value: hook.private,
       },
@@ -89,17 +98,17 @@ function fieldsOf(hook: Partial<Webhook>): Fields {
 async function makeSecret(address: string, values: Texts): Promise<void> {
   const { id, secret } = await change<'webhook_add' | 'webhook_rotate'>('POST', address, values);
   select(id);
-  showSecret('Signing secret', 'Your endpoint checks signatures with it, as in Standard Webhooks.', secret);
+  showSecret(t('Signing secret'), t('Your endpoint checks signatures with it, as in Standard Webhooks.'), secret);
 }
 
 const Add = ({ kind }: { kind?: string }) => (
   <Action
     scope="webhooks:write"
     kind={kind}
-    label="Add webhook"
-    title="Add a webhook"
+    label={t('Add webhook')}
+    title={t('Add a webhook')}
     run={(values) => makeSecret('/webhooks', values)}
-    fields={[...fieldsOf({ events: ['message.received'] }), tenantField('Empty for the events of all tenants.')]}
+    fields={[...fieldsOf({ events: ['message.received'] }), tenantField(t('Empty for the events of all tenants.'))]}
   />
 );
 
@@ -112,9 +121,9 @@ function Attempts({ at }: { at: string }) {
     <Action
       scope="webhooks:write"
       kind="bare"
-      label="Send a period again"
-      title="Send events again"
-      action="Send again"
+      label={t('Send a period again')}
+      title={t('Send events again')}
+      action={t('Send again')}
       fields={PERIOD}
       run={({ since, until }) => change('POST', `${at}/replay`, { since: instant(since), until: instant(until) })}
     />
@@ -125,25 +134,25 @@ function Attempts({ at }: { at: string }) {
         <summary>
           <time>{shortTime(it.at)}</time>
           <span>{it.type}</span>
-          {it.delivered ? 'Delivered' : badge('Failed', 'error')}
+          {it.delivered ? t('Delivered') : badge(t('Failed'), 'error')}
         </summary>
         {facts({
-          Status: it.status ?? 'No answer',
-          Took: duration(it.took),
-          Event: it.event,
-          Response: it.response && <code>{it.response}</code>,
+          [t('Status')]: it.status ?? t('No answer'),
+          [t('Took')]: duration(it.took),
+          [t('Event|of a webhook')]: it.event,
+          [t('Response')]: it.response && <code>{it.response}</code>,
         })}
         <Action
           scope="webhooks:write"
-          label="Send again"
+          label={t('Send again')}
           run={() => change('POST', `${at}/replay`, { attempt: it.id })}
         />
       </details>
     </li>
   );
   return (
-    <Section title="Last attempts" action={replay}>
-      {items(attempts, 'None yet. Send a test to see what your endpoint answers.', entry)}
+    <Section title={t('Last attempts')} action={replay}>
+      {items(attempts, t('None yet. Send a test to see what your endpoint answers.'), entry)}
     </Section>
   );
 }
@@ -156,44 +165,44 @@ function Details({ id }: Selected) {
     <>
       {!hook.enabled && (
         <Notice level="warning">
-          <b>Disabled.</b> {hook.disabled_reason && sentence(hook.disabled_reason)}
+          <b>{t('Disabled.')}</b> {hook.disabled_reason && serverSentence(hook.disabled_reason)}
         </Notice>
       )}
       {facts({
-        Events: hook.events.join(', '),
-        'Message text': hook.text ? 'Included' : 'Not included',
-        Tenant: hook.tenant ?? 'All',
-        Created: day(hook.created),
+        [t('Events|of webhooks')]: hook.events.join(', '),
+        [t('Message text')]: hook.text ? t('Included') : t('Not included'),
+        [t('Tenant')]: hook.tenant ?? t('All'),
+        [t('Created')]: day(hook.created),
       })}
       <div class="buttons">
-        <Action scope="webhooks:write" label="Send a test" run={() => change('POST', `${at}/test`)} />
+        <Action scope="webhooks:write" label={t('Send a test')} run={() => change('POST', `${at}/test`)} />
         <Action
           scope="webhooks:write"
-          label="Edit"
-          title="Edit the webhook"
-          action="Save"
+          label={t('Edit')}
+          title={t('Edit the webhook')}
+          action={t('Save')}
           fields={fieldsOf(hook)}
           run={(values) => change('PATCH', at, values)}
         />
         <Action
           scope="webhooks:write"
-          label={hook.enabled ? 'Disable' : 'Enable'}
+          label={hook.enabled ? t('Disable') : t('Enable')}
           run={() => change('PATCH', at, { enabled: !hook.enabled })}
         />
         <Action
           scope="webhooks:write"
-          label="Replace secret"
-          title="Replace the secret?"
-          text="For a day, requests are signed with both the old and the new one."
+          label={t('Replace secret')}
+          title={t('Replace the secret?')}
+          text={t('For a day, requests are signed with both the old and the new one.')}
           run={(values) => makeSecret(`${at}/rotate`, values)}
         />
         {id !== CONFIGURED && (
           <Action
             scope="webhooks:write"
             kind="danger"
-            label="Delete"
-            title="Delete this webhook?"
-            text={`No more events are sent to ${hook.url}.`}
+            label={t('Delete')}
+            title={t('Delete this webhook?')}
+            text={t('No more events are sent to {url}.', { url: hook.url })}
             run={(values) => deleteSelected(at, values)}
           />
         )}
@@ -201,23 +210,32 @@ function Details({ id }: Selected) {
       <Attempts at={at} />
     </>
   );
-  return <Panel title={webhook.data?.url ?? 'Webhook'}>{loaded(webhook, show)}</Panel>;
+  return <Panel title={webhook.data?.url ?? t('Webhook')}>{loaded(webhook, show)}</Panel>;
 }
 
 export default function Webhooks() {
   const id = parameter('id');
   const list = useList<'webhook_list'>('/webhooks', UPDATES);
   const empty = (
-    <Empty title="No webhooks yet">
-      <p>A webhook tells your application when mail arrives, is delivered or bounces.</p>
+    <Empty title={t('No webhooks yet')}>
+      <p>{t('A webhook tells your application when mail arrives, is delivered or bounces.')}</p>
       <Add />
     </Empty>
   );
 
   return (
     <ListPage
-      title="Webhooks"
-      summary={list.data && `${amount(list, 'webhook')}. Requests are signed, and retried for three days.`}
+      title={t('Webhooks')}
+      summary={
+        list.data &&
+        [
+          t(
+            '{more, select, 1 {More than {count, number} webhooks.} other {{count, plural, =0 {No webhooks.} one {# webhook.} other {# webhooks.}}}}',
+            amount(list),
+          ),
+          t('Requests are signed, and retried for three days.'),
+        ].join(' ')
+      }
       tools={<Add kind="primary" />}
       line={id ? `webhook show ${quoted(id)}` : 'webhook list'}
       list={list}

@@ -17,7 +17,12 @@ export interface Changed {
   notes?: string[];
 }
 
-export const REASON: Field = { name: 'reason', label: 'Reason', isOptional: true, hint: 'Recorded in the audit log.' };
+export const REASON: Field = {
+  name: 'reason',
+  label: t('Reason'),
+  isOptional: true,
+  hint: t('Recorded in the audit log.'),
+};
 
 export interface Wording {
   /** Stands in place of the sentence in `outcomes.ts`. */
@@ -26,11 +31,11 @@ export interface Wording {
   warnsOfNotes?: boolean;
 }
 
-/** The text of the toast for a change. For administrators, the notes of the server follow in English. */
-export function confirmation({ receipt, notes = [] }: Changed, done?: string): string {
+/** The texts of the toast for a change. For administrators, the notes of the server follow in English. */
+export function confirmation({ receipt, notes = [] }: Changed, done?: string): { text: string; serverText: string } {
   let outcome = t('Nothing had to be changed.');
   if (receipt) outcome = done ?? outcomeOf(receipt);
-  return [outcome, ...(isForUsers ? [] : notes)].map(sentence).join(' ');
+  return { text: sentence(outcome), serverText: isForUsers ? '' : notes.map(sentence).join(' ') };
 }
 
 /** Makes a change, confirms it with a toast that can undo it, and reads the page again. A `reason` among the values goes to the audit log. */
@@ -45,7 +50,7 @@ export async function change<K extends Operation = 'undo'>(
 
   const { receipt } = answer;
   toast({
-    text: confirmation(answer, done),
+    ...confirmation(answer, done),
     details: isForUsers ? answer.notes : [],
     isError: warnsOfNotes && Boolean(answer.notes?.length),
     undo: receipt?.undo ? () => undo(receipt.id) : undefined,

@@ -50,6 +50,11 @@ export class Problem extends Error {
   }
 }
 
+/** A problem whose message is in the server's own words, which are English. */
+class ServerProblem extends Problem {}
+
+export const isFromServer = (error: unknown): boolean => error instanceof ServerProblem;
+
 /** What a form refuses by itself. */
 export const invalid = (field: string, detail: string): Problem => new Problem({ status: 400, detail, field });
 
@@ -63,7 +68,7 @@ export function failedWith(status: number): Problem {
 
 /** For the problem details that the server has sent to a request for a path. */
 export function refusedWith(details: ProblemDetails, path = ''): Problem {
-  if (!isForUsers) return new Problem(details);
+  if (!isForUsers) return new ServerProblem(details);
 
   const { text, isComplete } = wordsOf({ ...details, path });
   return new Problem({ ...details, detail: text, original: isComplete ? undefined : details.detail });

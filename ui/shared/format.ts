@@ -1,5 +1,5 @@
 // Formats of numbers, times and sentences, the same on every page. Times are in the zone of the browser.
-import { locale } from './language';
+import { locale, t } from './language';
 
 type Time = string | number | Date;
 
@@ -28,7 +28,7 @@ export function dateFormat(options: Intl.DateTimeFormatOptions): Intl.DateTimeFo
 /** 1284 is "1,284". */
 export const count = (number: number): string => numbers.format(number);
 
-/** "1 account", "2 accounts". Only for the console, which is in English. */
+/** "1 account", "2 accounts". Only for the reference of the API, which is in English. */
 export const plural = (number: number, one: string, many = `${one}s`): string =>
   `${count(number)} ${number === 1 ? one : many}`;
 
@@ -43,23 +43,6 @@ export function size(bytes: number): string {
     unitDisplay: power ? 'short' : 'long',
     maximumFractionDigits: 1,
   });
-}
-
-/** In the largest suitable unit: 0.3 ms, 4 s, 12 min, 3 h, 5 d. */
-export function duration(ms: number): string {
-  const seconds = ms / 1000;
-  if (seconds < 1) return `${Number(ms.toFixed(ms < 10 ? 2 : 0))} ms`;
-  if (seconds < 90) return `${Math.round(seconds)} s`;
-  if (seconds < 5400) return `${Math.round(seconds / 60)} min`;
-  return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} d`;
-}
-
-const TIME_UNITS: Record<string, string> = { s: 'second', m: 'minute', h: 'hour', d: 'day' };
-
-/** A duration of the server in English: "1h30m" is "1 hour 30 minutes". Other text stays as it is. */
-export function period(text: string): string {
-  if (!/^(\d+[smhd])+$/.test(text)) return text;
-  return [...text.matchAll(/(\d+)(\D)/g)].map(([, amount, unit]) => plural(Number(amount), TIME_UNITS[unit])).join(' ');
 }
 
 const formatOf =
@@ -131,5 +114,9 @@ export const quoted = (word: string): string =>
 export const withoutControls = (text: string): string => text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, '');
 
 /** The server calls a user of its machine "uid 0" if it could not look up the name. */
-export const userName = (name: string): string =>
-  name === 'uid 0' ? 'root' : name.replace(/^uid (?=\d+$)/, 'system user ');
+export function userName(name: string): string {
+  if (name === 'uid 0') return 'root';
+
+  const id = /^uid (\d+)$/.exec(name)?.[1];
+  return id ? t('system user {id}', { id }) : name;
+}

@@ -4,6 +4,7 @@ import type { Answer, Operation } from './api';
 import { dateTime, size } from './format';
 import { locale, t } from './language';
 import { ROLES } from './role-names';
+import { sizeLimit } from './size-limit';
 
 export interface Receipt {
   id: string;
@@ -44,6 +45,7 @@ const withRole = (facts: Facts): Facts => ({ ...facts, role: ROLES[facts.role] ?
 const withFolder = (facts: Facts): Facts =>
   facts.folder === '*' ? { ...facts, folder: t('all other folders') } : facts;
 const withSize = (facts: Facts): Facts => ({ ...facts, size: size(Number(facts.size)) });
+const withLimit = (facts: Facts): Facts => ({ ...facts, size: sizeLimit(Number(facts.size)) });
 const withTime = (facts: Facts, name: string): Facts => ({ ...facts, time: dateTime(facts[name]) });
 
 function accountLimit(facts: Facts): string {
@@ -51,9 +53,9 @@ function accountLimit(facts: Facts): string {
     return 'messages' in facts
       ? t(
           '{address} can now store {size} in at most {messages, plural, one {# message} other {# messages}}.',
-          withSize(facts),
+          withLimit(facts),
         )
-      : t('{address} can now store {size}.', withSize(facts));
+      : t('{address} can now store {size}.', withLimit(facts));
   }
   return 'messages' in facts
     ? t('{address} can now store {messages, plural, one {# message} other {# messages}}.', facts)

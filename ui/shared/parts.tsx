@@ -1,9 +1,10 @@
 // Small components that many pages use.
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { originalOf } from './api';
+import { isFromServer, originalOf } from './api';
 import { classes } from './classes';
 import { Details } from './details';
+import { english } from './english';
 import { count, sentence } from './format';
 import { Icon } from './icons';
 import { t } from './language';
@@ -61,7 +62,7 @@ export const Failure = ({ error }: { error?: Error | null }) =>
   error && (
     <div role="alert">
       <Notice level="error">
-        {sentence(error.message)}
+        {isFromServer(error) ? english(sentence(error.message)) : sentence(error.message)}
         <Details lines={[originalOf(error)]} />
       </Notice>
     </div>
@@ -101,14 +102,14 @@ export const facts = (values: Record<string, ComponentChildren>) => (
 );
 
 /** How much of a limit is used; amber from 80 %, red from 95 %. */
-export function meter(used: number, limit?: number | null, format = count): ComponentChildren {
+export function meter(used: number, limit?: number | null, format = count, formatLimit = format): ComponentChildren {
   if (limit == null) return format(used);
 
   const share = limit ? Math.min(used / limit, 1) : 1;
   return (
     <span class={classes('meter', share >= 0.95 ? 'error' : share >= 0.8 && 'warning')}>
       <span>
-        {format(used)} <span class="muted">{t('of {limit}', { limit: format(limit) })}</span>
+        {format(used)} <span class="muted">{t('of {limit}', { limit: formatLimit(limit) })}</span>
       </span>
       <i style={{ '--share': `${share * 100}%` }} />
     </span>

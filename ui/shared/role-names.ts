@@ -1,9 +1,11 @@
 // The name of each role, as the console shows it.
+import { t } from './language';
+
 export const ROLES: Record<string, string> = {
-  owner: 'Account owner',
-  'help-desk': 'Help desk',
-  auditor: 'Auditor',
-  'domain-admin': 'Domain administrator',
-  'tenant-admin': 'Tenant administrator',
-  operator: 'Operator',
+  owner: t('Account owner'),
+  'help-desk': t('Help desk'),
+  auditor: t('Auditor'),
+  'domain-admin': t('Domain administrator'),
+  'tenant-admin': t('Tenant administrator'),
+  operator: t('Operator'),
 };

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { classes } from './classes';
+import { IN_ENGLISH } from './english';
 import { t } from './language';
 import { redraw } from './redraw';
 
@@ -17,6 +18,8 @@ export interface Column<T> {
   /** In pixels. */
   width?: number;
   isNumber?: boolean;
+  /** Whether it holds sentences of the server. */
+  isEnglish?: boolean;
   /** If space is short, columns are left out from the end, except these and the first. */
   isEssential?: boolean;
 }
@@ -84,7 +87,11 @@ function cell<T>(column: Column<T>, row: T) {
   const content = column.cell(row);
   const isLong = typeof content === 'string' && content.length > 24;
   return (
-    <td class={classes(column.isNumber && 'number')} title={isLong ? content : undefined}>
+    <td
+      class={classes(column.isNumber && 'number')}
+      title={isLong ? content : undefined}
+      {...(column.isEnglish && IN_ENGLISH)}
+    >
       {content == null || content === '' ? <span class="muted">–</span> : content}
     </td>
   );

@@ -1,7 +1,8 @@
 // The line at the bottom that confirms an action, or says why it failed.
 import { useLayoutEffect } from 'preact/hooks';
-import { asError, originalOf } from './api';
+import { asError, isFromServer, originalOf } from './api';
 import { Details } from './details';
+import { english } from './english';
 import { sentence } from './format';
 import { Icon } from './icons';
 import { t } from './language';
@@ -11,6 +12,8 @@ const TOAST_MS = 10_000;
 
 interface Message {
   text: string;
+  /** What the server has said, in English. It follows the text. */
+  serverText?: string;
   /** The server's own words. */
   details?: (string | undefined)[];
   undo?: () => unknown;
@@ -25,7 +28,9 @@ export function toast(message: Message | null): void {
 }
 
 export function showError(error: unknown): void {
-  toast({ text: sentence(asError(error).message), details: [originalOf(error)], isError: true });
+  const text = sentence(asError(error).message);
+  if (isFromServer(error)) toast({ text: '', serverText: text, isError: true });
+  else toast({ text, details: [originalOf(error)], isError: true });
 }
 
 /** Calls a function at once, and shows why it failed. */
@@ -55,7 +60,11 @@ export function Toast() {
         <div class="toast">
           <Icon name={shown.isError ? 'alert' : 'done'} />
           <div>
-            <span>{shown.text}</span>
+            <span>
+              {shown.text}
+              {shown.text && shown.serverText && ' '}
+              {english(shown.serverText)}
+            </span>
             <Details lines={shown.details ?? []} />
           </div>
           {shown.undo && <button onClick={undoToast}>{t('Undo')}</button>}

@@ -129,7 +129,7 @@ async function person(admin, server) {
   await admin.use('Add alias…', { Alias: 'sales@example.org', 'It exists': true });
   await admin.use('Add to group…', { Address: DESK });
   await admin.use('Add sender…', { Sender: 'info@example.org' });
-  await admin.use('Share…', { With: ANN });
+  await admin.use('Share…', { 'Share with': ANN });
   await admin.use('Forward…', { Address: ANN });
   await admin.use('Stop…');
   await admin.use('Set reply…', { Text: 'Away.', 'First day': '2099-07-01' });
@@ -137,7 +137,7 @@ async function person(admin, server) {
   await admin.use('Add a rule…', { Address: '@shop.example', Folder: 'Shopping' });
   await admin.use('Block a sender…', { Sender: 'pest.example' });
   await admin.use('Save a Sieve script…', { Name: 'mine', Script: 'keep;', 'Make it': true });
-  for (const rule of ['From @shop.example: Shopping', 'Blocked: pest.example', '/active-script']) await admin.use('Remove a rule…', { Rule: rule });
+  for (const rule of ['The sender is · @shop.example · Shopping', 'Blocked: pest.example', '/active-script']) await admin.use('Remove a rule…', { Rule: rule });
   await admin.use('Share a calendar…', { With: ANN });
   for (const label of ['Train…', 'Share training…', 'Forget training…', 'Rebuild the search index…']) await admin.use(label);
 
@@ -151,8 +151,8 @@ async function person(admin, server) {
   const login = { address: BOB, password: PASSWORD };
   await fetch(`${server.origin}/api/v1/session`, { method: 'POST', headers: { 'Content-Type': 'application/json', Origin: server.origin }, body: JSON.stringify(login) });
   await admin.open(`/accounts?id=${BOB}`);
-  for (const label of ['End session', 'Suspend…', 'Resume', 'Was broken into…']) await admin.use(label);
-  await admin.use('Has left…', { Forward: ANN, Answer: 'Bob has left.', Hand: ANN });
+  for (const label of ['End session', 'Suspend…', 'Resume', 'Secure after a break-in…']) await admin.use(label);
+  await admin.use('Offboard…', { Forward: ANN, Answer: 'Bob has left.', Hand: ANN });
   await admin.use('Export…');
   await admin.use('Change booking…', { 'Can be': 'room' });
   await admin.use('Change address…', { 'New address': 'robert@example.org', 'Keep the old': false });
@@ -173,7 +173,7 @@ async function queue(admin, server) {
   await admin.open('/queue');
   for (const [verb, values] of [['retry'], ['hold'], ['release'], ['reroute', { 'By way': 'near.example' }], ['bounce', { 'Only to': 'one@far.example' }], ['delete']]) {
     await until(isResting);
-    await admin.use('Change many…', { What: verb, ...values });
+    await admin.use('Change several…', { What: verb, ...values });
   }
   await admin.open('/queue?show=quarantined');
   await admin.use('Send digests…');
@@ -186,7 +186,7 @@ async function rules(admin) {
   await admin.open('/organisation');
   await admin.use('Require a second factor…');
   await admin.use('Send a reminder…');
-  await admin.tab.page.getByText('Who lacks one').click();
+  await admin.tab.page.getByText('Who has no second factor').click();
   await admin.use('Exempt…');
   await admin.use('End exemption');
   await admin.use('Stop requiring…');
@@ -201,7 +201,7 @@ async function organisation(admin, server) {
   await admin.open('/organisation');
   await admin.use('Add sender…', { Sender: 'pest.example' });
   await admin.use('Add sender…', { Sender: 'friend.example', Their: 'allow' });
-  await admin.use('Change policy…', { 'It is': 'junk' });
+  await admin.use('Change policy…', { 'What happens': 'junk' });
   await admin.use('Change the time…', { Days: '30' });
   for (const label of ['Turn off…', 'Turn on…']) await admin.use(label);
   await admin.use('Add recipient…', { Address: 'gone@far.example' });
@@ -316,7 +316,7 @@ async function withOtherMachines(admin, server) {
   await admin.standIn('/certificates/mail/roll-key', done('certificate_roll_key', { name: 'mail' }));
   await admin.open('/certificates?id=mail');
   await admin.use('Renew now');
-  await admin.use('Roll key…');
+  await admin.use('Replace key…');
 
   await admin.standIn('/alerts', { alerts: [], silences: [], receivers: [{ name: 'chat', kind: 'slack' }] });
   await admin.standIn('/alerts/receivers/chat/test', done('alert_test', { receiver: 'chat' }));

@@ -10,7 +10,7 @@ story('change a setting after its dry run, reset it, and undo that', async (tab,
   const value = async () => (await server.get('/settings')).items.find(({ name }) => name === SIZE).value;
   await tab.logIn();
   await tab.visit('Settings');
-  await tab.see('52.4 MB', item(tab, SIZE));
+  await tab.see('50 MiB', item(tab, SIZE));
   await tab.see('is set by --set on the command line', item(tab, 'smtp.max_recipients'));
   assert.equal(await item(tab, 'smtp.max_recipients').getByRole('button').count(), 0);
   await tab.check();
@@ -23,7 +23,7 @@ story('change a setting after its dry run, reset it, and undo that', async (tab,
   await tab.submit({ Value: 'much' });
   await tab.see('expected a size', tab.dialog);
   await tab.submit({ Value: '60 MB' });
-  await tab.see('from 52.4 MB to 60 MB', tab.dialog);
+  await tab.see('from 50 MiB to 60 MB', tab.dialog);
   assert.equal(await value(), '50MiB');
   await tab.check();
 
@@ -32,10 +32,10 @@ story('change a setting after its dry run, reset it, and undo that', async (tab,
   assert.equal(await value(), '60MB');
 
   await tab.click('Reset…', item(tab, SIZE));
-  await tab.see('from 60 MB to 52.4 MB', tab.dialog);
+  await tab.see('from 60 MB to 50 MiB', tab.dialog);
   await tab.submit();
-  await tab.see('“Largest message” is now 52.4 MB.');
-  await tab.see('52.4 MB', item(tab, SIZE));
+  await tab.see('“Largest message” is now 50 MiB.');
+  await tab.see('50 MiB', item(tab, SIZE));
 
   await tab.page.getByRole('button', { name: 'Undo' }).last().click();
   await tab.see('60 MB', item(tab, SIZE));

@@ -124,7 +124,7 @@ story('a tenant proves a domain, and replaces its keys', async (tab, server) => 
     await until(async () => (await tab.panel.getByRole('button', { name: 'Retire' }).count()) === keys);
   }
   await tab.act('Set catch-all', { 'Goes to': 'admin@acme.example' });
-  await tab.see('admin@acme.example', tab.fact('All others'));
+  await tab.see('admin@acme.example', tab.fact('Mail for other addresses'));
   await tab.act('Set catch-all', { 'Goes to': '' });
   tab.expectFailed(/status of 404.*\/domains\/shop/);
   await tab.act('Delete domain');

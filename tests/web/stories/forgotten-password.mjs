@@ -117,7 +117,7 @@ story('an administrator sets and removes a recovery address', async (tab, server
   await confirmAddress(tab);
 
   await tab.page.goto(`/accounts?id=${ALICE}`);
-  await tab.see('Yes', tab.fact('Can reset alone'));
+  await tab.see('Yes', tab.fact('Can reset a forgotten password'));
   await tab.check();
   await tab.act('Remove recovery address');
   await tab.see('No: there is no confirmed recovery address');

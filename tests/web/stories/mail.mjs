@@ -42,7 +42,7 @@ story('a search for a message leads to its refusal, whose words stay text', asyn
   await tab.check();
   await tab.follow('Show refusals');
   await tab.select('nobody@localhost');
-  await tab.see('2', tab.fact('Times'));
+  await tab.see('2', tab.fact('Count'));
   assert.equal(await tab.row('onerror').count(), 0);
   await tab.check();
 });
@@ -101,7 +101,7 @@ story('a webhook is added, tested, sent again and changed', async (tab) => {
   await tab.see('<script>alert(1)</script>');
   await tab.click('Send again');
   await tab.panel.locator('summary').nth(1).waitFor();
-  await tab.act('Send a period again', { From: '2020-01-01T00:00' });
+  await tab.act('Send a period again', { Since: '2020-01-01T00:00' });
   await until(() => ids.length >= 3);
   await tab.act('Edit', { 'message.bounced': true });
   await tab.see('message.bounced', tab.fact('Events'));

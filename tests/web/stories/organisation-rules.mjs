@@ -65,11 +65,11 @@ story('an administrator requires a second factor, exempts a printer, and is held
   tab.expectFailed(/status of 401/);
   await tab.logIn('ada@localhost');
   await tab.page.goto('/organisation');
-  await tab.act('Require a second factor', { 'Period of grace': '7d' });
+  await tab.act('Require a second factor', { 'Grace period': '7d' });
   await tab.page.reload();
   await tab.see('Your organisation requires a second factor from');
 
-  await tab.page.getByText('Who lacks one').click();
+  await tab.page.getByText('Who has no second factor').click();
   const printer = tab.page.getByRole('listitem').filter({ hasText: 'printer@' });
   await tab.see('Due on', printer);
   await tab.click('Exempt…', printer);
@@ -77,7 +77,7 @@ story('an administrator requires a second factor, exempts a printer, and is held
   await tab.see('Exempt until', printer);
   await tab.check();
 
-  await tab.act('Change the grace', { 'Period of grace': '0s' });
+  await tab.act('Change grace period', { 'Grace period': '0s' });
   await tab.see('Set one up to continue.');
   await tab.page.goto('/account');
   await setUpFactor(tab);

@@ -11,9 +11,9 @@ story('an administrator imports people, makes a group, and handles a leaver, a b
   await tab.visit('Accounts');
   await tab.click('Import…');
   await tab.submit({ 'CSV file': { name: 'people.csv', mimeType: 'text/csv', buffer: Buffer.from(`Address;Name\r\n${BOB};Bob Müller\r\n`, 'latin1') } });
-  await tab.see('This would be done');
+  await tab.see('Planned changes');
   await tab.check();
-  await tab.click('Do it');
+  await tab.click('Apply');
   await tab.click('Done');
   await tab.see('Bob Müller');
 
@@ -31,7 +31,7 @@ story('an administrator imports people, makes a group, and handles a leaver, a b
 
   await tab.visit('Accounts');
   await tab.select(BOB);
-  await tab.act('Has left', { 'Forward new mail': ALICE, 'Hand the mailbox': ALICE });
+  await tab.act('Offboard', { 'Forward new mail': ALICE, 'Hand the mailbox': ALICE });
   await tab.see(`${ALICE}: write`);
   await tab.act('Delete');
   await tab.page.goto('/accounts?show=deleted');
@@ -42,7 +42,7 @@ story('an administrator imports people, makes a group, and handles a leaver, a b
 
   await server.shell('forwarding', 'set', ALICE, BOB);
   await tab.page.goto(`/accounts?id=${ALICE}`);
-  await tab.click('Was broken into…');
+  await tab.click('Secure after a break-in…');
   await tab.see(`Forwarding: to ${BOB}`);
   await tab.check();
   await tab.click('Secure');

@@ -35,7 +35,7 @@ story('one page has everything about a person', async (tab, server) => {
 
   await tab.act('Suspend');
   await tab.see(`To ${CAROL}. It is paused while the account is suspended.`);
-  await tab.act('Has left', { 'Forward new mail': ANN });
+  await tab.act('Offboard', { 'Forward new mail': ANN });
   await tab.see(`To ${ANN}. A copy stays here.`);
 
   // The form works for a suspended account too, and leaves no token behind.

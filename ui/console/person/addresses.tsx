@@ -2,46 +2,58 @@
 import { Action, change } from '../../shared/action';
 import { path, type Row, withQuery } from '../../shared/api';
 import type { Field, Texts } from '../../shared/form';
-import { plural } from '../../shared/format';
+import { t } from '../../shared/language';
 import { useList } from '../../shared/live';
 import { Item, items, Section } from '../../shared/parts';
 import type { Account } from './account';
 
 const NEW_ALIAS: Field[] = [
-  { name: 'alias', label: 'Alias', attributes: { placeholder: 'sales@example.org', inputmode: 'email' } },
-  { name: 'exists', label: 'It exists already; add this person to it', type: 'checkbox' },
+  { name: 'alias', label: t('Alias'), attributes: { placeholder: 'sales@example.org', inputmode: 'email' } },
+  { name: 'exists', label: t('It exists already; add this person to it'), type: 'checkbox' },
 ];
 
 const IDENTITY: Field = {
   name: 'identity',
-  label: 'Sender address',
-  hint: 'Or @example.org for all addresses of the domain.',
+  label: t('Sender address'),
+  hint: t('Or @example.org for all addresses of the domain.'),
 };
 
 const SHARE: Field[] = [
-  { name: 'with', label: 'With', hint: 'The address of an account or a group, or “anyone” in the organisation.' },
+  {
+    name: 'with',
+    label: t('Share with'),
+    hint: t('The address of an account or a group, or “anyone” in the organisation.'),
+  },
   {
     name: 'rights',
-    label: 'Who may',
+    label: t('Access|rights'),
     options: [
-      ['read', 'Read'],
-      ['write', 'Read, change and delete'],
+      ['read', t('Read|a right')],
+      ['write', t('Read, change and delete')],
     ],
     value: 'read',
   },
-  { name: 'folder', label: 'Only the folder', isOptional: true },
+  { name: 'folder', label: t('Only the folder'), isOptional: true },
 ];
 
-const RIGHTS: Record<string, string> = {
-  read: 'can now read',
-  write: 'can now read and change',
-  none: 'was removed from',
-};
+const RIGHTS: Record<string, string> = { read: t('Read|a right'), write: t('Read, change and delete') };
+
+function sharingOutcome(address: string, { with: person, rights, folder }: Texts): string {
+  if (folder) {
+    const values = { person, folder, address };
+    if (rights === 'read') return t('{person} can now read {folder} of {address}.', values);
+    if (rights === 'write') return t('{person} can now read and change {folder} of {address}.', values);
+    return t('{person} was removed from {folder} of {address}.', values);
+  }
+
+  if (rights === 'read') return t('{person} can now read all folders of {address}.', { person, address });
+  return t('{person} can now read and change all folders of {address}.', { person, address });
+}
 
 const link = (page: string, id: string) => <a href={withQuery(page, { id })}>{id}</a>;
 
 const Remove = ({ run }: { run: () => Promise<unknown> }) => (
-  <Action scope="accounts:write" kind="bare" label="Remove" run={run} />
+  <Action scope="accounts:write" kind="bare" label={t('Remove')} run={run} />
 );
 
 export function Aliases({ address, tenant }: Account) {
@@ -62,19 +74,22 @@ export function Aliases({ address, tenant }: Account) {
     <Action
       scope="accounts:write"
       kind="bare"
-      label="Add alias"
-      title={`Another address for ${address}`}
+      label={t('Add alias')}
+      title={t('Another address for {address}', { address })}
       fields={NEW_ALIAS}
       run={add}
     />
   );
   return (
-    <Section title="Aliases" action={button}>
-      {items(list, 'None.', (alias) => (
+    <Section title={t('Aliases')} action={button}>
+      {items(list, t('None.'), (alias) => (
         <Item
           key={alias.address}
           title={link('/aliases', alias.address)}
-          detail={alias.targets.length > 1 && `Shared with ${plural(alias.targets.length - 1, 'other')}`}
+          detail={
+            alias.targets.length > 1 &&
+            t('Shared with {count, plural, one {# other} other {# others}}', { count: alias.targets.length - 1 })
+          }
         >
           <Remove run={() => remove(alias)} />
         </Item>
@@ -90,15 +105,15 @@ export function Groups({ address, groups }: Account) {
     <Action
       scope="accounts:write"
       kind="bare"
-      label="Add to group"
-      title={`Add ${address} to a group`}
-      fields={[{ name: 'group', label: 'Address of the group' }]}
+      label={t('Add to group')}
+      title={t('Add {address} to a group', { address })}
+      fields={[{ name: 'group', label: t('Address of the group') }]}
       run={({ group }) => change('POST', path`/groups/${group}/add-members`, { members })}
     />
   );
   return (
-    <Section title="Groups" action={add}>
-      {items({ data: groups }, 'None.', (group) => (
+    <Section title={t('Groups')} action={add}>
+      {items({ data: groups }, t('None.'), (group) => (
         <Item key={group} title={link('/groups', group)}>
           <Remove run={() => change('POST', path`/groups/${group}/remove-members`, { members })} />
         </Item>
@@ -114,15 +129,15 @@ export function Lists({ address, tenant }: Account) {
     <Action
       scope="accounts:write"
       kind="bare"
-      label="Add to list"
-      title={`Add ${address} to a mailing list`}
-      fields={[{ name: 'list', label: 'Address of the list' }]}
+      label={t('Add to list')}
+      title={t('Add {address} to a mailing list', { address })}
+      fields={[{ name: 'list', label: t('Address of the list') }]}
       run={({ list }) => change('POST', path`/lists/${list}/members`, { members: [address] })}
     />
   );
   return (
-    <Section title="Mailing lists" action={add}>
-      {items(lists, 'None.', (list) => (
+    <Section title={t('Mailing lists')} action={add}>
+      {items(lists, t('None.'), (list) => (
         <Item key={list.address} title={link('/lists', list.address)} detail={list.name}>
           <Remove run={() => change('DELETE', path`/lists/${list.address}/members/${address}`)} />
         </Item>
@@ -139,15 +154,15 @@ export function Identities({ address }: Account) {
     <Action
       scope="accounts:write"
       kind="bare"
-      label="Add sender"
-      title={`Let ${address} send as`}
+      label={t('Add sender')}
+      title={t('Another sender address for {address}', { address })}
       fields={[IDENTITY]}
       run={(values) => change('POST', at, values)}
     />
   );
   return (
-    <Section title="Other sender addresses" action={add}>
-      {items(list, 'None besides the aliases, and the groups that let their members send.', (identity) => (
+    <Section title={t('Other sender addresses')} action={add}>
+      {items(list, t('None besides the aliases, and the groups that let their members send.'), (identity) => (
         <Item key={identity} title={identity}>
           <Remove run={() => change('DELETE', at + path`/${identity}`)} />
         </Item>
@@ -161,24 +176,27 @@ export function Shares({ address }: Account) {
   const list = useList<'mailbox_rights'>(at);
 
   function share(values: Texts): Promise<unknown> {
-    const done = `${values.with} ${RIGHTS[values.rights]} ${values.folder ?? 'all folders'} of ${address}`;
-    return change('POST', at, values, { done });
+    return change('POST', at, values, { done: sharingOutcome(address, values) });
   }
 
   const add = (
     <Action
       scope="accounts:write"
       kind="bare"
-      label="Share"
-      title={`Share the mail of ${address}`}
+      label={t('Share')}
+      title={t('Share the mail of {address}', { address })}
       fields={SHARE}
       run={share}
     />
   );
   return (
-    <Section title="Shared folders" action={add}>
-      {items(list, 'None.', (row) => (
-        <Item key={`${row.folder} ${row.with}`} title={row.folder} detail={`${row.with}: ${row.rights}`}>
+    <Section title={t('Shared folders')} action={add}>
+      {items(list, t('None.'), (row) => (
+        <Item
+          key={`${row.folder} ${row.with}`}
+          title={row.folder}
+          detail={`${row.with}: ${RIGHTS[row.rights] ?? row.rights}`}
+        >
           <Remove run={() => share({ with: row.with, folder: row.folder, rights: 'none' })} />
         </Item>
       ))}

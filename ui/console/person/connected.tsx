@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { ConnectButton, SourceItem, TurnedOffNotice } from '../../settings/connected';
 import type { Source } from '../../settings/connected-forms';
 import { Action } from '../../shared/action';
+import { t } from '../../shared/language';
 import { Section } from '../../shared/parts';
 import { changeWithToken, readWithToken } from '../mail-access';
 import { pathOf } from './account';
@@ -21,9 +22,9 @@ export function ConnectedAccounts({ address, turnedOff }: { address: string; tur
   }
 
   return (
-    <Section title="Connected accounts" action={<ConnectButton send={send} turnedOff={turnedOff} />}>
+    <Section title={t('Connected accounts')} action={<ConnectButton send={send} turnedOff={turnedOff} />}>
       <TurnedOffNotice turnedOff={turnedOff} />
-      {sources?.length === 0 && <p class="muted">No mail is fetched from other providers.</p>}
+      {sources?.length === 0 && <p class="muted">{t('No mail is fetched from other providers.')}</p>}
       {sources && sources.length > 0 && (
         <ul class="items">
           {sources.map((source) => (
@@ -32,7 +33,7 @@ export function ConnectedAccounts({ address, turnedOff }: { address: string; tur
         </ul>
       )}
       <div class="buttons">
-        <Action label={sources ? 'Refresh the list' : 'Show connected accounts'} run={read} />
+        <Action label={sources ? t('Refresh the list') : t('Show connected accounts')} run={read} />
       </div>
     </Section>
   );

@@ -2,74 +2,76 @@
 import { Action, change, REASON } from '../../shared/action';
 import type { Answer } from '../../shared/api';
 import type { Field, Texts } from '../../shared/form';
-import { count, dateFormat } from '../../shared/format';
+import { t } from '../../shared/language';
 import { useData } from '../../shared/live';
 import { facts, Item, loaded, Section } from '../../shared/parts';
 import { changeWithToken } from '../mail-access';
 import { type Account, pathOf } from './account';
 
-const PAUSED = ' It is paused while the account is suspended.';
-
 const VACATION: Field[] = [
-  { name: 'subject', label: 'Subject', isOptional: true },
-  { name: 'text', label: 'Text', type: 'lines' },
-  { name: 'first_day', label: 'First day', type: 'date', isOptional: true, isHalf: true },
-  { name: 'last_day', label: 'Last day', type: 'date', isOptional: true, isHalf: true },
+  { name: 'subject', label: t('Subject'), isOptional: true },
+  { name: 'text', label: t('Text'), type: 'lines' },
+  { name: 'first_day', label: t('First day'), type: 'date', isOptional: true, isHalf: true },
+  { name: 'last_day', label: t('Last day'), type: 'date', isOptional: true, isHalf: true },
 ];
 
 const AUDIENCES = [
-  ['everybody', 'Everybody'],
-  ['contacts', 'Colleagues and contacts'],
-  ['colleagues', 'Only colleagues'],
+  ['everybody', t('Everybody')],
+  ['contacts', t('Colleagues and contacts')],
+  ['colleagues', t('Only colleagues')],
 ];
 
 /** A request without an audience keeps that of the earlier reply, so that a new text does not reach more people unasked. */
 const audienceField = (isSet: boolean): Field => ({
   name: 'audience',
-  label: 'Who gets it',
-  options: isSet ? [['', 'As before'], ...AUDIENCES] : AUDIENCES,
+  label: t('Who gets it'),
+  options: isSet ? [['', t('As before')], ...AUDIENCES] : AUDIENCES,
   isOptional: isSet,
 });
 
 /** The offset of the browser's zone on a day, such as "+0200". */
 function offsetOn(day?: string): string {
-  const text = dateFormat({ timeZoneName: 'longOffset' }).format(day ? new Date(`${day}T12:00`) : new Date());
-  return /[+-]\d\d:\d\d/.exec(text)?.[0].replace(':', '') ?? '+0000';
+  const minutesEast = -(day ? new Date(`${day}T12:00`) : new Date()).getTimezoneOffset();
+  const minutes = Math.abs(minutesEast);
+  const digits = String(Math.floor(minutes / 60) * 100 + (minutes % 60)).padStart(4, '0');
+  return (minutesEast < 0 ? '-' : '+') + digits;
 }
 
 function forwardingOf(account: Account): string {
-  if (!account.forwarded) return 'Off';
+  if (!account.forwarded) return t('Off');
 
-  const targets = account.forwarded_to.join(', ') || 'an address that only an operator can see here';
-  if (account.forwarding_paused) return `To ${targets}.${PAUSED}`;
-  return `To ${targets}. ${account.keeps_copy ? 'A' : 'No'} copy stays here.`;
+  const targets = account.forwarded_to.join(', ') || t('an address that only an operator can see here');
+  if (account.forwarding_paused) return t('To {targets}. It is paused while the account is suspended.', { targets });
+  return account.keeps_copy
+    ? t('To {targets}. A copy stays here.', { targets })
+    : t('To {targets}. No copy stays here.', { targets });
 }
 
 function Forwarding(account: Account) {
   const at = `${pathOf(account.address)}/forwarding`;
   const fields: Field[] = [
-    { name: 'to', label: 'Address', value: account.forwarded_to.at(0) },
-    { name: 'no_copy', label: 'Keep no copy here', type: 'checkbox', value: !account.keeps_copy },
+    { name: 'to', label: t('Address'), value: account.forwarded_to.at(0) },
+    { name: 'no_copy', label: t('Keep no copy here'), type: 'checkbox', value: !account.keeps_copy },
     REASON,
   ];
 
   return (
-    <Item title="Forwarding" detail={forwardingOf(account)}>
+    <Item title={t('Forwarding')} detail={forwardingOf(account)}>
       {account.forwarded && (
         <Action
           scope="accounts:write"
           kind="bare"
-          label="Stop"
-          title="Stop forwarding?"
+          label={t('Stop')}
+          title={t('Stop forwarding?')}
           run={(values) => changeWithToken('DELETE', at, values)}
         />
       )}
       <Action
         scope="accounts:write"
         kind="bare"
-        label="Forward"
-        title={`Forward the mail of ${account.address}`}
-        text="Junk is not forwarded. The owner can see that you did this."
+        label={t('Forward')}
+        title={t('Forward the mail of {address}', { address: account.address })}
+        text={t('Junk is not forwarded. The owner can see that you did this.')}
         fields={fields}
         run={(values) => changeWithToken('PUT', at, values)}
       />
@@ -82,24 +84,26 @@ function Vacation({ address, vacation_reply: isSet, vacation_paused: isPaused }:
   const save = (values: Texts): Promise<unknown> =>
     changeWithToken('PUT', at, { ...values, zone: offsetOn(values.first_day) });
 
+  const stateIfSet = isPaused ? t('Set. It is paused while the account is suspended.') : t('Set.');
+
   return (
-    <Item title="Vacation reply" detail={isSet ? `Set.${isPaused ? PAUSED : ''}` : 'Off'}>
+    <Item title={t('Vacation reply')} detail={isSet ? stateIfSet : t('Off')}>
       {isSet && (
         <Action
           scope="accounts:write"
           kind="bare"
-          label="Turn off"
-          title="Turn off the vacation reply?"
-          text="Its text is not kept."
+          label={t('Turn off')}
+          title={t('Turn off the vacation reply?')}
+          text={t('Its text is not kept.')}
           run={(values) => changeWithToken('DELETE', at, values)}
         />
       )}
       <Action
         scope="accounts:write"
         kind="bare"
-        label="Set reply"
-        title={`Vacation reply of ${address}`}
-        text="It replaces an earlier reply. Each sender gets it once a week."
+        label={t('Set reply')}
+        title={t('Vacation reply of {address}', { address })}
+        text={t('It replaces an earlier reply. Each sender gets it once a week.')}
         fields={[...VACATION, audienceField(isSet)]}
         run={save}
       />
@@ -108,12 +112,12 @@ function Vacation({ address, vacation_reply: isSet, vacation_paused: isPaused }:
 }
 
 export const NewMail = (account: Account) => (
-  <Section title="New mail">
+  <Section title={t('New mail')}>
     <ul class="items">
       <Forwarding {...account} />
       <Vacation {...account} />
       {account.active_script && (
-        <Item title="Sieve script" detail="One is active. It may also forward or answer mail." />
+        <Item title={t('Sieve script')} detail={t('One is active. It may also forward or answer mail.')} />
       )}
     </ul>
   </Section>
@@ -125,37 +129,41 @@ export function SpamFilter({ address }: Account) {
   const show = ({ ham, spam, shared }: Answer<'filter_show'>) => (
     <>
       {facts({
-        'Learned from': `${count(ham)} good and ${count(spam)} junk messages`,
-        Shared: shared && 'With the filter of the server',
+        [t('Learned from')]: t('{ham, number} good and {spam, number} junk messages', { ham, spam }),
+        [t('Shared')]: shared && t('With the filter of the server'),
       })}
       <div class="buttons">
         <Action
           scope="server:write"
-          label="Train"
-          title={`Train the spam filter of ${address}?`}
-          text="It learns from the mail that was read, and from imported junk."
+          label={t('Train')}
+          title={t('Train the spam filter of {address}?', { address })}
+          text={t('It learns from the mail that was read, and from imported junk.')}
           run={(values) => change('POST', `${at}/train`, values)}
         />
         <Action
           scope="accounts:write"
-          label="Forget training"
-          title={`Reset the spam filter of ${address}?`}
-          text="It has to learn again. This cannot be undone."
+          label={t('Forget training')}
+          title={t('Reset the spam filter of {address}?', { address })}
+          text={t('It has to learn again. This cannot be undone.')}
           run={(values) => changeWithToken('DELETE', at, values)}
         />
         {shared ? (
-          <Action scope="accounts:write" label="Stop sharing" run={() => changeWithToken('DELETE', `${at}/sharing`)} />
+          <Action
+            scope="accounts:write"
+            label={t('Stop sharing')}
+            run={() => changeWithToken('DELETE', `${at}/sharing`)}
+          />
         ) : (
           <Action
             scope="accounts:write"
-            label="Share training"
-            title="Share the training with the server?"
-            text="The filter that all tenants use then learns from this mail. Do this only if the owner agrees."
+            label={t('Share training')}
+            title={t('Share the training with the server?')}
+            text={t('The filter that all tenants use then learns from this mail. Do this only if the owner agrees.')}
             run={(values) => changeWithToken('PUT', `${at}/sharing`, values)}
           />
         )}
       </div>
     </>
   );
-  return <Section title="Spam filter">{loaded(useData<'filter_show'>(at), show)}</Section>;
+  return <Section title={t('Spam filter')}>{loaded(useData<'filter_show'>(at), show)}</Section>;
 }

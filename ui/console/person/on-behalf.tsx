@@ -3,16 +3,36 @@ import { Action, type ActionProps, change } from '../../shared/action';
 import { path } from '../../shared/api';
 import { ask } from '../../shared/dialog';
 import type { Field, Texts } from '../../shared/form';
-import { capital, plural } from '../../shared/format';
+import { t } from '../../shared/language';
 import { Section } from '../../shared/parts';
 import { changeWithToken, LONG_TRANSFER, readWithToken } from '../mail-access';
 import { evenIfPartial, showCopied, showReport } from '../report';
+import { serverLines } from '../server-text';
 import { type Account, pathOf } from './account';
 
 const LOGIN: Field[] = [
-  { name: 'user', label: 'User name there', isOptional: true, hint: 'Empty for the address.' },
-  { name: 'password', label: 'Password there', type: 'password', attributes: { autocomplete: 'new-password' } },
+  {
+    name: 'user',
+    label: t('User name at the old provider'),
+    isOptional: true,
+    hint: t('Leave it empty if it is the address.'),
+  },
+  {
+    name: 'password',
+    label: t('Password at the old provider'),
+    type: 'password',
+    attributes: { autocomplete: 'new-password' },
+  },
 ];
+
+const RULE_FIELDS = {
+  from: t('The sender is'),
+  to: t('A recipient is'),
+  subject: t('The subject contains'),
+  list: t('The mailing list is'),
+};
+
+const RULE_ACTIONS = { folder: t('File it in a folder'), junk: t('It is junk'), 'never-junk': t('It is never junk') };
 
 /** Rules are private, so they are read only on request. */
 async function removeRule(at: string): Promise<void> {
@@ -23,71 +43,61 @@ async function removeRule(at: string): Promise<void> {
   const options = [
     ...rules.items.map((it) => [
       path`/rules/${it.rule}`,
-      `${capital(it.field)} ${it.value}: ${it.folder ?? it.action}`,
+      [RULE_FIELDS[it.field], it.value, it.folder ?? RULE_ACTIONS[it.action]].join(' · '),
     ]),
     ...senders.items.map((it) => [
       path`/senders/${it.sender}`,
-      `${it.rule === 'deny' ? 'Blocked' : 'Allowed'}: ${it.sender}`,
+      it.rule === 'deny'
+        ? t('Blocked: {sender}', { sender: it.sender })
+        : t('Allowed: {sender}', { sender: it.sender }),
     ]),
     ...scripts.items
       .filter((it) => it.active)
-      .map((it) => ['/active-script', `The script ${it.name}, which is only deactivated`]),
+      .map((it) => ['/active-script', t('The script {name}, which is only deactivated', { name: it.name })]),
   ];
-  if (!options.length) return ask({ title: 'There is no rule, blocked sender or active script' });
+  if (!options.length) return ask({ title: t('There is no rule, blocked sender or active script') });
 
   ask({
-    title: 'Remove a rule',
-    fields: [{ name: 'rule', label: 'Rule', options }],
-    action: 'Remove',
+    title: t('Remove a rule'),
+    fields: [{ name: 'rule', label: t('Rule'), options }],
+    action: t('Remove'),
     isDangerous: true,
     submit: ({ rule }) => changeWithToken('DELETE', at + rule),
   });
 }
 
-function ruleForms(at: string): ActionProps[] {
+function ruleForms(address: string): ActionProps[] {
+  const at = pathOf(address);
+
   return [
     {
-      label: 'Add a rule',
+      label: t('Add a rule'),
+      title: t('Add a rule for {address}', { address }),
       fields: [
-        {
-          name: 'field',
-          label: 'If',
-          options: Object.entries({
-            from: 'The sender is',
-            to: 'A recipient is',
-            subject: 'The subject contains',
-            list: 'The mailing list is',
-          }),
-        },
-        { name: 'value', label: 'Address or text' },
-        {
-          name: 'action',
-          label: 'Then',
-          options: Object.entries({
-            folder: 'File it in a folder',
-            junk: 'It is junk',
-            'never-junk': 'It is never junk',
-          }),
-        },
-        { name: 'folder', label: 'Folder', when: ({ action }) => action === 'folder' },
+        { name: 'field', label: t('If'), options: Object.entries(RULE_FIELDS) },
+        { name: 'value', label: t('Address or text') },
+        { name: 'action', label: t('Then'), options: Object.entries(RULE_ACTIONS) },
+        { name: 'folder', label: t('Folder'), when: ({ action }) => action === 'folder' },
       ],
       run: (values) => changeWithToken('POST', `${at}/rules`, values),
     },
     {
-      label: 'Block a sender',
-      fields: [{ name: 'sender', label: 'Sender', hint: 'An address, or a domain with its subdomains.' }],
+      label: t('Block a sender'),
+      title: t('Block a sender for {address}', { address }),
+      fields: [{ name: 'sender', label: t('Sender'), hint: t('An address, or a domain with its subdomains.') }],
       run: ({ sender }) => changeWithToken('POST', at + path`/senders/${sender}/deny`),
     },
     {
-      label: 'Save a Sieve script',
+      label: t('Save a Sieve script'),
+      title: t('Save a Sieve script for {address}', { address }),
       fields: [
-        { name: 'name', label: 'Name', hint: 'A script of this name is replaced.' },
-        { name: 'script', label: 'Script', type: 'lines' },
-        { name: 'activate', label: 'Make it the active script', type: 'checkbox' },
+        { name: 'name', label: t('Name'), hint: t('A script of this name is replaced.') },
+        { name: 'script', label: t('Script'), type: 'lines' },
+        { name: 'activate', label: t('Make it the active script'), type: 'checkbox' },
       ],
       run: ({ name, ...values }) => changeWithToken('PUT', at + path`/scripts/${name}`, values),
     },
-    { label: 'Remove a rule…', title: undefined, run: () => removeRule(at) },
+    { label: t('Remove a rule…'), run: () => removeRule(at) },
   ];
 }
 
@@ -96,57 +106,67 @@ async function shareCollection(at: string): Promise<void> {
   const own = items.filter(({ access }) => access === 'owner');
 
   ask({
-    title: 'Share a calendar, a task list or an address book',
+    title: t('Share a calendar, a task list or an address book'),
     fields: [
-      { name: 'collection', label: 'Share', options: own.map(({ id, name }) => [id, name]) },
-      { name: 'user', label: 'With the account' },
+      { name: 'collection', label: t('What to share'), options: own.map(({ id, name }) => [id, name]) },
+      { name: 'user', label: t('With the account') },
       {
         name: 'access',
-        label: 'Who may',
-        options: Object.entries({ read: 'Read', write: 'Read and change', none: 'No longer use it' }),
+        label: t('Access|rights'),
+        options: Object.entries({ read: t('Read|a right'), write: t('Read and change'), none: t('No access') }),
       },
     ],
-    action: 'Save',
+    action: t('Save'),
     submit: ({ collection, user, access }) =>
       changeWithToken('PUT', at + path`/collections/${collection}/shares/${user}`, { access }),
   });
 }
 
-function calendarForms(at: string): ActionProps[] {
+function calendarForms(address: string): ActionProps[] {
+  const at = pathOf(address);
+
   return [
-    { label: 'Share a calendar…', title: undefined, run: () => shareCollection(at) },
+    { label: t('Share a calendar…'), run: () => shareCollection(at) },
     {
-      label: 'Subscribe to a calendar',
+      label: t('Subscribe to a calendar'),
+      title: t('Subscribe to a calendar for {address}', { address }),
       fields: [
         { name: 'url', label: 'URL', type: 'url' },
-        { name: 'name', label: 'Name', isOptional: true },
+        { name: 'name', label: t('Name'), isOptional: true },
       ],
       run: (values) => changeWithToken('POST', `${at}/calendar-subscriptions`, values),
     },
   ];
 }
 
-function importForms(at: string): ActionProps[] {
-  const text = 'Keep this page open until it has finished. Running it again adds what is missing.';
+function importForms(address: string): ActionProps[] {
+  const at = pathOf(address);
+
+  const text = t('Keep this page open until it has finished. Running it again adds what is missing.');
 
   async function importCollections(values: Texts): Promise<void> {
     const { imported, refused, reasons, notes } = await evenIfPartial(
       changeWithToken<'collection_import_dav'>('POST', `${at}/dav-import`, values, LONG_TRANSFER),
     );
-    showReport(`${plural(imported, 'item')} imported, ${refused} refused`, [...reasons, ...notes]);
+    showReport(
+      t('{imported, plural, one {# item} other {# items}} imported, {refused, number} refused', { imported, refused }),
+      serverLines([...reasons, ...notes]),
+    );
   }
 
   return [
     {
-      label: 'Import mail',
+      label: t('Import mail'),
+      title: t('Import mail for {address}', { address }),
       text,
-      fields: [{ name: 'host', label: 'IMAP server', attributes: { placeholder: 'imap.example.net' } }, ...LOGIN],
+      fields: [{ name: 'host', label: t('IMAP server'), attributes: { placeholder: 'imap.example.net' } }, ...LOGIN],
       run: (values) => showCopied(changeWithToken<'mail_import'>('POST', `${at}/imap-import`, values, LONG_TRANSFER)),
     },
     {
-      label: 'Import calendars and contacts',
+      label: t('Import calendars and contacts'),
+      title: t('Import calendars and contacts for {address}', { address }),
       text,
-      fields: [{ name: 'url', label: 'URL of the CalDAV or CardDAV server', type: 'url' }, ...LOGIN],
+      fields: [{ name: 'url', label: t('URL of the CalDAV or CardDAV server'), type: 'url' }, ...LOGIN],
       run: importCollections,
     },
   ];
@@ -155,28 +175,30 @@ function importForms(at: string): ActionProps[] {
 export function OnTheirBehalf({ address }: Account) {
   const at = pathOf(address);
   const forms: ActionProps[] = [
-    ...ruleForms(at),
-    ...calendarForms(at),
-    ...importForms(at),
+    ...ruleForms(address),
+    ...calendarForms(address),
+    ...importForms(address),
     {
-      label: 'Rebuild the search index',
+      label: t('Rebuild the search index'),
+      title: t('Rebuild the search index for {address}', { address }),
       scope: 'server:write',
-      text: 'Searches are slower until it is complete.',
+      text: t('Searches are slower until it is complete.'),
       run: (values) => change('POST', `${at}/reindex`, values),
     },
     {
-      label: 'Purge deleted mail',
+      label: t('Purge deleted mail'),
+      title: t('Purge deleted mail for {address}', { address }),
       kind: 'danger',
-      text: 'This frees its space. It can no longer be brought back.',
+      text: t('This frees its space. It can no longer be brought back.'),
       run: (values) => changeWithToken('DELETE', `${at}/deleted-messages`, values),
     },
   ];
 
   return (
-    <Section title="On their behalf">
+    <Section title={t('On their behalf')}>
       <div class="buttons">
         {forms.map((form) => (
-          <Action key={form.label} title={`${form.label} for ${address}`} {...form} />
+          <Action key={form.label} {...form} />
         ))}
       </div>
     </Section>

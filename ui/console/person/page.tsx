@@ -8,11 +8,13 @@ import { Sessions } from '../../account/sessions';
 import { Action, change } from '../../shared/action';
 import { withQuery } from '../../shared/api';
 import type { Field, Texts } from '../../shared/form';
-import { dateTime, day, plural, quoted, size } from '../../shared/format';
+import { dateTime, day, quoted, size } from '../../shared/format';
+import { t } from '../../shared/language';
 import { useData, useWholeList } from '../../shared/live';
 import { facts, Item, loaded, meter, Notice, Section } from '../../shared/parts';
 import { select } from '../../shared/route';
 import { can } from '../../shared/session';
+import { sizeLimit } from '../../shared/size-limit';
 import { addressField } from '../list';
 import { Page } from '../page';
 import { ROLES } from '../roles';
@@ -27,17 +29,17 @@ import { OnTheirBehalf } from './on-behalf';
 import { Profile } from './profile';
 
 export const ADDRESS = addressField('alice@example.org');
-export const NAME: Field = { name: 'name', label: 'Full name', isOptional: true };
+export const NAME: Field = { name: 'name', label: t('Full name'), isOptional: true };
 
 const LIMITS: Field[] = [
-  { name: 'size', label: 'Storage', isOptional: true, hint: 'Such as 5 GB, or “none” for no limit.' },
-  { name: 'messages', label: 'Messages', isOptional: true, hint: 'A number, or “none” for no limit.' },
+  { name: 'size', label: t('Storage'), isOptional: true, hint: t('Such as 5 GB, or “none” for no limit.') },
+  { name: 'messages', label: t('Messages'), isOptional: true, hint: t('A number, or “none” for no limit.') },
 ];
 const RENAME: Field[] = [
-  { ...ADDRESS, name: 'new_address', label: 'New address' },
-  { name: 'keep_alias', label: 'Keep the old address as an alias', type: 'checkbox', value: true },
+  { ...ADDRESS, name: 'new_address', label: t('New address') },
+  { name: 'keep_alias', label: t('Keep the old address as an alias'), type: 'checkbox', value: true },
 ];
-const BOOKINGS = { none: 'No', room: 'As a room', resource: 'As a resource, such as a car' };
+const BOOKINGS = { none: t('No'), room: t('As a room'), resource: t('As a resource, such as a car') };
 
 function Overview(account: Account) {
   const { address, name } = account;
@@ -49,38 +51,40 @@ function Overview(account: Account) {
   }
 
   return (
-    <Section title="Account">
+    <Section title={t('Account')}>
       {facts({
-        Name: name,
-        State: stateOf(account),
-        Storage: meter(account.size, account.limit_size, size),
-        Messages: meter(account.messages, account.limit_messages),
-        'Kept by': account.directory,
-        Tenant: account.tenant !== 'default' && account.tenant,
-        Created: day(account.created),
-        Mail: can('trails:read') && <a href={withQuery('/messages', { q: address })}>Recent deliveries</a>,
+        [t('Name')]: name,
+        [t('State')]: stateOf(account),
+        [t('Storage')]: meter(account.size, account.limit_size, size, sizeLimit),
+        [t('Messages')]: meter(account.messages, account.limit_messages),
+        [t('Managed by')]: account.directory,
+        [t('Tenant')]: account.tenant !== 'default' && account.tenant,
+        [t('Created')]: day(account.created),
+        [t('Mail')]: can('trails:read') && (
+          <a href={withQuery('/messages', { q: address })}>{t('Recent deliveries')}</a>
+        ),
       })}
       <div class="buttons">
         <Action
           scope="accounts:write"
-          label="Set limits"
-          title={`Limits of ${address}`}
-          text="Empty fields stay as they are."
+          label={t('Set limits')}
+          title={t('Limits of {address}', { address })}
+          text={t('Empty fields stay as they are.')}
           fields={LIMITS}
           run={(values) => change('PATCH', at, values)}
         />
         <Action
           scope="accounts:write"
-          label="Set name"
-          title={`Full name of ${address}`}
+          label={t('Set name')}
+          title={t('Full name of {address}', { address })}
           fields={[{ ...NAME, value: name }]}
           run={(values) => change('PUT', `${at}/name`, values)}
         />
         <Action
           scope="accounts:write"
-          label="Change address"
-          title={`Change the address ${address}`}
-          text="It keeps its mail, and logs in with the new address."
+          label={t('Change address')}
+          title={t('Change the address {address}', { address })}
+          text={t('It keeps its mail, and logs in with the new address.')}
           fields={RENAME}
           run={rename}
         />
@@ -89,22 +93,25 @@ function Overview(account: Account) {
           <Action
             scope="accounts:write"
             level="tenant"
-            label="Make local"
-            title={`Make ${address} a local account?`}
-            text="Its directory no longer keeps it. An entry with its address takes it over at the next synchronisation."
+            label={t('Make local')}
+            title={t('Make {address} a local account?', { address })}
+            text={t(
+              'Its directory no longer manages it. An entry with its address takes it over at the next synchronisation.',
+            )}
             run={(values) => change('POST', `${at}/release`, values)}
           />
         )}
       </div>
       <details class="entry">
-        <summary>Storage by folder</summary>
+        <summary>{t('Storage by folder')}</summary>
         <ul class="items">
           {account.mailboxes
             .toSorted((a, b) => b.size - a.size)
             .map((folder) => (
               <Item key={folder.id} title={folder.mailbox}>
                 <span class="muted">
-                  {plural(folder.messages, 'message')} · {size(folder.size)}
+                  {t('{count, plural, one {# message} other {# messages}}', { count: folder.messages })} ·{' '}
+                  {size(folder.size)}
                 </span>
               </Item>
             ))}
@@ -122,16 +129,16 @@ function Booking({ address }: { address: string }) {
     <Action
       scope="accounts:write"
       kind="bare"
-      label="Change booking"
-      title={`Booking of ${address}`}
+      label={t('Change booking')}
+      title={t('Booking of {address}', { address })}
       run={(values) => change('PUT', `${pathOf(address)}/resource`, values)}
-      text="A room or a resource accepts invitations from its tenant when it is free, and declines them otherwise."
-      fields={[{ name: 'kind', label: 'Can be booked', options: Object.entries(BOOKINGS), value: kind }]}
+      text={t('A room or a resource accepts invitations from its tenant when it is free, and declines them otherwise.')}
+      fields={[{ name: 'kind', label: t('Can be booked'), options: Object.entries(BOOKINGS), value: kind }]}
     />
   );
   return (
-    <Section title="Booking" action={edit}>
-      {loaded(resources, () => facts({ 'Can be booked': BOOKINGS[kind] }))}
+    <Section title={t('Booking')} action={edit}>
+      {loaded(resources, () => facts({ [t('Can be booked')]: BOOKINGS[kind] }))}
     </Section>
   );
 }
@@ -142,7 +149,9 @@ function Sections(account: Account) {
     <>
       {suspended && (
         <Notice level="warning">
-          Suspended since {dateTime(suspended)}. New mail is {account.incoming_mail}.
+          {account.incoming_mail === 'refused'
+            ? t('Suspended since {time}. New mail is refused.', { time: dateTime(suspended) })
+            : t('Suspended since {time}. New mail is accepted.', { time: dateTime(suspended) })}
         </Notice>
       )}
       <div class="columns">
@@ -169,7 +178,7 @@ function Sections(account: Account) {
           <Booking address={address} />
         </div>
         <div>
-          <Section title="Devices">
+          <Section title={t('Devices')}>
             <DeviceList address={address} />
           </Section>
           <AppPasswords address={address} scope="accounts:write" />
@@ -201,7 +210,7 @@ export function Person({ address }: { address: string }) {
       kind="person"
       title={name ?? address}
       summary={name && address}
-      tools={<button onClick={() => select(null)}>All accounts</button>}
+      tools={<button onClick={() => select(null)}>{t('All accounts')}</button>}
       line={`account show ${quoted(address)}`}
     >
       <div class="content">

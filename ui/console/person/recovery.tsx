@@ -1,9 +1,12 @@
 // The address from which a person resets a forgotten password.
 import { Action, change, REASON } from '../../shared/action';
+import { english } from '../../shared/english';
 import { dateTime } from '../../shared/format';
+import { t } from '../../shared/language';
 import { useData } from '../../shared/live';
 import { facts, loaded, Section } from '../../shared/parts';
 import { can, user } from '../../shared/session';
+import { rich } from '../rich';
 import { pathOf } from './account';
 
 export function Recovery({ address }: { address: string }) {
@@ -12,30 +15,33 @@ export function Recovery({ address }: { address: string }) {
   if (!can('passwords:write')) return null;
 
   return (
-    <Section title="Recovery">
+    <Section title={t('Recovery')}>
       {loaded(recovery, ({ recovery_address: confirmed, pending, pending_until: until, allowed, obstacle }) => (
         <>
           {facts({
-            'Can reset alone': obstacle ? `No: ${obstacle}` : 'Yes',
-            'Recovery address': confirmed,
-            'Not confirmed': pending && `${pending}; its link works until ${dateTime(until)}`,
+            [t('Can reset a forgotten password')]: obstacle
+              ? rich(t('No: {reason}'), { reason: english(obstacle) })
+              : t('Yes'),
+            [t('Recovery address')]: confirmed,
+            [t('Not confirmed')]:
+              pending && t('{address}; its link works until {time}', { address: pending, time: dateTime(until) }),
           })}
           <div class="buttons">
             {allowed && address !== user.address && (
               <Action
-                label="Set recovery address"
-                title={`Set the recovery address of ${address}`}
-                text="Whoever reads its mail can reset the password. Make sure that it is the owner who asks."
-                fields={[{ name: 'recovery_address', label: 'Address at another provider' }, REASON]}
-                action="Send link"
-                run={(values) => change('PUT', at, values, { done: 'Saved the address' })}
+                label={t('Set recovery address')}
+                title={t('Set the recovery address of {address}', { address })}
+                text={t('Whoever reads its mail can reset the password. Make sure that it is the owner who asks.')}
+                fields={[{ name: 'recovery_address', label: t('Address at another provider') }, REASON]}
+                action={t('Send link')}
+                run={(values) => change('PUT', at, values, { done: t('Saved the address.') })}
               />
             )}
             {(confirmed || pending) && (
               <Action
-                label="Remove recovery address"
-                title={`Remove the recovery address of ${address}?`}
-                text="Links that were sent there stop working."
+                label={t('Remove recovery address')}
+                title={t('Remove the recovery address of {address}?', { address })}
+                text={t('Links that were sent there stop working.')}
                 run={(values) => change('DELETE', at, values)}
               />
             )}
