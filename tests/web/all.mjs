@@ -44,5 +44,6 @@ import './stories/webmail-signed.mjs';
 import './stories/spam.mjs';
 import './stories/webmail-hostile.mjs';
 import './stories/webmail-writing.mjs';
+import './stories/webmail-drafts.mjs';
 import './stories/webmail-editor.mjs';
 import './stories/forgotten-password.mjs';

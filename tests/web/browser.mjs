@@ -15,11 +15,16 @@ export const PHONE = { viewport: { width: 390, height: 780 }, isMobile: true, ha
 /** With this path of a Firefox the stories run in it, by WebDriver BiDi. */
 export const { FIREFOX } = process.env;
 
+const CHROMIUM = { executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--disable-gpu', '--no-proxy-server'] };
+
 export function launch() {
   const { chromium, firefox } = require('playwright-core');
   if (FIREFOX) return firefox.launch({ channel: 'moz-firefox', executablePath: FIREFOX, firefoxUserPrefs: { 'ui.prefersReducedMotion': 1 } });
-  return chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--disable-gpu', '--no-proxy-server'] });
+  return chromium.launch(CHROMIUM);
 }
+
+/** A Chromium that keeps its cookies and storage in a directory, so that it can be restarted. The options are those of its tabs. */
+export const launchWithProfile = (directory, options) => require('playwright-core').chromium.launchPersistentContext(directory, { ...CHROMIUM, ...options });
 
 /** Waits until a person could click it, and clicks it in one step: between the two events of a mouse button a live update could move it. */
 export async function activate(locator) {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { createServer, request } from 'node:http';
 import { connect } from 'node:net';
@@ -109,6 +109,12 @@ export class Server {
   }
 
   now = () => Date.now() + this.#aheadMs;
+
+  /** What the server has written so far. Linux counts both the calls and what reaches a disk; this is the larger figure. */
+  writtenBytes() {
+    const counters = readFileSync(`/proc/${this.#process.pid}/io`, 'utf8').matchAll(/^(?:wchar|write_bytes): (\d+)/gm);
+    return Math.max(...counters.map(([, bytes]) => Number(bytes)));
+  }
 
   async kill() {
     this.#process?.kill('SIGKILL');

@@ -83,6 +83,21 @@ export function chooseFiles(use: (files: File[]) => void): void {
   });
 }
 
+/** The files that `linkTo` has stored. */
+export async function sentFiles(): Promise<Entry[]> {
+  try {
+    return await list([...home(), SENT_FILES]);
+  } catch (error) {
+    if (statusOf(error) === 404) return [];
+    throw error;
+  }
+}
+
+export async function removeSentFile({ path }: Entry): Promise<void> {
+  await remove(path);
+  filesChanged();
+}
+
 /** Stores a file that is too large for a message, and returns its public link. */
 export async function linkTo(file: File, onProgress: (share: number) => void, signal: AbortSignal): Promise<string> {
   const folder = [...home(), SENT_FILES];

@@ -16,14 +16,15 @@ export const DRAGGED = 'application/x-conversations';
 
 const SWIPE_PX = 110;
 
-/** Back leads to the list, however many conversations were read. A lone draft opens for writing. */
+/** Back leads to the list, however many conversations were read. In Drafts, the draft opens for writing. */
 function read(listing: Listing, threadId: string, isDeliberate: boolean): void {
   const emails = listing.conversation(threadId);
-  if (isDeliberate && emails.length === 1 && emails[0].keywords.$draft && listing.mailbox?.role === 'drafts') {
-    write({ mode: 'edit', email: emails[0], accountId: listing.account.id });
-  } else {
-    open({ threadId }, Boolean(place().threadId));
-  }
+  const opensDraft = isDeliberate && listing.mailbox?.role === 'drafts';
+  const draft = opensDraft ? emails.findLast((email) => email.keywords.$draft && listing.holds(email)) : undefined;
+
+  // An answer is written under its conversation.
+  if (!draft || emails.some(({ keywords }) => !keywords.$draft)) open({ threadId }, Boolean(place().threadId));
+  if (draft) write({ mode: 'edit', email: draft, accountId: listing.account.id });
 }
 
 async function pickRange(listing: Listing, one: number, other: number): Promise<void> {

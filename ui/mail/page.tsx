@@ -22,7 +22,7 @@ import { closeConversation, isListWide, place } from './place';
 import { Search } from './search';
 import { Sidebar } from './sidebar';
 import { account, isGone, loadThreads, own } from './state';
-import { write } from './write';
+import { Outbox, write } from './write';
 
 const FRESH_MS = 1000;
 
@@ -104,6 +104,7 @@ export function Mail() {
           <Search />
           {listing && <ListMenus listing={listing} />}
         </div>
+        <Outbox />
         {listing && <List listing={listing} />}
         {!listing && account.mailboxes.size > 0 && (
           <Empty title={t('There is no such folder')}>

@@ -85,6 +85,9 @@ export function DraftWindows() {
   );
 }
 
+/** The messages that wait for a connection. */
+export const Outbox = () => (composer ? <composer.Outbox /> : null);
+
 /** Under a conversation, whose last message is `email`. */
 export function ReplyBox({
   email,
@@ -103,7 +106,7 @@ export function ReplyBox({
     return () => {
       // A reply that has been begun goes on in a window.
       const draft = answerIn(threadId);
-      if (draft?.isUntouched && !draft.state.replaces) void draft.close();
+      if (draft?.isUntouched && !draft.copies.known.current) void draft.close();
       if (hostThread === threadId) hostThread = null;
       redraw();
     };

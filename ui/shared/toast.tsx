@@ -38,6 +38,8 @@ export function attempt(run: () => unknown): void {
   new Promise((resolve) => resolve(run())).catch(showError);
 }
 
+export const offersUndo = (): boolean => Boolean(current?.undo);
+
 /** Does what the Undo button does. */
 export function undoToast(): void {
   attempt(() => current?.undo?.());

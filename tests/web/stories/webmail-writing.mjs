@@ -6,67 +6,11 @@ import { png } from '../messages.mjs';
 import { modulesIn } from '../modules.mjs';
 import { startRemote } from '../remote.mjs';
 import { until } from '../server.mjs';
-import { editorIn, mailStory, paste, USER, webmail } from '../webmail.mjs';
+import { editorIn, paste, USER, webmail } from '../webmail.mjs';
+import { BOB, file, has, messagesOf, writer, writingStory } from '../writer.mjs';
 
-const BOB = 'bob@localhost';
 const PNG = png(1, 1);
 const REMOTE_PORT = await startRemote({ 'ida@post.example': '451 4.7.1 Greylisted', 'gone@post.example': '550 5.1.1 <b>No such user</b>' });
-const file = (name, text) => ({ name, mimeType: 'application/pdf', buffer: Buffer.from(text) });
-
-/**
- * Runs in the page. So that no story depends on the speed of the machine, toasts stay and the hold for Undo is `hold`
- * seconds. Requests that match `cut` are not made, and the next that matches `lose` gets no answer and begins a cut.
- */
-function interfere() {
-  const [send, repeat] = [fetch, setInterval];
-  globalThis.setInterval = (run, ms) => repeat(run, ms === 10_000 ? 600_000 : ms);
-  globalThis.fetch = async (address, options) => {
-    const body = options?.body?.replace('"HOLDFOR":"10"', `"HOLDFOR":"${globalThis.hold ?? 1}"`);
-    if (globalThis.cut?.test(body ?? address)) throw new TypeError('cut');
-    const response = await send(address, { ...options, body });
-    if (!globalThis.lose?.test(body)) return response;
-    [globalThis.cut, globalThis.lose] = [globalThis.lose, null];
-    throw new TypeError('lost');
-  };
-}
-
-/** The messages of a mailbox by IMAP, unfolded and without quoted-printable. */
-async function messagesOf(tab, mailbox) {
-  const answer = await tab.imap(`EXAMINE ${mailbox}`, 'UID FETCH 1:* (FLAGS BODY.PEEK[])');
-  const decoded = (text) => Buffer.from(text.replace(/(?<=.{70})=\n/g, '').replace(/=([\dA-F]{2})/g, (_, hex) => String.fromCharCode(parseInt(hex, 16))), 'latin1').toString();
-  return answer.split(/^\* \d+ FETCH /m).slice(1).map((text) => decoded(text.replace(/(?<=\S)\n[ \t]+(?=[<\w]+[=@])/g, ' ')));
-}
-
-/** Adds to a tab of the webmail what writing needs. */
-async function writer(mail) {
-  await mail.page.addInitScript(interfere);
-  const { page, server } = mail;
-  const bob = webmail({ server, page, expectFailed() {} }, BOB);
-  const form = page.getByRole('form', { name: 'Compose' });
-  const some = (tab, mailbox, test) => until(async () => ((messages) => test(messages) && messages)(await messagesOf(tab, mailbox)));
-  return Object.assign(mail, {
-    form, bob,
-    field: (label) => form.getByRole(label === 'Subject' ? 'textbox' : 'combobox', { name: label, exact: true }),
-    type: (text) => page.keyboard.type(text),
-    set: (values) => page.evaluate((all) => Object.assign(globalThis, all), values),
-    /** Waits until a mailbox of the user passes the test. */
-    stored: (mailbox, test) => some(mail, mailbox, test),
-    received: async (subject) => (await some(bob, 'INBOX', (all) => all.some((text) => text.includes(`Subject: ${subject}\n`)))).filter((text) => text.includes(`Subject: ${subject}\n`)),
-    async write(subject, text) {
-      await mail.click('Write');
-      await mail.field('To').fill(BOB);
-      await mail.field('Subject').fill(subject);
-      await mail.editor.fill(text);
-    },
-  });
-}
-
-const writingStory = (name, run, options) => mailStory(name, async (mail, server) => {
-  await server.addAccount(BOB);
-  await run(await writer(mail), server);
-}, options);
-
-const has = (text, ...parts) => parts.forEach((part) => (part instanceof RegExp ? assert.match(text, part) : assert(text.includes(part), `no ${JSON.stringify(part)} in:\n${text}`)));
 
 /** Functions of ui/mail/compose/markup.ts and ui/mail/address.ts, an argument, and the result. */
 const CONVERSIONS = [
@@ -284,8 +228,8 @@ writingStory('a draft survives a lost answer, a lost network, a crash and the en
 
   await mail.set({ cut: /./ });
   await mail.type(' four');
-  await mail.press('Control+Enter');
-  await mail.see('The draft is kept');
+  await mail.press('Control+s');
+  await mail.see('Only in this browser');
   // A tab that is opened beside it leaves the draft alone.
   const other = await openTab();
   await other.page.goto('/mail?mailto=mailto:a%2Bb@post.example%3Fsubject=1%2B1');
@@ -424,7 +368,7 @@ writingStory('undo, send later, discard, and sending once after a lost answer', 
   await mail.click('Remove nobody@localhost');
   await mail.set({ hold: 1, lose: /EmailSubmission\/set/ });
   await mail.click('Send');
-  await mail.see('has not confirmed the message');
+  await mail.see('It may have left already');
   await mail.set({ cut: null });
   await mail.see('Message sent.');
   const { list } = await mail.jmap('EmailSubmission/get');

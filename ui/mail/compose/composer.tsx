@@ -17,6 +17,7 @@ import type { Draft } from './draft';
 import { Envelope } from './envelope';
 import { asPlainText, withQuoteShown } from './fields';
 import { offerLinks } from './large-files';
+import { MissingLinks, secretIn } from './links';
 import { toText } from './markup';
 import { chooseTemplate, saveAsTemplate } from './open';
 import { fieldId, isSendable, maxDelay, send } from './sending';
@@ -28,14 +29,20 @@ interface Writing {
   editing: Editing;
 }
 
-function statusOf({ error, isKept, isUntouched, state }: Draft): string {
+function statusOf({ error, isKept, isUntouched, isUploaded, state }: Draft): string {
   if (error && state.isDirty) return isKept ? t('Only in this browser') : t('Not saved');
-  return isUntouched || state.isDirty ? '' : t('Saved');
+  return isUntouched || state.isDirty || !isUploaded || error ? '' : t('Saved');
 }
 
 function insert({ draft, editing }: Writing, html: string): void {
   if (draft.fields.isPlain) editing.frame?.insertText(toText(html));
   else editing.frame?.insertHtml(html);
+}
+
+function insertLinks(writing: Writing, html: string, links: string[]): void {
+  const { draft } = writing;
+  draft.change({ linkSecrets: [...(draft.fields.linkSecrets ?? []), ...links.flatMap(secretIn)] });
+  insert(writing, html);
 }
 
 /** With `mayInline`, images go into the text. */
@@ -53,7 +60,7 @@ function addFiles(writing: Writing, files: File[], mayInline: boolean): void {
 
   if (isMask(writing.draft.fields.identity))
     toast({ text: t('This file is too large to attach, and a link to it would show your real address.') });
-  else offerLinks(tooLarge, (html) => insert(writing, html));
+  else offerLinks(tooLarge, (html, links) => insertLinks(writing, html, links));
 }
 
 const finish = (draft: Draft): unknown => (draft.fields.isTemplate ? draft.close() : send(draft));
@@ -105,7 +112,7 @@ function Original({ draft, editing }: Writing) {
 
   return (
     <div class="original">
-      <button type="button" class="bare" title={t('To answer between its lines')} onClick={show}>
+      <button type="button" class="bare" title={t('Quote it, and reply between its lines')} onClick={show}>
         {t('Show the original')}
       </button>
       <button type="button" class="bare" aria-label={t('Remove the original')} onClick={remove}>
@@ -167,11 +174,15 @@ function Actions(writing: Writing) {
           onShow={() => isPhone() && void draft.close()}
         />
       )}
+      <MissingLinks fields={draft.fields} />
+      {draft.notice && (
+        <div role="alert">
+          <Notice level="warning">{draft.notice}</Notice>
+        </div>
+      )}
       <Failure error={draft.refusal} />
       {!draft.refusal && draft.error && !isTemporary(draft.error) && (
-        <Notice level="warning">
-          {t('The server cannot save the draft: {reason}', { reason: draft.error.message })}
-        </Notice>
+        <Notice level="warning">{t('The draft cannot be saved: {reason}', { reason: draft.error.message })}</Notice>
       )}
       {!isPlain && <Formats editing={editing} />}
       <button type="button" class="primary" title="Ctrl+Enter" onClick={() => finish(draft)}>
@@ -258,7 +269,7 @@ export function Compose({ draft, isInline }: { draft: Draft; isInline?: boolean 
 
     const shortcut = shortcutOf(event);
     if (shortcut === 'ENTER') return () => finish(draft);
-    if (shortcut === 'S') return () => draft.update();
+    if (shortcut === 'S') return () => draft.saveAll();
     return /^Shift\+[ABCDL]$/.test(shortcut)
       ? () => form.current?.querySelector<HTMLElement>(`button[title*="Ctrl+${shortcut}"]`)?.click()
       : undefined;

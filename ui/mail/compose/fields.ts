@@ -38,6 +38,8 @@ export interface Fields extends Record<Recipient, Address[]> {
   isTemplate: boolean;
   wantsReceipt?: boolean;
   attachments: Attachment[];
+  /** The secrets of the links to the files that were too large to attach. */
+  linkSecrets?: string[];
   inReplyTo: string[] | null;
   references: string[] | null;
   /** The conversation under which it is shown. */
@@ -59,8 +61,8 @@ export const EMPTY_LINE = '<div><br></div>';
 const MENTION =
   /\b(attach(ed|ing|ments?)|enclosed|anbei|im anhang|ci-joint|pièces? jointes?|adjunt[oa]s?)\b|添付|مرفق/i;
 
-export const newMessageId = (identity: Identity): string =>
-  `${randomId()}@${withAsciiDomain(identity.email).split('@').pop()}`;
+export const newMessageId = (identity: Identity, name = randomId()): string =>
+  `${name}@${withAsciiDomain(identity.email).split('@').pop()}`;
 
 function signatureOf({ htmlSignature, textSignature }: Identity, isPlain: boolean): string {
   const content =
@@ -164,7 +166,7 @@ export function mentionsAttachment({ html }: Fields): boolean {
 }
 
 /** For Email/set. RFC 8621 §4.6 */
-export function toEmail(fields: Fields, attachments: Attachment[]): object {
+export function toEmail(fields: Fields, attachments: Attachment[]) {
   const { identity, isPlain, quote } = fields;
   const html = fields.html + (quote && `${QUOTE}${EMPTY_LINE}${quote}</div>`);
   const from = [{ name: identity.name || null, email: identity.email }];

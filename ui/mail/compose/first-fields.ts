@@ -13,6 +13,7 @@ import type { Account } from '../state';
 import type { AnswerMode } from '../write';
 import { type Attachment, blank, EMPTY_LINE, type Fields, QUOTE, RECIPIENTS, withQuoteShown } from './fields';
 import { fromText, isSignature, parse, QUOTE_START, serialize } from './markup';
+import type { Outline } from './marks';
 import { quotable } from './quoting';
 import { identityFor, replyRecipients } from './reply-to';
 
@@ -176,8 +177,15 @@ function unwrapped(html: string): string {
   return serialize(nodes);
 }
 
-/** The fields of a stored message, with a new Message-ID: if it is also open elsewhere, neither version replaces the other. */
-export function fromStored(email: Content, sender: Identity): Fields {
+/** Those of an outline are the files that it names, and any that a mail client has added to it. */
+function storedAttachments(email: Content, outline: Outline | null): Attachment[] {
+  const parts = attachmentsOf(email);
+  if (!outline) return parts;
+  return [...outline.attachments, ...parts.filter(({ name }) => name !== outline.noteName)];
+}
+
+/** The fields of a stored message, with a new Message-ID. `outline` is given only for the user's own drafts and templates. */
+export function fromStored(email: Content, sender: Identity, outline: Outline | null): Fields {
   const parts = textParts(email);
   const isOurs = parts.length === 1 && parts[0].type === 'text/html';
   const [, written, quote] =
@@ -195,6 +203,6 @@ export function fromStored(email: Content, sender: Identity): Fields {
     quote: quote ? quotable(quote) : '',
     // The user may have written between its lines.
     isQuoteShown: true,
-    attachments: attachmentsOf(email),
+    attachments: storedAttachments(email, outline),
   };
 }

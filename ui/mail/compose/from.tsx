@@ -10,7 +10,7 @@ import { own } from '../state';
 import { BlockedMask } from './blocked-mask';
 import type { Draft } from './draft';
 import { type Fields, leavesMask, typedAddress, withSender } from './fields';
-import { identities } from './open';
+import { identities } from './identities';
 import { typedSender } from './senders';
 import { fieldId } from './sending';
 

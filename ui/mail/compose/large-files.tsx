@@ -14,7 +14,7 @@ function Progress({ upload }: { upload: { share: number; abort: AbortController 
   return upload.share > 0 && <progress aria-label={t('Send a link')} value={upload.share} />;
 }
 
-export function offerLinks(files: File[], insert: (html: string) => void): void {
+export function offerLinks(files: File[], insert: (html: string, links: string[]) => void): void {
   const upload = { share: 0, abort: new AbortController() };
   const links = new Map<File, string>();
 
@@ -33,13 +33,13 @@ export function offerLinks(files: File[], insert: (html: string) => void): void 
     const lines = [...links].map(
       ([file, link]) => `<div><a href="${escape(link)}">${escape(file.name)}</a> (${size(file.size)})</div>`,
     );
-    setTimeout(() => insert(lines.join('')));
+    setTimeout(() => insert(lines.join(''), [...links.values()]));
   }
 
   ask({
     title: t('Send a link to {names}?', { names: nameList(files.map(({ name }) => name)) }),
     text: t(
-      'The files of a message can have {limit} together. Larger ones are stored in your Files, and whoever has the link can download them.',
+      'Attachments can be up to {limit} in total. Larger files are stored in your Files, and anyone with the link can download them.',
       { limit: size(maxSize()) },
     ),
     body: <Progress upload={upload} />,

@@ -1,5 +1,5 @@
 // What is checked before a draft is sent.
-import { isOnline, session } from '../../jmap/client';
+import { session } from '../../jmap/client';
 import { ask } from '../../shared/dialog';
 import { t } from '../../shared/language';
 import { redraw } from '../../shared/redraw';
@@ -36,12 +36,6 @@ function obstacleOf(fields: Fields): { text: string; field?: Recipient | 'from' 
   }
 
   if (!RECIPIENTS.some((name) => recipients(fields, name).length)) return { text: t('Add a recipient.'), field: 'to' };
-  if (!isOnline)
-    return {
-      text: t('The message was not sent. {reason} The draft is kept; send it when the connection is back.', {
-        reason: t('The server cannot be reached.'),
-      }),
-    };
   return null;
 }
 

@@ -118,7 +118,7 @@ function TeamAnswer({ team, question }: { team: Account; question: Question }) {
           )}
         </Notice>
       )}
-      {!data && error && <p class="secondary">{t('It is not known whether a colleague has answered.')}</p>}
+      {!data && error && <p class="secondary">{t('Could not check whether a colleague has answered.')}</p>}
     </div>
   );
 }

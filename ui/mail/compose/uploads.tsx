@@ -52,7 +52,7 @@ export class Uploads {
     if (!this.fits(file)) {
       showError(
         new Error(
-          t('“{name}” ({size}) was not attached: the files of a message can have {limit} together.', {
+          t('“{name}” ({size}) was not attached: attachments can be up to {limit} in total.', {
             name: file.name,
             size: size(file.size),
             limit: size(maxSize()),
@@ -101,7 +101,8 @@ export class Uploads {
     };
 
     const run = async (): Promise<void> => {
-      if (!file) throw new Error(t('The server no longer has it.'));
+      progress.abort.signal.throwIfAborted();
+      if (!file) throw new Error(t('The file is not on the server. Remove it and attach it again.'));
       attachment.blobId = (await upload(file, { signal: progress.abort.signal, onProgress })).blobId;
       this.pending.delete(attachment.key);
       this.draft.change();
@@ -121,6 +122,16 @@ export class Uploads {
     progress.done = this.finished().then(run).catch(fail);
     this.pending.set(attachment.key, progress);
     redraw();
+  }
+
+  /** Starts the uploads that the draft's attachments lack, in place of those that were running. */
+  resume(): void {
+    for (const { abort } of this.pending.values()) abort.abort();
+    this.pending.clear();
+
+    for (const attachment of attachmentsInUse(this.draft.fields)) {
+      if (!attachment.blobId) this.start(attachment);
+    }
   }
 
   finished(): Promise<unknown> {
@@ -150,7 +161,7 @@ export class Uploads {
 function State({ attachment, progress }: { attachment: Attachment; progress?: Progress }) {
   if (progress?.error && !isTemporary(progress.error))
     return <span role="alert">{t('Not attached: {reason}', { reason: progress.error.message })}</span>;
-  if (progress?.error) return <span class="muted">{t('Waits for the connection')}</span>;
+  if (progress?.error) return <span class="muted">{t('Waiting for a connection')}</span>;
   if (attachment.blobId) return <span class="muted">{size(attachment.size)}</span>;
   return <progress aria-label={t('Upload of {name}', { name: attachment.name })} value={progress?.share ?? 0} />;
 }
