@@ -22,8 +22,8 @@ function read(listing: Listing, threadId: string, isDeliberate: boolean): void {
   const opensDraft = isDeliberate && listing.mailbox?.role === 'drafts';
   const draft = opensDraft ? emails.findLast((email) => email.keywords.$draft && listing.holds(email)) : undefined;
 
-  // An answer is written under its conversation.
-  if (!draft || emails.some(({ keywords }) => !keywords.$draft)) open({ threadId }, Boolean(place().threadId));
+  // The conversation has what the draft answers, and any other drafts.
+  if (!draft || emails.length > 1) open({ threadId }, Boolean(place().threadId));
   if (draft) write({ mode: 'edit', email: draft, accountId: listing.account.id });
 }
 

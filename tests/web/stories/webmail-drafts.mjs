@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { launchWithProfile, PHONE, Tab } from '../browser.mjs';
 import { dav } from '../dav.mjs';
-import { until } from '../server.mjs';
+import { PASSWORD, until } from '../server.mjs';
 import { network, USER, webmail } from '../webmail.mjs';
 import { BOB, file, has, messagesOf, writer, writingStory } from '../writer.mjs';
 
@@ -63,10 +63,10 @@ for (const [button, copies] of [['Save and close', 2], ['Send', 3]]) {
     const { list } = await mail.jmap('Email/get', { ids, properties: ['attachments', 'preview'] });
     assert.deepEqual(list.map(({ attachments, preview }) => [attachments.map(({ size }) => size), preview]), [[[25 * MB], 'Photos from our week at the sea side']]);
 
-    // The upload, the stored message, and when it is sent the one in the queue.
+    // The upload, the stored message, and when it is sent the one in the queue. The store writes each to its journal and to a table.
     const written = server.writtenBytes() - before;
     console.log(`${button}: ${(typed / MB).toFixed(1)} MB while typing, ${(written / MB).toFixed(1)} MB in all`);
-    assert(typed < 30 * MB && written < (copies * 25 + 10) * MB);
+    assert(typed < 60 * MB && written < (copies * 50 + 10) * MB);
   });
 }
 
@@ -144,6 +144,26 @@ writingStory('an open draft follows another device and a mail client, and a conf
   await mail.click('Undo');
   await draftsAre(mail, ['from a client']);
   assert.deepEqual([await submissions(mail), other.errors], [1, []]);
+});
+
+writingStory('new files go into the stored draft when the tab is hidden, and a lost answer makes no second draft', async (mail) => {
+  await mail.start();
+  await mail.write('Holiday', 'one');
+  await attach(mail, PHOTOS);
+  await draftsAre(mail, ['one', NOTE]);
+
+  await mail.set({ lose: /"draft":/ });
+  await mail.page.evaluate(() => {
+    Object.defineProperty(document, 'hidden', { value: true });
+    dispatchEvent(new Event('visibilitychange'));
+  });
+  await draftsAre(mail, ['one', START_OF_PHOTOS]);
+  await mail.set({ cut: null });
+
+  await mail.editor.fill('two');
+  await mail.click('Send');
+  has((await mail.received('Holiday'))[0], 'two', START_OF_PHOTOS);
+  assert.deepEqual(await messagesOf(mail, 'Drafts'), []);
 });
 
 writingStory('a draft is sent once when two devices send it', async (mail) => {
@@ -250,7 +270,9 @@ writingStory('mail that is sent offline waits in the outbox, also through a rest
     await line(mail, 'Photos').getByRole('button', { name: 'Edit' }).waitFor();
     assert.equal(await submissions(online), 0);
 
+    // The session has ended with the browser.
     net.mend();
+    await mail.submit({ 'Email address': USER, Password: PASSWORD });
     has((await online.received('Photos'))[0], 'two', START_OF_PHOTOS);
     await mail.see(/The message was not sent\..*nobody@localhost/, mail.form);
     await mail.outbox.waitFor({ state: 'detached' });

@@ -43,8 +43,8 @@ export interface Copy extends CopyName {
   place: 'home' | 'sent' | 'trash' | 'other';
   isOutline: boolean;
   holders: CopyName[];
-  /** The attachments of a complete copy. */
-  parts: Pick<BodyPart, 'blobId' | 'name' | 'cid'>[];
+  /** Its attachments, or those that an outline names. */
+  parts: Partial<Pick<BodyPart, 'blobId' | 'name' | 'cid'>>[];
   from?: string;
   sentAt: string | null;
   receivedAt: string;
@@ -90,7 +90,7 @@ export function copyOf(email: Email & Content): Copy {
     place: placeOf(email),
     isOutline: Boolean(outline),
     holders: outline?.holders ?? [],
-    parts: outline ? [] : email.attachments.map(({ blobId, name, cid }) => ({ blobId, name, cid })),
+    parts: (outline ?? email).attachments.map(({ blobId, name, cid }) => ({ blobId, name, cid })),
     from: email.from?.[0]?.email,
     sentAt: email.sentAt,
     receivedAt: email.receivedAt,
@@ -108,10 +108,16 @@ const isSame = (one: CopyName, other?: CopyName | null): boolean =>
 
 const isAmong = (copy: CopyName, list: CopyName[]): boolean => list.some((other) => isSame(copy, other));
 
-const asOlder = ({ id, blobId, parts }: Copy): OlderCopy => ({ id, blobId, hasFiles: parts.length > 0 });
+const asOlder = ({ id, blobId, parts, isOutline }: Copy): OlderCopy => ({
+  id,
+  blobId,
+  hasFiles: !isOutline && parts.length > 0,
+});
 
 /** Uploads expire, and the parts of a copy end with it. So attachments refer to the newest complete copy. */
 export function referToParts(attachments: Attachment[], copy: Copy): void {
+  if (copy.isOutline) return;
+
   const parts = [...copy.parts];
   for (const attachment of attachments) {
     const index = parts.findIndex(({ name, cid }) => (cid ? cid === attachment.cid : name === attachment.name));
@@ -222,8 +228,13 @@ export class Copies {
       if (!version) continue;
 
       const isCompletion = known.current?.isOutline && !copy.isOutline && version === known.current.version;
-      if (isCompletion || version === known.unanswered.at(-1)) this.#advanceTo(copy);
-      else if (known.unanswered.includes(version)) known.older.push(asOlder(copy));
+      if (isCompletion || version === known.unanswered.at(-1)) {
+        const wasStored = ({ blobId }: Attachment) => known.current?.parts.some((part) => part.blobId === blobId);
+        referToParts(this.draft.fields.attachments.filter(wasStored), copy);
+        this.#advanceTo(copy);
+      } else if (known.unanswered.includes(version)) {
+        known.older.push(asOlder(copy));
+      }
     }
   }
 

@@ -87,6 +87,7 @@ async function storeAndSubmit(draft: Draft, at: string | null): Promise<void> {
       await draft.save(at);
       await awaitUploads(draft);
     }
+    await copies.removeObsolete();
   }
 
   for (let tries = 1; await isStillDue(draft, at, isMereRewrite); tries++) {

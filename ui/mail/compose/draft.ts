@@ -236,7 +236,6 @@ export class Draft {
 
     if (this.#needsSave) {
       await copies.look();
-      if (copies.hasFields) state.isDirty = false;
       await follow(this);
     }
     if (this.#hasEnded) return;

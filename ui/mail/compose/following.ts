@@ -74,6 +74,8 @@ function onGone(draft: Draft): void {
 /** Acts on what the last look at the draft's copies has found. A message that was about to be sent is stopped by any change. */
 export async function follow(draft: Draft, options?: Options): Promise<void> {
   const { copies } = draft;
+  // A save may have succeeded without an answer.
+  if (copies.hasFields) draft.state.isDirty = false;
   if (draft.notice === twoVersions() && !copies.rivals.length) draft.notice = '';
 
   const finding = copies.finding();

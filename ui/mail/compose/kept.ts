@@ -67,10 +67,10 @@ export const newKey = (): string => prefix() + randomId();
 export const keptKeys = (): string[] => local.keys().filter((key) => key.startsWith(prefix()));
 
 /** Until the returned function is called or the tab ends, no other tab takes the draft. Without HTTPS there are no locks. */
-export const lock = (key: string): Promise<Release | null> =>
+export const lock = (key: string, options: LockOptions = { ifAvailable: true }): Promise<Release | null> =>
   new Promise((resolve) => {
     if (!navigator.locks) return resolve(() => {});
-    void navigator.locks.request(key, { ifAvailable: true }, (held) =>
+    void navigator.locks.request(key, options, (held) =>
       held ? new Promise<void>((release) => resolve(release)) : resolve(null),
     );
   });

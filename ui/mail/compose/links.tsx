@@ -22,6 +22,8 @@ const BACKGROUND = { isBackground: true };
 
 /** The drafts in Trash whose links have been released by this page. */
 const handled = new Set<string>();
+/** How many messages Trash had at the last look into it. */
+let trashCount = 0;
 let timer = 0;
 
 const loadFiles = () => import('../../files/mail');
@@ -79,7 +81,8 @@ export function releaseLinks(secrets: string[]): void {
 
 /** Releases the links of the drafts that have come into Trash. */
 export const releaseDiscardedLinks = serial(async () => {
-  if (byRole('trash', own)) {
+  const count = byRole('trash', own)?.totalEmails ?? 0;
+  if (count && count !== trashCount) {
     const [, { list }] = await request(
       [
         ['Email/query', { filter: { ...discardedFilter(), header: [LINKS] } }],
@@ -93,6 +96,7 @@ export const releaseDiscardedLinks = serial(async () => {
     if (fresh.length) releaseLinks(fresh.flatMap(linkSecretsOf));
   }
 
+  trashCount = count;
   if (!timer) removeLater();
 });
 

@@ -1,6 +1,7 @@
 // Finishes what other tabs have left: the drafts that this browser keeps, and the outlines on the server.
 import { stored } from '../../app/storage';
 import { isTemporary, ref, request } from '../../jmap/client';
+import type { Email } from '../../jmap/types';
 import { isPhone } from '../../shared/route';
 import { byRole } from '../mailboxes';
 import { own, SUMMARY } from '../state';
@@ -11,6 +12,7 @@ import { OUTLINE } from './marks';
 import { readStored } from './stored';
 
 const BACKGROUND = { isBackground: true };
+const UNTIL_FREE = { ifAvailable: false };
 
 /** The keys of the waiting messages that this tab takes over when their own tab closes. */
 const awaited = new Set<string>();
@@ -21,9 +23,10 @@ const hasRoom = (): boolean =>
   shownDrafts().every((other) => !other.isUntouched) && shownDrafts().length < (isPhone() ? 1 : MAX_SHOWN);
 
 /** Takes over a draft that a tab has left unfinished, unless that tab is still there. */
-async function restore(key: string): Promise<void> {
-  const release = await lock(key);
+async function restore(key: string, options?: LockOptions): Promise<void> {
+  const release = await lock(key, options);
   if (!release) return;
+  awaited.delete(key);
 
   const large = await stored<Large>(key);
   const kept = readKept(key);
@@ -68,12 +71,18 @@ export function awaitForeignOutbox(): void {
     if (awaited.has(key) || !readKept(key)?.state.outgoing) continue;
 
     awaited.add(key);
-    navigator.locks
-      .request(key, () => awaited.delete(key))
-      .then(() => restore(key))
-      .then(awaitForeignOutbox)
-      .catch(reportError);
+    restore(key, UNTIL_FREE).catch(reportError);
   }
+}
+
+async function complete(email: Email): Promise<void> {
+  const { fields, copy } = await readStored(email, BACKGROUND);
+  const inHand = [...keptKeys().map(readKept), ...drafts].map((draft) => draft?.fields.messageId);
+  if (!copy.isOutline || inHand.includes(fields.messageId)) return;
+
+  const draft = new Draft(fields, { needsFiles: true }, knownFrom(copy));
+  await draft.update();
+  if (draft.error && !isTemporary(draft.error) && !draft.state.isOpen && draft.isUntouched) draft.end();
 }
 
 /** Puts the files into the drafts whose tab was closed before it could do that, on whichever device. */
@@ -91,9 +100,9 @@ export async function completeOutlines(): Promise<void> {
   );
 
   for (const email of list) {
-    const { fields, copy } = await readStored(email, BACKGROUND);
-    const inHand = [...keptKeys().map(readKept), ...drafts].map((draft) => draft?.fields.messageId);
-    if (copy.isOutline && !inHand.includes(fields.messageId))
-      await new Draft(fields, { needsFiles: true }, knownFrom(copy)).update();
+    // An outline that cannot be completed says why when the user opens it.
+    await complete(email).catch((error: unknown) => {
+      if (isTemporary(error)) throw error;
+    });
   }
 }

@@ -20,6 +20,9 @@ export { identities } from './identities';
 export { Outbox } from './outbox';
 export { addressedTo, Answered } from './team';
 
+/** The time that the page gets to read the folders after they have changed. */
+const FOLDERS_MS = 2000;
+
 export async function open(options: WriteOptions): Promise<Draft> {
   const draft = await draftFor(options);
   draft.wantsFocus = true;
@@ -54,7 +57,7 @@ export async function start(): Promise<void> {
 
   inBackground(completeOutlines);
   inBackground(releaseDiscardedLinks);
-  onChange('Mailbox', () => inBackground(releaseDiscardedLinks));
+  onChange('Mailbox', () => setTimeout(() => inBackground(releaseDiscardedLinks), FOLDERS_MS));
 }
 
 /** Closes all drafts. Throws if the server lacks something. */

@@ -60,7 +60,7 @@ async function summaryOf(email: Email | Copy, options?: Options): Promise<Email>
 
   try {
     const [summary] = (await call('Email/get', { ids: [email.id], properties: SUMMARY }, options)).list;
-    if (!summary) throw new Refusal({ type: 'notFound', description: t('This message no longer exists.') });
+    if (!summary) throw new Refusal({ type: 'notFound' }, t('This message no longer exists.'));
     return summary;
   } catch (error) {
     if (listed && isTemporary(error)) return listed;

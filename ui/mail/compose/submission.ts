@@ -1,5 +1,5 @@
 // Hands a stored draft to the server for sending, and takes it back.
-import { call, isRefusal, set } from '../../jmap/client';
+import { call, isRefusal, Refusal, set } from '../../jmap/client';
 import { asError } from '../../shared/api';
 import { t } from '../../shared/language';
 import { sync } from '../state';
@@ -28,13 +28,10 @@ export async function submit(fields: Fields, emailId: string, at: string | null,
 
 /** Makes a message that waits to be sent a draft again. */
 export async function cancel(emailId: string): Promise<void> {
-  const tooLate = new Error(t('Too late: the message is already on its way.'));
   const { ids } = await call('EmailSubmission/query', { filter: { emailIds: [emailId], undoStatus: 'pending' } });
-  if (!ids.length) throw tooLate;
+  if (!ids.length) throw new Refusal({ type: 'cannotUnsend' });
 
-  await set('EmailSubmission', { update: { [ids[0]]: { undoStatus: 'canceled' } } }).catch((error: unknown) => {
-    throw isRefusal(error, 'cannotUnsend') ? tooLate : error;
-  });
+  await set('EmailSubmission', { update: { [ids[0]]: { undoStatus: 'canceled' } } });
 }
 
 /** Why the server has refused a message, for its writer. */
