@@ -14,7 +14,7 @@ import { readStored } from './stored';
 const BACKGROUND = { isBackground: true };
 const UNTIL_FREE = { ifAvailable: false };
 
-/** The keys of the waiting messages that this tab takes over when their own tab closes. */
+/** The keys of the messages that this tab takes over when their own tab closes. */
 const awaited = new Set<string>();
 
 const foreignKeys = (): string[] => keptKeys().filter((key) => ![...drafts].some((draft) => draft.key === key));
@@ -53,7 +53,7 @@ async function restore(key: string, options?: LockOptions): Promise<void> {
 
 export async function restoreDrafts(): Promise<void> {
   for (const key of foreignKeys()) await restore(key);
-  awaitForeignOutbox();
+  awaitForeignDrafts();
 }
 
 /** The messages that other tabs of this browser are about to send. */
@@ -63,12 +63,12 @@ export const foreignOutbox = (): [string, Kept][] =>
     return kept?.state.outgoing ? [[key, kept]] : [];
   });
 
-/** A waiting message must leave even if its tab is closed, so this tab gets in line for it. */
-export function awaitForeignOutbox(): void {
+/** A message that was sent or closed must reach the server even if its tab is closed first, so this tab gets in line for it. */
+export function awaitForeignDrafts(): void {
   if (!navigator.locks) return;
 
   for (const key of foreignKeys()) {
-    if (awaited.has(key) || !readKept(key)?.state.outgoing) continue;
+    if (awaited.has(key) || readKept(key)?.state.isOpen !== false) continue;
 
     awaited.add(key);
     restore(key, UNTIL_FREE).catch(reportError);

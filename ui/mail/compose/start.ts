@@ -11,7 +11,7 @@ import { type Draft, drafts, shownDrafts } from './draft';
 import { loadIdentities } from './identities';
 import { releaseDiscardedLinks } from './links';
 import { draftFor, draftOf } from './open';
-import { awaitForeignOutbox, completeOutlines, restoreDrafts } from './recovery';
+import { awaitForeignDrafts, completeOutlines, restoreDrafts } from './recovery';
 import { cancel } from './submission';
 
 export { Compose } from './composer';
@@ -80,6 +80,6 @@ onChange('Email', () => shownDrafts().forEach((draft) => void draft.refresh()));
 addEventListener('beforeunload', (event) => [...drafts].some(needsPage) && event.preventDefault());
 addEventListener('visibilitychange', () => document.hidden && drafts.forEach((draft) => void draft.saveAll()));
 addEventListener('storage', () => {
-  awaitForeignOutbox();
+  awaitForeignDrafts();
   redraw();
 });
