@@ -64,9 +64,9 @@ function AllAccounts() {
     { name: t('Address'), cell: (row) => row.address },
     { name: t('Name'), width: 170, cell: (row) => row.name },
     { name: t('State'), width: 140, isEssential: true, cell: stateOf },
-    { name: t('Last login'), width: 130, cell: (row) => shortTime(row.last_login) },
+    { name: t('Last login'), width: 140, cell: (row) => shortTime(row.last_login) },
     { name: t('Second factor'), width: 120, cell: secondFactorOf },
-    { name: t('Storage'), width: 200, isNumber: true, cell: (row) => meter(row.size, row.limit_size, size, sizeLimit) },
+    { name: t('Storage'), width: 240, isNumber: true, cell: (row) => meter(row.size, row.limit_size, size, sizeLimit) },
     tenantColumn(list, 130),
     { name: t('Messages'), width: 110, isNumber: true, cell: (row) => count(row.messages) },
   ];

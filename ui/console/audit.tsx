@@ -22,7 +22,7 @@ const outcomeOf = ({ outcome }: Pick<Entry, 'outcome'>) =>
 
 const COLUMNS: Columns<Entry> = [
   { name: t('Change|noun'), isEnglish: true, cell: (row) => phrase(row.what) },
-  { name: t('Result'), width: 96, isEssential: true, cell: outcomeOf },
+  { name: t('Result'), width: 140, isEssential: true, cell: outcomeOf },
   { name: t('Time'), width: 140, cell: (row) => shortTime(row.at) },
   { name: t('By'), width: 270, cell: authorOf },
   { name: t('Reason'), width: 180, cell: (row) => row.reason },

@@ -34,7 +34,7 @@ const stateOf = ({ state }: Certificate) => badge(stateName(state), LEVELS[state
 
 const COLUMNS: Columns<Certificate> = [
   { name: t('Name'), cell: (row) => row.name },
-  { name: t('State'), width: 120, isEssential: true, cell: stateOf },
+  { name: t('State'), width: 140, isEssential: true, cell: stateOf },
   { name: t('Expires'), width: 130, cell: (row) => row.expires && day(row.expires) },
   { name: t('Source|origin'), cell: (row) => SOURCES[row.source] },
 ];

@@ -41,7 +41,7 @@ const COLUMNS: Columns<Row<'find'>> = [
   { name: t('Subject'), cell: (row) => row.subject || <span class="muted">{t('No subject shown')}</span> },
   { name: t('From'), cell: senderOf },
   { name: t('To'), cell: (row) => row.to.join(', ') },
-  { name: t('State'), width: 120, isEssential: true, cell: stateOf },
+  { name: t('State'), width: 136, isEssential: true, cell: stateOf },
   { name: t('Arrived'), width: 140, isNumber: true, cell: (row) => shortTime(row.at) },
 ];
 

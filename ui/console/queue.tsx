@@ -33,7 +33,7 @@ const COLUMNS: Columns<Row<'queue_list'>> = [
   { name: t('Recipient'), cell: (row) => row.address },
   {
     name: t('State'),
-    width: 100,
+    width: 132,
     isEssential: true,
     cell: (row) => badge(stateName(row.state), ['held', 'paused'].includes(row.state) && 'warning'),
   },

@@ -24,7 +24,7 @@ const COLUMNS: Columns<Row<'tenant_list'>> = [
   { name: t('State'), width: 132, isEssential: true, cell: (row) => badge(stateName(row.status), LEVELS[row.status]) },
   { name: t('Tier'), width: 120, cell: (row) => row.tier && capital(row.tier) },
   { name: t('Accounts'), width: 170, isNumber: true, cell: (row) => used(row, 'accounts') },
-  { name: t('Storage'), width: 230, isNumber: true, cell: (row) => used(row, 'size') },
+  { name: t('Storage'), width: 240, isNumber: true, cell: (row) => used(row, 'size') },
   { name: t('Sent today'), width: 210, isNumber: true, cell: (row) => used(row, 'sent') },
 ];
 

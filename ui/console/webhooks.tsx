@@ -42,7 +42,7 @@ const COLUMNS: Columns<Row<'webhook_list'>> = [
   { name: 'URL', cell: (row) => row.url },
   {
     name: t('State'),
-    width: 104,
+    width: 128,
     isEssential: true,
     cell: (row) => (row.enabled ? t('Enabled') : badge(t('Disabled'), 'warning')),
   },

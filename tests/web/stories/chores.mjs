@@ -171,7 +171,7 @@ async function queue(admin, server) {
   await server.send({ user: ANN, to: ['one@far.example', 'two@far.example'], subject: 'Order' });
 
   await admin.open('/queue');
-  for (const [verb, values] of [['retry'], ['hold'], ['release'], ['reroute', { 'By way': 'near.example' }], ['bounce', { 'Only to': 'one@far.example' }], ['delete']]) {
+  for (const [verb, values] of [['retry'], ['hold'], ['release'], ['reroute', { 'Send through': 'near.example' }], ['bounce', { 'Only to': 'one@far.example' }], ['delete']]) {
     await until(isResting);
     await admin.use('Change several…', { What: verb, ...values });
   }
@@ -237,7 +237,7 @@ async function operation(admin, server) {
   await admin.open('/configuration');
   await admin.use('Change…', { Value: '25 MB' });
   await admin.use('Reset…');
-  await admin.use('Set log level…', { 'The log': 'warn' });
+  await admin.use('Set log level…', { 'Log level': 'warn' });
   await admin.use('Reload the file…');
 
   await admin.open('/store');

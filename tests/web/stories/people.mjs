@@ -32,7 +32,7 @@ story('an administrator imports people, makes a group, and handles a leaver, a b
   await tab.visit('Accounts');
   await tab.select(BOB);
   await tab.act('Offboard', { 'Forward new mail': ALICE, 'Hand the mailbox': ALICE });
-  await tab.see(`${ALICE}: write`);
+  await tab.see(`${ALICE}: Read, change and delete`);
   await tab.act('Delete');
   await tab.page.goto('/accounts?show=deleted');
   await tab.select(BOB);

@@ -32,7 +32,7 @@ story('check and back up the store; the figures stay when the server is gone', a
   await tab.logIn();
   await tab.visit('Store');
   await tab.click('Check the store');
-  await tab.see(/Last job: check/);
+  await tab.see(/Last job: Check of the store/);
   await tab.act('Back up', { Directory: `${server.directory}/backups`, 'Backups to keep': '2' });
   await tab.see(/· [\d,]+ records$/);
   tab.expectFailed(/net::ERR_/);
