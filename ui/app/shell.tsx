@@ -138,7 +138,7 @@ export function Shell() {
 
   useKeys(t('Everywhere'), {
     z: [t('Undo'), undoToast],
-    '?': [t('These keys'), showKeys],
+    '?': [t('Keyboard shortcuts'), showKeys],
     'Ctrl+K': [t('Search all'), () => setPalette(true)],
   });
   useKeys(

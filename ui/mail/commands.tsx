@@ -44,7 +44,7 @@ export async function withEmails(
   );
   if (known?.every((emails) => emails.length)) return known.length && action(known.flat());
 
-  toast({ text: t('Collecting the conversations…') });
+  toast({ text: t('Finding the conversations…') });
   const emails = await (threadIds ? listing.fetchMembers(threadIds) : fetchEmails(listing.account, listing.filter));
   toast(null);
 

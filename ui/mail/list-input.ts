@@ -150,7 +150,7 @@ export function useListKeys(listing: Listing, scroll: Scroll): (event: KeyboardE
     K: ['', step(-1)],
     Enter: [t('Open'), enter],
     o: ['', enter],
-    x: [t('Select; with Shift and arrows several'), toggle],
+    x: [t('Select. Hold Shift and use the arrows to select several'), toggle],
     '*': [t('Select all'), () => listing.pick([], !listing.isAllPicked)],
   });
 

@@ -31,7 +31,7 @@ function Nothing({ listing: { label, excluded, isLoaded, error } }: { listing: L
   if (error && isTemporary(error))
     return (
       <Empty title={t('Not available offline')}>
-        <p>{t('This list is loaded when the server can be reached again.')}</p>
+        <p>{t('This list will load when you are back online.')}</p>
       </Empty>
     );
   if (!isLoaded) return !error && <Busy kind="empty" text={label ? undefined : t('Searching…')} />;
@@ -169,7 +169,7 @@ function searchItems(listing: Listing): (MenuItem | false)[] {
         }),
     },
     listing.account === own && {
-      label: `${t('Make a rule')}…`,
+      label: `${t('Create a rule')}…`,
       run: async () => (await import('./rules')).askSearchRule({ query }),
     },
   ];

@@ -120,9 +120,7 @@ function labelCondition(word: string, context: Context): Filter | undefined {
   if (!/^[\w$.-]+$/.test(word)) return place;
   if (place) return anyOf([place, { hasKeyword: word }]);
 
-  context.hints.add(
-    t('You have no label “{name}”. It was searched as a keyword of another mail program.', { name: word }),
-  );
+  context.hints.add(t('You have no label “{name}”, so tags from other mail programs were searched.', { name: word }));
   return { hasKeyword: word };
 }
 

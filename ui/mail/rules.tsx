@@ -30,7 +30,7 @@ export const RULE_FIELDS: Record<string, string> = {
   list: t('Mailing list'),
 };
 export const RULE_ACTIONS: Record<string, string> = {
-  folder: t('Always into the folder'),
+  folder: t('Always move to the folder'),
   junk: t('Always junk'),
   'never-junk': t('Never junk'),
 };
@@ -38,7 +38,7 @@ export const RULE_ACTIONS: Record<string, string> = {
 const folderField = (): Field => ({
   name: 'folder',
   label: t('Folder'),
-  hint: t('A new one is created with the first message.'),
+  hint: t('A new folder is created when its first message arrives.'),
   attributes: { list: 'rule-folders' },
   below: () => (
     <datalist id="rule-folders">
@@ -87,7 +87,7 @@ export function askSimpleRule(values: Values = {}): void {
     {
       name: 'value',
       label: t('Mailing list'),
-      hint: t('A part of the List-Id in its messages, such as users.lists.example.'),
+      hint: t('The name of the mailing list, or a part of it, such as users.lists.example.'),
       when: ({ field }) => field === 'list',
     },
     { name: 'action', label: t('Where they go'), options: Object.entries(RULE_ACTIONS) },
@@ -232,7 +232,7 @@ export function askSearchRule({ id, query = '', folder, keywords = [] }: Partial
     else toast({ text: t('Rule saved. It applies to new mail.') });
   }
 
-  ask({ title: id ? t('Change rule') : t('Make a rule'), action: t('Save'), fields, submit });
+  ask({ title: id ? t('Change rule') : t('Create a rule'), action: t('Save'), fields, submit });
 }
 
 const inInbox = ({ threadId }: Email): Email[] =>
@@ -242,7 +242,7 @@ const inInbox = ({ threadId }: Email): Email[] =>
 export async function mute(email: Email): Promise<void> {
   const { references, messageId, subject } = await loadContent(email, own);
   const first = references?.[0] ?? messageId?.[0];
-  if (!first) throw new Error(t('This message has no Message-ID, so its answers cannot be recognised.'));
+  if (!first) throw new Error(t('This conversation cannot be muted, because replies to it cannot be recognised.'));
 
   // With conversations turned off, the other messages are not known yet.
   await loadThreads(own, [email.threadId]);

@@ -53,6 +53,12 @@ const CASES: Case[] = [
     text: t('This link has been used or has expired.'),
     isComplete: true,
   },
+  { at: /\/session\/reset$/, status: 403, text: t('The code is wrong, or the passkey was not accepted.') },
+  {
+    at: /\/session\/proof$/,
+    status: 403,
+    text: t('That did not confirm who you are. Try again, or choose another way.'),
+  },
   { at: /\/session\/recovery$/, status: 422, text: t('Enter an email address that you have at another provider.') },
   {
     at: /\/connected-accounts(\/[^/]+)?$/,

@@ -163,6 +163,7 @@ mailStory('a calendar is added, filled from a file, shared, published and export
   const file = calendar(...event('a', 'SUMMARY:Regatta', 'DTSTART;VALUE=DATE:20980308', 'DTEND;VALUE=DATE:20980310'), ...event('b', 'SUMMARY:Broken', 'DTSTART:soon'));
   await tab.click('Import…', club);
   await tab.submit({ File: { name: 'club.ics', mimeType: 'text/calendar', buffer: Buffer.from(file) } });
+  await tab.dialog.getByText('Details').click();
   await tab.see('“Broken”: ', tab.dialog);
   await tab.click('Done');
   await shows(tab, 'Regatta');
@@ -345,7 +346,10 @@ mailStory('a subscribed calendar cannot be changed, and says when its feed fails
   await server.shell('collection', 'subscribe', USER, url, '--private');
   status = 404;
   await tab.click('Update now');
-  await tab.see('404', tab.page.getByRole('region', { name: 'Holidays' }));
+  const holidays = tab.page.getByRole('region', { name: 'Holidays' });
+  await tab.see('This calendar could not be updated.', holidays);
+  await holidays.getByText('Details').click();
+  await tab.see('404', holidays);
   await tab.check();
   await open(tab, 'Carnival');
   await tab.see('4 March 2098', tab.panel);

@@ -83,7 +83,7 @@ mailStory('a search is saved, and becomes a rule for old and new mail', async (m
   await inSidebar(mail, 'Shop').waitFor();
 
   await mail.click('More for this search');
-  await mail.choose('Make a rule');
+  await mail.choose('Create a rule');
   await mail.see('3 messages match now.', dialog);
   await mail.submit({ 'Subject contains': 'invoice' });
   await mail.see('Choose a folder, a mark or a label.', dialog);

@@ -13,7 +13,7 @@ mailStory('an owner adds a rule and a vacation reply, and corrects a script', as
   const section = (name) => activate(tab.page.getByRole('navigation', { name: 'Settings' }).getByRole('link', { name, exact: true }));
   await tab.start('/settings/rules');
   await tab.act('Add rule', { Address: '@shop.example', Folder: 'Orders' });
-  await tab.see('Always into the folder Orders');
+  await tab.see('Always move to the folder Orders');
 
   await section('Mail');
   await tab.click('Set reply…');

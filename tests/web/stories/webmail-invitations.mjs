@@ -77,7 +77,7 @@ for (const [device, options] of [['a desktop', {}], ['a phone', PHONE]]) {
     await mail.start();
     await mail.read('Please come');
     await mail.see('This invitation comes from bookings@relay.example, not from its organizer.');
-    await mail.click('Enter in calendar');
+    await mail.click('Update my calendar');
     await until(() => eventOf(server));
 
     await deliver(mail, 'Unverified', 'REQUEST', { hour: 11, sequence: 1 });
@@ -96,7 +96,7 @@ for (const [device, options] of [['a desktop', {}], ['a phone', PHONE]]) {
     await open(mail, 'Renumbered');
     await mail.see('which is not newer');
     assert.equal(await mail.page.getByRole('button', { name: 'Accept' }).count(), 0);
-    await mail.click('Enter in calendar');
+    await mail.click('Update my calendar');
     await mail.page.getByRole('button', { name: 'Accept' }).waitFor();
     assert.match((await eventOf(server)).start, /T13:00/);
   }, { ...OPTIONS, ...options });

@@ -68,7 +68,7 @@ mailStory('a conversation is read, unfolded and printed', async (mail) => {
   await mail.see('Jonas Hartmann saved as a contact.');
   await more(mail, 'Save sender as contact');
   await mail.see('is in your contacts already');
-  await more(mail, 'Always into a folder…');
+  await more(mail, 'Always move to a folder…');
   assert.equal(await mail.dialog.getByLabel(/^Address/).inputValue(), 'jonas@post.example');
   await mail.click('Cancel');
 
@@ -177,9 +177,9 @@ mailStory('junk says why, an invitation is accepted, and snoozed mail says until
   const moved = event.join('\r\n').replace('T07', 'T08').replace('UID', 'SEQUENCE:1\r\nUID');
   await mail.deliver({ from: 'office@post.example', subject: 'Moved', rest: multipart('alternative', part('text/plain', 'Later.'), part('text/calendar; method=REQUEST', moved)) });
   await mail.read('Moved');
-  await mail.see('This was not entered in your calendar, because it comes from office@post.example.');
+  await mail.see('This is not in your calendar, because it comes from office@post.example.');
   await mail.check();
-  await mail.click('Enter in calendar');
+  await mail.click('Update my calendar');
   await until(async () => (await server.shell('event', 'list', USER, '--start', '2098-03-09'))[0].start.includes('T08'));
   await mail.read('Invitation');
   await mail.see('Your calendar differs from this message');

@@ -2,7 +2,9 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Anchor, openMenu, Tool } from '../../app/menu';
 import { isTemporary } from '../../jmap/client';
+import { originalOf } from '../../shared/api';
 import { classes } from '../../shared/classes';
+import { Details } from '../../shared/details';
 import { Icon } from '../../shared/icons';
 import { t } from '../../shared/language';
 import { Failure, Notice } from '../../shared/parts';
@@ -182,7 +184,10 @@ function Actions(writing: Writing) {
       )}
       <Failure error={draft.refusal} />
       {!draft.refusal && draft.error && !isTemporary(draft.error) && (
-        <Notice level="warning">{t('The draft cannot be saved: {reason}', { reason: draft.error.message })}</Notice>
+        <Notice level="warning">
+          {t('The draft cannot be saved: {reason}', { reason: draft.error.message })}
+          <Details lines={[originalOf(draft.error)]} />
+        </Notice>
       )}
       {!isPlain && <Formats editing={editing} />}
       <button type="button" class="primary" title="Ctrl+Enter" onClick={() => finish(draft)}>

@@ -123,6 +123,6 @@ export async function deliver(draft: Draft): Promise<void> {
     await storeAndSubmit(draft, at);
   } catch (error) {
     if (isTemporary(error)) throw error;
-    draft.refuse(reasonOf(error, draft.fields));
+    draft.refuse(reasonOf(error, draft.fields), error);
   }
 }

@@ -362,13 +362,13 @@ export class Draft {
     this.show();
   }
 
-  /** The server will not send it, so it stays a draft. */
-  refuse(cause: string): void {
-    const reason = sentence(cause);
+  /** The server will not send it, so it stays a draft. `cause` is the error that has the server's own words. */
+  refuse(explanation: string, cause?: unknown): void {
+    const reason = sentence(explanation);
     this.#stopSending();
     // Otherwise the next window that opens would close this one.
     this.state.isTouched = true;
-    this.refusal = new Error(t('The message was not sent. {reason}', { reason }));
+    this.refusal = new Error(t('The message was not sent. {reason}', { reason }), { cause });
     this.#showUnsent(reason);
   }
 

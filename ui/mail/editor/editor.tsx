@@ -73,7 +73,7 @@ export class Editing {
         label: t('Web or email address'),
         value: address,
         isOptional: Boolean(address),
-        hint: address && t('Without one the link is removed.'),
+        hint: address && t('Leave it empty to remove the link.'),
       },
       { name: 'text', label: t('Text'), value: text, isOptional: true },
     ];

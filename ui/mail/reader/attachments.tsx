@@ -33,7 +33,7 @@ const NAMES: Record<string, string> = {
   'text/plain': `${t('Attachment')}.txt`,
   'message/delivery-status': `${t('Delivery report')}.txt`,
   'message/disposition-notification': `${t('Attachment')}.txt`,
-  'text/rfc822-headers': `${t('Header of the message')}.txt`,
+  'text/rfc822-headers': `${t('Technical details of the message')}.txt`,
 };
 
 type AttachedFile = BodyPart & ShownFile;
@@ -85,12 +85,18 @@ function useFiles(content: Content): { files: AttachedFile[]; problem?: string |
   );
 
   const files = attached.flatMap((file) => [file, ...(data?.[containers.indexOf(file)]?.files.map(described) ?? [])]);
-  if (error) return { files, problem: t('winmail.dat cannot be unpacked: {reason}', { reason: error.message }) };
+  if (error)
+    return {
+      files,
+      problem: t('The files that Outlook has packed into this message cannot be opened: {reason}', {
+        reason: error.message,
+      }),
+    };
   return {
     files,
     problem:
       data?.some(({ isIncomplete }) => isIncomplete) &&
-      t('winmail.dat is damaged or too large, so files may be missing here.'),
+      t('Some files that Outlook has packed into this message may be missing: they are damaged or too large.'),
   };
 }
 

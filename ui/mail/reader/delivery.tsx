@@ -116,7 +116,7 @@ export function Delivery({ email }: { email: Email }) {
       if (statusOf(cause) !== 0)
         setResult({
           error: new Error(
-            t('What became of this message cannot be shown: {reason}', { reason: asError(cause).message }),
+            t('Could not check whether this message was delivered: {reason}', { reason: asError(cause).message }),
           ),
         });
     }

@@ -42,31 +42,35 @@ function explanation({ event, email, content }: Props): string {
   switch (event.obstacle) {
     case 'unconfirmed':
       return isVerified(content)
-        ? t('This was not entered in your calendar. Enter it only if you trust the message.')
+        ? t('This is not in your calendar. Update your calendar only if you trust the message.')
         : t(
-            'This was not entered in your calendar, because its sender is not verified. Enter it only if you trust the message.',
+            'This is not in your calendar, because its sender is not verified. Update your calendar only if you trust the message.',
           );
     case 'otherSender':
       return t(
-        'This was not entered in your calendar, because it comes from {sender}. Enter it only if this sender may change the event.',
+        'This is not in your calendar, because it comes from {sender}. Update your calendar only if this sender may change the event.',
         { sender },
       );
     case 'newOrganizer':
       return t(
-        'This was not entered in your calendar, because it names another organizer: {organizer}. If you enter or answer it, your answers go there, and {sender} may change the event.',
+        'This is not in your calendar, because it names another organizer: {organizer}. If you update your calendar or answer, your answers go there, and {sender} may change the event.',
         { organizer: event.organizer?.email ?? '', sender },
       );
     case 'notNewer':
-      return t('Your calendar differs from this message, which is not newer. Enter it only if your calendar is wrong.');
+      return t(
+        'Your calendar differs from this message, which is not newer. Update your calendar only if it is wrong.',
+      );
     case 'notInvited':
-      return t('This was not entered in your calendar, because it does not name you as an attendee.');
+      return t('This is not in your calendar, because it does not name you as an attendee.');
     case 'range':
-      return t('This cancels all events of the series from this one on. That is entered only if you confirm it.');
+      return t('This cancels all events of the series from this one on. Your calendar changes only if you confirm it.');
     case 'ownMeeting':
-      return t('This cannot be entered, because it names you as the organizer. Change the event in your calendar.');
+      return t(
+        'This cannot change your calendar, because it names you as the organizer. Edit the event there yourself.',
+      );
     case 'otherAddress':
       return t(
-        'This cannot be entered, because you have this meeting under another address, and one of the two is masked.',
+        'This cannot change your calendar, because you have this meeting under another address, and one of the two is masked.',
       );
     default:
       return t('This does not apply to the event in your calendar.');
@@ -93,7 +97,7 @@ export function Standing(props: Props) {
           <span>{explanation(props)}</span>
         </Notice>
       )}
-      {canEnter && <button onClick={() => attempt(props.enter)}>{t('Enter in calendar')}</button>}
+      {canEnter && <button onClick={() => attempt(props.enter)}>{t('Update my calendar')}</button>}
     </>
   );
 }

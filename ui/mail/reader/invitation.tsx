@@ -160,7 +160,7 @@ export function Invitation({ email, content }: Opened) {
 
   async function enter(): Promise<void> {
     setAnswered((await call('Email/enterInvitation', { id: email.id })).invitation);
-    toast({ text: t('Entered in your calendar.') });
+    toast({ text: t('Your calendar was updated.') });
   }
 
   const isUsable = event.kind in KINDS && !isJunk(email);

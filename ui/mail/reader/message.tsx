@@ -87,7 +87,7 @@ function answerItems(email: Email): Maybe<MenuItem>[] {
     { label: t('Forward'), hint: 'f', run: compose(email, 'forward') },
     { label: t('Forward as attachment'), run: compose(email, 'attach') },
     { label: t('Edit as new message'), run: compose(email, 'copy') },
-    { label: `${t('Make an event')}…`, run: () => makeEvent(email) },
+    { label: `${t('Create an event')}…`, run: () => makeEvent(email) },
   ];
 }
 
@@ -104,7 +104,7 @@ function senderItems(email: Email): Maybe<MenuItem>[] {
     },
     from &&
       isOwn && {
-        label: `${t('Always into a folder')}…`,
+        label: `${t('Always move to a folder')}…`,
         run: async () => (await rules()).askSimpleRule({ field: 'from', value: from.email }),
       },
     from && isOwn && { label: t('Block sender'), run: async () => (await rules()).block(email, from.email) },

@@ -82,8 +82,7 @@ async function unsubscribe({ email, content }: Opened): Promise<boolean> {
   }
 
   const page = URL.parse(url ?? '');
-  if (page?.protocol !== 'https:')
-    throw new Error(t('This message names no way to unsubscribe that can be used safely.'));
+  if (page?.protocol !== 'https:') throw new Error(t('This sender offers no safe way to unsubscribe.'));
 
   const text = t('{sender} does not offer unsubscribing in one click. Its page is at {host}.', {
     sender,

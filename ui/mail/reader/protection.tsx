@@ -76,10 +76,10 @@ export function Signature({ content }: { content: Content }) {
       return (
         <p class="proof">
           <Icon name="shield" size={14} />
-          {t('Text and files are signed by {signer}, certified by {issuer}. Revocation is not checked.', {
-            signer,
-            issuer,
-          })}
+          {t(
+            'Text and files are signed by {signer}, certified by {issuer}. Whether the certificate has since been withdrawn is not checked.',
+            { signer, issuer },
+          )}
         </p>
       );
     case 'broken':
@@ -91,7 +91,7 @@ export function Signature({ content }: { content: Content }) {
     case 'otherSigner':
       return (
         <Notice level="warning">
-          {t('The digital signature is that of {signer}, not that of the sender.', { signer })}
+          {t('The digital signature belongs to {signer}, not to the sender.', { signer })}
         </Notice>
       );
     case 'expired':
