@@ -95,7 +95,7 @@ fn jmap() -> Jmap {
     let capabilities: [&[&'static Capability]; _] = [
         &[&jmap_mail::MAIL, &jmap_mail::MAIL_SHARING],
         &jmap_submission::CAPABILITIES,
-        &[&jmap_submission::MASKED_EMAIL],
+        &[&jmap_submission::MASKED_EMAIL, &jmap_submission::LABELS],
         &jmap_groupware::CAPABILITIES,
     ];
     Jmap::new(capabilities.concat())

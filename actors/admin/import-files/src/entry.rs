@@ -19,6 +19,14 @@ pub trait Sink {
     /// They end the reading.
     fn put(&mut self, entry: Entry) -> io::Result<()>;
 
+    /// Takes a message of a Google Takeout. Unless a sink does better, each label is one of its folders.
+    ///
+    /// # Errors
+    /// They end the reading.
+    fn put_labelled(&mut self, mail: Mail, _labels: GmailLabels) -> io::Result<()> {
+        self.put(Entry::Mail(mail))
+    }
+
     /// Learns how many bytes of the files on disk are read, and how many there are.
     fn progress(&mut self, done: u64, total: u64);
 }
@@ -73,6 +81,16 @@ pub struct Mail {
     pub arrived: Option<Timestamp>,
     /// Its text without the fields that belong to the file, with any line ends.
     pub text: Vec<u8>,
+}
+
+/// The labels that a user has given to a message in Gmail.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GmailLabels {
+    /// Their names, with `/` between the levels.
+    pub names: Vec<String>,
+    /// The folders of the message if these labels are none: the archive, unless Gmail's own labels name others.
+    pub folders: Vec<Folder>,
 }
 
 /// A file of events, tasks or contacts.

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use message::mailbox::SystemFlags;
 
-use crate::{Folder, fields, folder};
+use crate::{Folder, GmailLabels, fields, folder};
 
 /// The fields that Takeout adds.
 pub(crate) const FIELDS: [&str; 2] = ["x-gm-thrid", "x-gmail-labels"];
@@ -102,6 +102,7 @@ pub(crate) struct Labelled {
     pub(crate) folders: Vec<Folder>,
     pub(crate) flags: SystemFlags,
     pub(crate) keywords: Vec<String>,
+    pub(crate) of_user: GmailLabels,
 }
 
 /// Reads the labels of one file.
@@ -152,6 +153,10 @@ impl Labels {
         let set = states.into_iter().filter(|(is_set, _)| *is_set);
         keywords.extend(has(Important).then(|| "$Important".to_owned()));
         Some(Labelled {
+            of_user: GmailLabels {
+                names: names.iter().map(|name| (*name).to_owned()).collect(),
+                folders: folders(&system, Vec::new(), parent),
+            },
             folders: folders(&system, names, parent),
             flags: set.fold(SystemFlags::NONE, |flags, (_, flag)| flags.with(flag)),
             keywords,

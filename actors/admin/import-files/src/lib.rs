@@ -29,7 +29,7 @@ mod walk;
 use std::{io, path::PathBuf};
 
 pub use self::{
-    entry::{Entry, Folder, ItemFile, ItemFormat, MAX_MESSAGE, Mail, Sink},
+    entry::{Entry, Folder, GmailLabels, ItemFile, ItemFormat, MAX_MESSAGE, Mail, Sink},
     folder::at as folder_at,
 };
 use self::{output::Output, tree::Tree};

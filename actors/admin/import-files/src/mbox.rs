@@ -157,12 +157,14 @@ impl MboxFile<'_> {
         }
 
         let mut folders = vec![self.target.folder.clone()];
+        let mut labels = None;
         if !is_own_export {
             drop_lines_before_header(&mut text);
         }
         if !is_filed && let Some(labelled) = self.labels.read(&text, self.target.into) {
             fields::remove(&mut text, &gmail::FIELDS);
             folders = labelled.folders;
+            labels = Some(labelled.of_user);
             state.flags = state.flags.with(labelled.flags);
             state.keywords.extend(labelled.keywords);
         }
@@ -173,7 +175,7 @@ impl MboxFile<'_> {
             ))?;
         }
         self.has_mail = true;
-        output.send(Entry::Mail(Mail {
+        let mail = Mail {
             folders,
             place,
             identity: identity.into(),
@@ -181,7 +183,11 @@ impl MboxFile<'_> {
             keywords: state.keywords,
             arrived: arrival(&piece.separator, &text, is_own_export),
             text,
-        }))
+        };
+        match labels {
+            Some(labels) => output.send_labelled(mail, labels),
+            None => output.send(Entry::Mail(mail)),
+        }
     }
 
     /// UW-IMAP and Dovecot keep the data of a folder in such a message.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt::Display, io, mem, rc::Rc};
 
-use crate::{Entry, Sink, format::extension, limits::Meter};
+use crate::{Entry, GmailLabels, Mail, Sink, format::extension, limits::Meter};
 
 /// Unknown files of a path that get a note each.
 const MAX_NAMED: usize = 20;
@@ -61,6 +61,12 @@ impl<'s> Output<'s> {
     pub(crate) fn send(&mut self, entry: Entry) -> Result<(), Failure> {
         self.show_progress();
         self.put(entry).map_err(Failure::Sink)
+    }
+
+    pub(crate) fn send_labelled(&mut self, mail: Mail, labels: GmailLabels) -> Result<(), Failure> {
+        self.show_progress();
+        self.has_result = true;
+        self.sink.put_labelled(mail, labels).map_err(Failure::Sink)
     }
 
     pub(crate) fn note(&mut self, note: String) -> Result<(), Failure> {

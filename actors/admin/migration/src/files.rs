@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use self::stream::{Frame, Receiver};
 pub use self::stream::{InputWriter, send_files};
 use crate::{
-    import::{self, Importer},
+    import::{self, Importer, LabelsAs},
     report::TransferReport,
 };
 
@@ -33,6 +33,9 @@ pub struct Import {
     into: Option<String>,
     /// Whether 01/02/1990 in CSV begins with the day or the month, if the file does not show that
     dates: Option<Dates>,
+    /// Make labels of Gmail's labels, instead of folders with copies
+    #[serde(default)]
+    labels: bool,
 }
 
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
@@ -73,8 +76,10 @@ impl Operation for Import {
         };
 
         let is_placed = self.into.is_some();
+        let labels = LabelsAs::chosen(context, self.labels).await?;
         let work = async move |importer: &mut Importer| {
             importer.is_placed = is_placed;
+            importer.treat_labels_as(labels)?;
             let recognised = receive(frames, importer, Some(&mut items)).await?;
             Ok((recognised, items.report))
         };
@@ -112,6 +117,9 @@ pub struct ImportMbox {
     path: String,
     /// The mailbox for a file (its name), or the parent of the mailboxes of a directory
     into: Option<String>,
+    /// Make labels of Gmail's labels, instead of folders with copies
+    #[serde(default)]
+    labels: bool,
 }
 
 impl Operation for ImportMbox {
@@ -119,7 +127,8 @@ impl Operation for ImportMbox {
     type Answer = Changed<TransferReport>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        read_in_server(context, call, &self.address, self.path, self.into).await
+        let labels = LabelsAs::chosen(context, self.labels).await?;
+        read_in_server(context, call, &self.address, self.path, self.into, labels).await
     }
 
     fn exit(answer: &Self::Answer) -> Exit {
@@ -143,7 +152,15 @@ impl Operation for ImportMaildir {
     type Answer = Changed<TransferReport>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        read_in_server(context, call, &self.address, self.directory, None).await
+        read_in_server(
+            context,
+            call,
+            &self.address,
+            self.directory,
+            None,
+            LabelsAs::Folders,
+        )
+        .await
     }
 
     fn exit(answer: &Self::Answer) -> Exit {
@@ -157,10 +174,12 @@ async fn read_in_server(
     address: &EmailAddress,
     path: String,
     into: Option<String>,
+    labels: LabelsAs,
 ) -> Result<Changed<TransferReport>, Problem> {
     let paths = [PathBuf::from(&path)];
     let work = async move |importer: &mut Importer| {
         importer.is_placed = into.is_some();
+        importer.treat_labels_as(labels)?;
         let (writer, input) = InputWriter::channel();
         let read = move || send_files(&paths, into.as_deref(), writer);
         #[expect(
@@ -175,6 +194,8 @@ async fn read_in_server(
 
 /// How many entries of each kind the files have.
 type Recognised = BTreeMap<&'static str, u64>;
+
+const MESSAGES: &str = "messages";
 
 /// Imports all entries. Without `items` it takes only mail.
 async fn receive(
@@ -191,6 +212,10 @@ async fn receive(
                 }
                 add(entry, importer, items.as_deref_mut()).await?;
             }
+            Frame::Labelled(mail, labels) => {
+                *recognised.entry(MESSAGES).or_default() += 1;
+                importer.add_labelled(mail, labels).await?;
+            }
             Frame::NextPath => importer.begin_source(),
             Frame::Progress { done, total } => importer.progress("bytes", done, total)?,
             Frame::Failed(why) => return Err(Problem::failed(why)),
@@ -201,7 +226,7 @@ async fn receive(
 
 const fn kind_of(entry: &Entry) -> Option<&'static str> {
     match entry {
-        Entry::Mail(_) => Some("messages"),
+        Entry::Mail(_) => Some(MESSAGES),
         Entry::Items(file) => Some(match file.format {
             ItemFormat::Calendar => "calendar files",
             ItemFormat::Cards => "vCard files",

@@ -7,6 +7,7 @@ pub(crate) mod digest;
 pub(crate) mod existing;
 mod folders;
 mod importer;
+mod labels;
 mod stored;
 
 use std::fmt::Display;
@@ -37,6 +38,24 @@ pub(crate) const MAX_FOLDERS: usize = 10_000;
 /// A hash of the place of a message in its source.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Fingerprint(u64);
+
+/// What Gmail's labels become.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LabelsAs {
+    Folders,
+    Labels,
+}
+
+impl LabelsAs {
+    /// The meaning of the option `labels`. Fails while a node of the cluster is too old for the preferences that name labels.
+    pub(crate) async fn chosen(context: &AdminContext, wants_labels: bool) -> Result<Self, Problem> {
+        if !wants_labels {
+            return Ok(Self::Folders);
+        }
+        directory::require_level(context, directory::APP_FORMAT_LEVEL).await?;
+        Ok(Self::Labels)
+    }
+}
 
 /// Excludes other imports and exports of an account. Two would not know of each other's messages.
 pub(crate) async fn lock_account(context: &AdminContext, account: AccountId) -> Result<NamedLock, Problem> {

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use tokio::{sync::Semaphore, time::timeout};
 
 use crate::{
-    import::{self, Importer},
+    import::{self, Importer, LabelsAs},
     remote::{
         copy_account,
         session::{CheckedServer, ImportTls, Source},
@@ -45,6 +45,9 @@ pub struct MailImport {
     user: Option<String>,
     /// The password for the login
     password: Arg<Secret>,
+    /// Make labels of Gmail's labels, instead of folders with copies
+    #[serde(default)]
+    labels: bool,
 }
 
 impl Operation for MailImport {
@@ -60,6 +63,7 @@ impl Operation for MailImport {
             return Err(Problem::usage("expected a port such as 993").in_field("port"));
         }
 
+        let labels = LabelsAs::chosen(context, self.labels).await?;
         let too_many = |_| Problem::too_many("too many imports are running; try again later", RETRY);
         let permit = RUNNING.try_acquire().map_err(too_many)?;
         let address = self.address.clone();
@@ -67,6 +71,7 @@ impl Operation for MailImport {
 
         let work = async move |importer: &mut Importer| {
             let _permit = permit;
+            importer.treat_labels_as(labels)?;
             let source = self.source(resolve(&url, &config).await?);
             match timeout(IMPORT_TIME, copy_account(source, &[], importer)).await {
                 Ok(copied) => copied.map_err(Problem::from),

@@ -3,6 +3,7 @@
 pub(crate) mod backoff;
 pub(crate) mod client;
 pub(crate) mod folders;
+mod gmail;
 pub(crate) mod paging;
 pub(crate) mod response;
 pub(crate) mod session;
@@ -28,12 +29,13 @@ use self::{
     backoff::with_backoff,
     client::{ImapClient, Received, RemoteError, Result, fatal},
     folders::RemoteFolder,
+    gmail::LabelFolders,
     paging::PagedFetch,
     response::ResponseItem,
     session::{ImportTls, MAY_HIDE_OLDER, RemoteSession, Source, together_or_alone},
 };
 use crate::{
-    import::{self, Digester, Fingerprint, Importer, MAX_MESSAGES, Target, too_many},
+    import::{self, Digester, Fingerprint, Importer, LabelsAs, MAX_MESSAGES, Target, too_many},
     report::TransferReport,
 };
 
@@ -69,6 +71,9 @@ pub struct ImportImap {
     /// Leave out this folder of the other server
     #[serde(default)]
     exclude: Vec<String>,
+    /// Make labels of Gmail's labels, instead of folders with copies
+    #[serde(default)]
+    labels: bool,
 }
 
 impl Operation for ImportImap {
@@ -81,7 +86,11 @@ impl Operation for ImportImap {
             return Err(Problem::usage("expected the name of a host, not a URL"));
         }
         let (address, source) = (self.address.clone(), format!("{} at {}", self.user(), self.host));
-        let work = async move |importer: &mut Importer| Ok(self.import(importer).await?);
+        let labels = LabelsAs::chosen(context, self.labels).await?;
+        let work = async move |importer: &mut Importer| {
+            importer.treat_labels_as(labels)?;
+            Ok(self.import(importer).await?)
+        };
         import::run(context, call, &address, source, work).await
     }
 
@@ -122,7 +131,13 @@ pub(crate) async fn copy_account(source: Source, excluded: &[String], importer: 
         importer.report.note(format!("{name} was excluded"));
     }
 
-    let identity = if client.capabilities.has("X-GM-EXT-1") {
+    let is_gmail = client.capabilities.has("X-GM-EXT-1");
+    let mut labels = None;
+    if is_gmail && importer.meet_gmail() == LabelsAs::Labels {
+        labels = Some(LabelFolders::take_from(&mut folders, excluded));
+    }
+
+    let identity = if is_gmail {
         " X-GM-MSGID X-GM-LABELS"
     } else if folders.iter().any(|folder| folder.is_virtual) {
         " ENVELOPE"
@@ -135,6 +150,7 @@ pub(crate) async fn copy_account(source: Source, excluded: &[String], importer: 
         importer,
         user,
         identity,
+        labels,
         seen: HashSet::new(),
     };
 
@@ -166,6 +182,8 @@ async fn uids(client: &mut ImapClient) -> Result<Vec<u32>> {
 struct RemoteMessage {
     fingerprint: Fingerprint,
     flags: Flags,
+    /// Their names, if Gmail's labels become labels.
+    labels: Vec<String>,
     date: Timestamp,
     /// Exchange only estimates it.
     size: u64,
@@ -182,6 +200,8 @@ struct FolderCopier<'i> {
     identity: &'static str,
     /// Hashes of these, of all messages so far.
     seen: HashSet<u64>,
+    /// `None` unless the server is Gmail, and its labels become labels.
+    labels: Option<LabelFolders>,
 }
 
 impl FolderCopier<'_> {
@@ -274,12 +294,19 @@ impl FolderCopier<'_> {
             let fingerprint =
                 self.importer
                     .fingerprint(&[origin.as_bytes(), &uid.to_be_bytes(), &seconds.to_be_bytes()]);
+            let labels = self
+                .labels
+                .as_ref()
+                .map(|labels| labels.of_message(remote, &response));
+            let labels = labels.unwrap_or_default();
             if size > MAX_MESSAGE {
                 self.importer.report.omit(
                     format!("{}, UID {uid}", remote.folder.name),
                     too_many(MAX_MESSAGE, "octets"),
                 );
-            } else if !self.importer.has(fingerprint, &[target]).await? {
+            } else if self.importer.has(fingerprint, &[target]).await? {
+                self.importer.note_unchanged_labels(&labels);
+            } else {
                 let flags = self.flags(target, &response);
                 let date = self.importer.date(&[target], date);
                 wanted.insert(
@@ -287,6 +314,7 @@ impl FolderCopier<'_> {
                     RemoteMessage {
                         fingerprint,
                         flags,
+                        labels,
                         date,
                         size,
                     },
@@ -359,7 +387,16 @@ impl FolderCopier<'_> {
             if size > 0 && whole.and_then(|whole| whole.fetched("UID").number()) == Some(*uid) {
                 uids.remove(uid);
                 let missing = self.importer.missing(digester.finish(), &[target]).await?;
-                let new = upload.finish(message.flags.clone(), message.date);
+                let mut flags = message.flags.clone();
+                if missing.is_empty() {
+                    self.importer.note_unchanged_labels(&message.labels);
+                } else {
+                    self.importer
+                        .add_labels(&missing, &mut flags, &message.labels)
+                        .await?;
+                }
+
+                let new = upload.finish(flags, message.date);
                 self.importer
                     .add(new, missing, format!("{folder}, UID {uid}"))
                     .await?;

@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use import_files::{Entry, MAX_MESSAGE, Options, Sink};
+use import_files::{Entry, GmailLabels, MAX_MESSAGE, Mail, Options, Sink};
 use message::mailbox::SEPARATOR;
 use operation_schema::Problem;
 use runtime::admin::Input;
@@ -41,13 +41,15 @@ pub(super) enum Frame {
     /// The reading has ended early.
     Failed(String),
     End,
+    /// A message of a Google Takeout.
+    Labelled(Mail, GmailLabels),
 }
 
 impl Frame {
     /// The place and the text of a message or file. The text travels as it is, because postcard would take it byte by byte.
     fn text(&mut self) -> Option<(&str, &mut Vec<u8>)> {
         match self {
-            Self::Entry(Entry::Mail(mail)) => Some((&mail.place, &mut mail.text)),
+            Self::Entry(Entry::Mail(mail)) | Self::Labelled(mail, _) => Some((&mail.place, &mut mail.text)),
             Self::Entry(Entry::Items(file)) => Some((&file.place, &mut file.data)),
             _ => None,
         }
@@ -123,6 +125,10 @@ impl<W: Write> Sender<W> {
 impl<W: Write> Sink for Sender<W> {
     fn put(&mut self, entry: Entry) -> io::Result<()> {
         self.send(Frame::Entry(entry))
+    }
+
+    fn put_labelled(&mut self, mail: Mail, labels: GmailLabels) -> io::Result<()> {
+        self.send(Frame::Labelled(mail, labels))
     }
 
     fn progress(&mut self, done: u64, total: u64) {

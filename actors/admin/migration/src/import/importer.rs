@@ -5,7 +5,7 @@ use std::{
     mem, slice,
 };
 
-use import_files::{Folder, Mail};
+use import_files::{Folder, GmailLabels, Mail};
 use mailbox::upload::Upload;
 use message::{
     Timestamp,
@@ -23,9 +23,10 @@ use store::{
 };
 
 use super::{
-    Fingerprint, MAX_MESSAGES,
+    Fingerprint, LabelsAs, MAX_MESSAGES,
     digest::Digest,
     folders::{Folders, Target},
+    labels::{Labels, MAX_LABELS, MAX_OF_MESSAGE},
     repaired,
     stored::{Found, OwedCopy, StoredMessages},
     too_many,
@@ -65,6 +66,10 @@ pub(crate) struct Importer {
     /// Whether the caller has named the mailboxes. They then get also what other mailboxes have.
     pub(crate) is_placed: bool,
     folders: Folders,
+    /// `None` if Gmail's labels become folders.
+    labels: Option<Labels>,
+    /// Whether a source was Gmail's.
+    has_seen_gmail: bool,
     stored: StoredMessages,
     /// The messages of this run.
     added: HashSet<Fingerprint>,
@@ -94,6 +99,8 @@ impl Importer {
             is_dry_run,
             is_placed: false,
             folders,
+            labels: None,
+            has_seen_gmail: false,
             added: HashSet::new(),
             source: 0,
             occurrences: HashMap::new(),
@@ -105,6 +112,28 @@ impl Importer {
     /// Begins one of several sources. What an earlier one has for the same mailbox is not added again.
     pub(crate) const fn begin_source(&mut self) {
         self.source = self.source.saturating_add(1);
+    }
+
+    pub(crate) fn treat_labels_as(&mut self, kind: LabelsAs) -> Result<(), Problem> {
+        if kind == LabelsAs::Labels {
+            self.labels = Some(Labels::new(
+                self.node.clone(),
+                self.tenant,
+                self.account,
+                self.is_dry_run,
+            )?);
+        }
+        Ok(())
+    }
+
+    /// Learns that a source is Gmail's, and returns what its labels become.
+    pub(crate) const fn meet_gmail(&mut self) -> LabelsAs {
+        self.has_seen_gmail = true;
+        if self.labels.is_some() {
+            LabelsAs::Labels
+        } else {
+            LabelsAs::Folders
+        }
     }
 
     /// Finds or creates the mailbox of a folder. If there cannot be one, that is reported.
@@ -136,7 +165,20 @@ impl Importer {
     }
 
     /// Adds a message of a file to those of its folders that lack it.
-    pub(crate) async fn add_mail(&mut self, mut mail: Mail) -> Result<(), Problem> {
+    pub(crate) async fn add_mail(&mut self, mail: Mail) -> Result<(), Problem> {
+        self.add_with_labels(mail, &[]).await
+    }
+
+    /// The same for a message of a Google Takeout.
+    pub(crate) async fn add_labelled(&mut self, mut mail: Mail, labels: GmailLabels) -> Result<(), Problem> {
+        if self.meet_gmail() == LabelsAs::Folders {
+            return self.add_mail(mail).await;
+        }
+        mail.folders = labels.folders;
+        self.add_with_labels(mail, &labels.names).await
+    }
+
+    async fn add_with_labels(&mut self, mut mail: Mail, labels: &[String]) -> Result<(), Problem> {
         if mail.text.is_empty() || mail.folders.is_empty() {
             self.report.omit(mail.place, "it is empty, or in no folder");
             return Ok(());
@@ -152,14 +194,17 @@ impl Importer {
         targets.retain(|target| !self.is_in_earlier_source(digest, *target));
         let fingerprint = self.fingerprint(&Vec::from_iter(mail.identity.iter().map(Vec::as_slice)));
         if self.has(fingerprint, &targets).await? {
+            self.note_unchanged_labels(labels);
             return Ok(());
         }
         let targets = self.missing(digest, &targets).await?;
         if targets.is_empty() {
+            self.note_unchanged_labels(labels);
             return Ok(());
         }
 
-        let flags = self.flags(&targets, mail.flags, mail.keywords.iter().map(String::as_str));
+        let mut flags = self.flags(&targets, mail.flags, mail.keywords.iter().map(String::as_str));
+        self.add_labels(&targets, &mut flags, labels).await?;
         let date = self.date(&targets, mail.arrived);
         if self.is_dry_run {
             self.remember(fingerprint)?;
@@ -275,6 +320,48 @@ impl Importer {
             }
         }
         flags
+    }
+
+    /// Gives labels to a message that is about to be added. A label for which there is no room is named, and costs no mail.
+    pub(crate) async fn add_labels(
+        &mut self,
+        targets: &[Target],
+        flags: &mut Flags,
+        names: &[String],
+    ) -> Result<(), Problem> {
+        let Some(labels) = &mut self.labels else {
+            return Ok(());
+        };
+        if names.len() > MAX_OF_MESSAGE {
+            self.report.note(format!(
+                "messages with more than {MAX_OF_MESSAGE} labels were imported with only so many"
+            ));
+        }
+
+        for name in names.iter().take(MAX_OF_MESSAGE) {
+            let Some(keyword) = labels.keyword(name).await? else {
+                self.report.note(format!(
+                    "the label {name} was left out, because an import fills an account with at most {MAX_LABELS} labels; \
+                     its messages were imported without it"
+                ));
+                continue;
+            };
+            if !Keyword::new(&keyword).is_ok_and(|keyword| self.folders.add_keyword(targets, flags, keyword))
+            {
+                self.report.note(format!(
+                    "some messages were imported without the label {name}, because they or their folder have too many labels"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports that a message with these labels in Gmail is here already. The user may have changed its labels since.
+    pub(crate) fn note_unchanged_labels(&mut self, names: &[String]) {
+        if !names.is_empty() {
+            self.report
+                .note("messages that were here already keep their folders and labels as they are".to_owned());
+        }
     }
 
     /// The date of a message, or the current time.
@@ -393,6 +480,10 @@ impl Importer {
     }
 
     pub(super) fn into_report(mut self) -> TransferReport {
+        if self.labels.is_some() && !self.has_seen_gmail {
+            self.report
+                .note("this mail is not from Gmail, so its folders stay folders".to_owned());
+        }
         for (target, count) in self.stored.elsewhere() {
             self.note(
                 &[target],

@@ -1,7 +1,7 @@
 //! Mailboxes, threads and emails over JMAP (RFC 8621). [`mail_api::EmailAccount`] makes them of what IMAP sees.
 //!
-//! `mailbox` has the methods of mailboxes, `email` reads and changes emails, `query` and `snippet` search, and `changes` says
-//! which emails and threads have changed.
+//! `mailbox` has the methods of mailboxes, `email` reads and changes emails, `query` and `snippet` search, `changes` says
+//! which emails and threads have changed, and `unread` counts for the web app.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -10,6 +10,7 @@ mod email;
 mod mailbox;
 mod query;
 mod snippet;
+mod unread;
 
 use jmap_server::{AccountPart, BlobSource, Capability, JmapCall, JmapMethod, Result};
 use mail_api::{EmailAccount, ObjectId};
@@ -20,7 +21,7 @@ use message::{
 use serde_json::{Value, json};
 use store::{read::directory::account_state, store::Store};
 
-pub use self::email::AnsweredCopy;
+pub use self::{email::AnsweredCopy, unread::count_unread};
 
 /// The commands that change an email in all its mailboxes must fit into one batch.
 const MAX_MAILBOXES_PER_EMAIL: usize = 100;

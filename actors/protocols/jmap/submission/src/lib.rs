@@ -1,4 +1,4 @@
-//! Identities, sending, snooze, rules and quota over JMAP (docs/reference/jmap.md). All of it is for the user's own account.
+//! Identities, sending, snooze, rules and quota over JMAP (docs/reference/jmap.md). Only labels are also for shared accounts.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -7,6 +7,7 @@
 //! | `snooze`, `timer` | snoozing; the actor that releases held submissions and ends snoozes |
 //! | `rules`, `sieve_script` | `VacationResponse` and `MailRule`; `SieveScript` (RFC 9661) |
 //! | `search_rule`, `preferences` | `SearchRule` and `Preferences` of the webmail's capability |
+//! | `shared_label` | `SharedLabel`: the labels of a team |
 //! | `masked_email` | Fastmail's `MaskedEmail` |
 //! | `quota` | RFC 9425 |
 //! | `junk`, `unsubscribe`, `invitation`, `suggest`, `unpack` | the other methods of the webmail's capability |
@@ -26,6 +27,7 @@ mod quota;
 mod returning;
 mod rules;
 mod search_rule;
+mod shared_label;
 mod sieve_script;
 mod snooze;
 mod submission;
@@ -50,6 +52,7 @@ use self::{
 };
 pub use self::{
     masked_email::MASKED_EMAIL,
+    shared_label::LABELS,
     timer::{OutboxTimer, SubmissionTimer},
     unsubscribe::UnsubscribeLinks,
 };

@@ -1,4 +1,4 @@
-//! `Preferences`: one object with whatever the app wants to keep for a user. The server reads only the choices about reminders.
+//! `Preferences`: one object with whatever the app wants to keep for a user. The server reads only a few, such as reminders and labels.
 
 use jmap::{GetCall, JmapError, JsonObject, MethodArguments, PatchObject};
 use jmap_server::{JmapCall, Result, explain, retry_stale};
@@ -17,16 +17,21 @@ use crate::{
 };
 
 const ID: &str = "singleton";
-const MAX_BYTES: usize = 64 << 10;
+pub(crate) const MAX_BYTES: usize = 64 << 10;
 /// Patches could nest objects without end, and what is deeper than 128 levels could not be read again.
 const MAX_DEPTH: usize = 32;
 
 pub(crate) static PREFERENCES: ListedType = ListedType {
     name: "Preferences",
     properties: &[],
-    list: |call, store| Ok(vec![object(read_stored(call, store)?.as_ref())?]),
+    list: |call, store| Ok(vec![read(call, store)?]),
     terms: QueryTerms::NONE,
 };
+
+/// The preferences of the account of the call. This checks no rights. Blocks.
+pub(crate) fn read(call: &JmapCall, store: &Store) -> Result<Value> {
+    object(read_stored(call, store)?.as_ref())
+}
 
 fn read_stored(call: &JmapCall, store: &Store) -> Result<Option<Preferences>> {
     Ok(saved(
@@ -69,18 +74,24 @@ async fn update(call: &JmapCall, id: &str, patch: &PatchObject) -> Result<Value>
     if id != ID {
         return Err(JmapError::not_found().into());
     }
-    // An older node would not delete the record with its account.
-    directory::require_level(call.admin(), directory::APP_FORMAT_LEVEL).await?;
 
-    retry_stale(|| try_update(call, patch)).await?;
+    change(call, |preferences| Ok(patch.apply(preferences)?)).await?;
     Ok(Value::Null)
 }
 
-/// Fails as stale if another patch has come between the read and the write.
-async fn try_update(call: &JmapCall, patch: &PatchObject) -> Result<()> {
+/// Edits the preferences of the account of the call, and again if they were changed at the same time. This checks no rights.
+pub(crate) async fn change(call: &JmapCall, edit: impl Fn(&mut Value) -> Result<()>) -> Result<()> {
+    // An older node would not delete the record with its account.
+    directory::require_level(call.admin(), directory::APP_FORMAT_LEVEL).await?;
+
+    retry_stale(|| try_change(call, &edit)).await
+}
+
+/// Fails as stale if another change has come between the read and the write.
+async fn try_change(call: &JmapCall, edit: &impl Fn(&mut Value) -> Result<()>) -> Result<()> {
     let old = call.read(read_stored).await?;
     let mut changed = object(old.as_ref())?;
-    patch.apply(&mut changed)?;
+    edit(&mut changed)?;
     if text(&changed, "id") != ID {
         return Err(JmapError::invalid_property("id", "id cannot be changed").into());
     }
