@@ -39,9 +39,21 @@ const BLOCKS: [&str; 23] = [
 /// Octets of the longest character reference.
 const MAX_REFERENCE: usize = 33;
 
-/// What a document is read as. Comments, hidden content and the tags of inline elements are left out.
+/// Elements that have no end tag.
+const VOID: [&str; 8] = ["area", "br", "col", "hr", "img", "input", "link", "meta"];
+/// Declarations with which senders hide an element, without their spaces.
+const HIDING_STYLES: [&str; 2] = ["display:none", "visibility:hidden"];
+
+/// The marks of [`for_preview`]. They are control characters, which the text of a document never yields.
+pub(crate) const LINK_START: char = '\u{1}';
+pub(crate) const LINK_END: char = '\u{2}';
+pub(crate) const CELL: char = '\u{3}';
+
+/// What a document is read as. Comments and the content of [`HIDDEN`] elements are left out.
 enum Piece<'a> {
     Text(&'a str),
+    /// Any tag, from after its `<`. Unless the element is inline, `Start` or `End` follows.
+    Tag(&'a str),
     /// A start tag, by its name.
     Start(&'a str),
     /// An end tag, by its name.
@@ -54,6 +66,7 @@ pub(crate) fn displayed(html: &str) -> String {
     read(html, |piece| match piece {
         Piece::Text(piece) => text.push_str(piece),
         Piece::Start(_) | Piece::End(_) => text.push(' '),
+        Piece::Tag(_) => {}
     });
     text
 }
@@ -65,20 +78,72 @@ pub fn html_to_text(html: &str) -> String {
     lines.text.trim().to_owned()
 }
 
-/// The same with a line `>` in place of each quote.
-pub(crate) fn with_quote_marks(html: &str) -> String {
+/// What becomes of the elements that their style hides.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HiddenText {
+    Removed,
+    Kept,
+}
+
+/// The same with a line `>` in place of each quote, and with marks around the text of links and between the cells of a row.
+pub(crate) fn for_preview(html: &str, hidden_text: HiddenText) -> String {
     let mut lines = Lines::default();
-    let mut depth = 0_usize;
+    let mut hidden = HiddenElement::default();
+    let mut quotes = 0_usize;
+    let mut is_in_link = false;
+
     read(html, |piece| match piece {
+        Piece::Tag(tag) => {
+            if hidden_text == HiddenText::Removed {
+                hidden.follow(tag);
+            }
+            if name(tag.trim_start_matches('/')).eq_ignore_ascii_case("a") {
+                is_in_link = tag.to_ascii_lowercase().contains("href");
+            }
+        }
         Piece::Start(name) if name.eq_ignore_ascii_case("blockquote") => {
-            depth += 1;
+            quotes += 1;
             lines.text.push_str("\n>\n");
         }
-        Piece::End(name) if name.eq_ignore_ascii_case("blockquote") => depth = depth.saturating_sub(1),
-        _ if depth == 0 => lines.add(&piece),
-        _ => {}
+        Piece::End(name) if name.eq_ignore_ascii_case("blockquote") => quotes = quotes.saturating_sub(1),
+        _ if quotes > 0 || hidden.depth > 0 => {}
+        Piece::Text(text) if is_in_link && !text.trim().is_empty() => lines.add_link(text),
+        Piece::Start(name) if name.eq_ignore_ascii_case("td") => lines.separate_cells(),
+        _ => lines.add(&piece),
     });
     lines.text
+}
+
+/// The outermost hidden element that is open.
+#[derive(Default)]
+struct HiddenElement {
+    name: String,
+    /// Open elements with that name, itself included; 0 outside of it.
+    depth: usize,
+}
+
+impl HiddenElement {
+    fn follow(&mut self, tag: &str) {
+        let element = name(tag.trim_start_matches('/'));
+        let is_end = tag.starts_with('/');
+
+        if self.depth == 0 {
+            // `read` skips the end tag of a style sheet, which Outlook hides with a style.
+            let has_end = !is_one_of(&VOID, element) && !is_one_of(&HIDDEN, element);
+            if !is_end && has_end && is_hidden(tag) {
+                element.clone_into(&mut self.name);
+                self.depth = 1;
+            }
+        } else if element.eq_ignore_ascii_case(&self.name) {
+            self.depth = if is_end { self.depth - 1 } else { self.depth + 1 };
+        }
+    }
+}
+
+fn is_hidden(tag: &str) -> bool {
+    let mut attributes = tag.to_ascii_lowercase();
+    attributes.retain(|character| !character.is_ascii_whitespace());
+    HIDING_STYLES.iter().any(|style| attributes.contains(style))
 }
 
 #[derive(Default)]
@@ -99,6 +164,24 @@ impl Lines {
                 }
             }
             Piece::Start(_) | Piece::End(_) => self.separate_words(),
+            Piece::Tag(_) => {}
+        }
+    }
+
+    /// A link comes in several pieces if it has a character reference or an inline element.
+    fn add_link(&mut self, text: &str) {
+        if self.text.ends_with(LINK_END) {
+            self.text.pop();
+        } else {
+            self.text.push(LINK_START);
+        }
+        text.chars().for_each(|character| self.push(character));
+        self.text.push(LINK_END);
+    }
+
+    fn separate_cells(&mut self) {
+        if !self.text.is_empty() && !self.text.ends_with('\n') {
+            self.text.push(CELL);
         }
     }
 
@@ -169,12 +252,14 @@ fn read_tag<'a>(tag: &'a str, visit: &mut impl FnMut(Piece<'_>)) -> &'a str {
     }
 
     let element = name(tag.trim_start_matches('/'));
+    let rest = after_attributes(tag);
+    visit(Piece::Tag(tag.split_at(tag.len() - rest.len()).0));
     if is_one_of(&INLINE, element) {
-        return after_attributes(tag);
+        return rest;
     }
     if tag.starts_with('/') {
         visit(Piece::End(element));
-        return after_attributes(tag);
+        return rest;
     }
 
     visit(Piece::Start(element));
@@ -184,7 +269,7 @@ fn read_tag<'a>(tag: &'a str, visit: &mut impl FnMut(Piece<'_>)) -> &'a str {
             .find(|end| name(end).eq_ignore_ascii_case(element))
             .map_or("", after_attributes);
     }
-    after_attributes(tag)
+    rest
 }
 
 fn is_one_of(names: &[&str], name: &str) -> bool {

@@ -5,6 +5,7 @@
 
 mod accents;
 pub mod block;
+mod boilerplate;
 mod charset;
 pub mod decode;
 mod documents;
@@ -20,7 +21,7 @@ mod words;
 pub use accents::without_accents;
 pub use block::{Block, BlockMatches, Document, id_check};
 pub use html::html_to_text;
-pub use preview::{PREVIEW_SOURCE_OCTETS, first_words, preview};
+pub use preview::{PREVIEW_SOURCE_OCTETS, first_words, preview, preview_of_incomplete};
 pub use text::{Scope, Text, TextKey, displayed, fold};
 
 #[cfg(test)]

@@ -1,9 +1,12 @@
-//! The first words of a message, without what it quotes. RFC 8970
+//! The first words of a message, without what it quotes and without boilerplate. RFC 8970
 
 use message::{Structure, structure::MimePart};
 
 use crate::{
-    decode, displayed, html, signed,
+    boilerplate::{self, Addresses},
+    decode, displayed,
+    html::{self, HiddenText},
+    signed,
     text::{is_invisible, is_space},
 };
 
@@ -30,33 +33,107 @@ const WROTE: [&str; 12] = [
 /// The fields in the header of a message that Outlook and others quote without marks.
 const QUOTED_FIELDS: &str = "From,Sent,Date,To,Subject,Von,Gesendet,Datum,De,Envoyé,Enviado,Enviado el,Fecha,От,Отправлено,差出人,送信日時,من,تم الإرسال";
 
-/// The first words that the author of a message has written; empty if its beginning has no text.
+/// The first words that the reader of a message sees and its author has written; empty if its beginning has no text.
+///
+/// A message that has only links shows these, and one that has only pictures the text that it hides for previews.
 pub fn preview(beginning: &[u8]) -> String {
-    of_first_text(beginning, |part, body| {
+    of_first_text(beginning, shown_first, |part, body| {
         let text = decode::text(part, body);
-        let text = if part.media.sub() == "html" {
-            html::with_quote_marks(&text)
-        } else {
-            text
-        };
-        words(own_lines(&text), PREVIEW_CHARACTERS)
+        let attempts = [
+            (HiddenText::Removed, Addresses::Removed),
+            (HiddenText::Kept, Addresses::Removed),
+            (HiddenText::Removed, Addresses::Kept),
+        ];
+        let mut previews = attempts
+            .into_iter()
+            .map(|(hidden_text, addresses)| own_words(part, &text, hidden_text, addresses));
+        previews.find(|words| !words.is_empty()).unwrap_or_default()
     })
 }
 
-/// So many characters of a message. Unlike [`preview`], it leaves out only the lines that begin with `>`.
-pub fn first_words(beginning: &[u8], limit: usize) -> String {
-    of_first_text(beginning, |part, body| {
-        words(
-            displayed(part, body)
-                .lines()
-                .filter(|line| !line.starts_with('>')),
-            limit,
+/// The same for a caller who can still read more of the message: neither links nor hidden text stand in for the words to come.
+pub fn preview_of_incomplete(beginning: &[u8]) -> String {
+    of_first_text(beginning, shown_first, |part, body| {
+        own_words(
+            part,
+            &decode::text(part, body),
+            HiddenText::Removed,
+            Addresses::Removed,
         )
     })
 }
 
-/// The first result for a text part that is not empty.
-fn of_first_text(beginning: &[u8], words_of: impl Fn(&MimePart, &[u8]) -> String) -> String {
+fn own_words(part: &MimePart, text: &str, hidden_text: HiddenText, addresses: Addresses) -> String {
+    let text = if part.media.sub() == "html" {
+        html::for_preview(text, hidden_text)
+    } else {
+        text.replace([html::LINK_START, html::LINK_END, html::CELL], " ")
+    };
+    let mut lines = own_lines(&text);
+    lines.retain(|line| !line.is_empty());
+
+    let mut preview = String::new();
+    let mut previous = String::new();
+    for (number, line) in lines.iter().enumerate() {
+        let next = lines.get(number + 1).copied().unwrap_or_default();
+        let line = boilerplate::cleaned(line, next, addresses);
+
+        for word in line.split(is_space) {
+            let word = word.trim_matches(is_invisible);
+            // Some senders fill the rest of a preview with one sign, such as "- - - -".
+            let is_filling = word == previous && word.len() == 1 && !word.contains(char::is_alphanumeric);
+            if !word.is_empty() && !is_filling && !boilerplate::is_ornament(word) {
+                preview.extend([word, " "]);
+                word.clone_into(&mut previous);
+            }
+        }
+        if preview.chars().count() > PREVIEW_CHARACTERS {
+            break;
+        }
+    }
+    words([preview.as_str()], PREVIEW_CHARACTERS)
+}
+
+/// Puts the plain text of an alternative after its HTML, which mail programs show. The plain text of a newsletter is often a stub.
+fn shown_first(parts: &mut Vec<MimePart>) {
+    let mut alternative: Option<(u64, u8)> = None;
+    let mut keyed = Vec::new();
+    for part in parts.drain(..) {
+        alternative = alternative.filter(|(_, depth)| part.depth > *depth);
+        if alternative.is_none() && part.media.as_str() == "multipart/alternative" {
+            alternative = Some((part.header_start, part.depth));
+        }
+
+        let start = alternative.map_or(part.header_start, |(start, _)| start);
+        keyed.push(((start, part.media.sub() == "plain"), part));
+    }
+
+    keyed.sort_by_key(|(key, _)| *key);
+    parts.extend(keyed.into_iter().map(|(_, part)| part));
+}
+
+/// So many characters of a message. Unlike [`preview`], it leaves out only the lines that begin with `>`.
+pub fn first_words(beginning: &[u8], limit: usize) -> String {
+    of_first_text(
+        beginning,
+        |_| {},
+        |part, body| {
+            words(
+                displayed(part, body)
+                    .lines()
+                    .filter(|line| !line.starts_with('>')),
+                limit,
+            )
+        },
+    )
+}
+
+/// The first result for a text part that is not empty, after `sort` has put the parts in order.
+fn of_first_text(
+    beginning: &[u8],
+    sort: fn(&mut Vec<MimePart>),
+    words_of: impl Fn(&MimePart, &[u8]) -> String,
+) -> String {
     let mut parts = Structure::of(beginning).parts;
     let unwrapped = parts
         .first()
@@ -65,6 +142,7 @@ fn of_first_text(beginning: &[u8], words_of: impl Fn(&MimePart, &[u8]) -> String
         parts = Structure::of(content).parts;
     }
     let message = unwrapped.as_deref().unwrap_or(beginning);
+    sort(&mut parts);
 
     for part in &parts {
         let is_attached = part
@@ -193,6 +271,64 @@ mod tests {
         ] {
             assert_eq!(preview(message.as_bytes()), "Yes.", "{message}");
         }
+    }
+
+    #[test]
+    fn newsletters_lose_their_boilerplate() {
+        for html in [
+            "<div style='DISPLAY: none'>Hidden<div>&zwnj;&nbsp;</div>too</div><img style=display:none>Oak.",
+            "<p><a href=x>View in <b>browser</b></a><p>Oak.",
+            "<p>Wird diese E-Mail nicht richtig\n dargestellt, klicken Sie <a href=x>hier</a>.<p>Oak.",
+            "<p>Si ce message ne s&rsquo;affiche pas correctement, <a href=x>cliquez ici</a><p>Oak.",
+            "<p><a href=x>Shop</a> | <a href=x>About us</a><p><a href=x>Oak.</a>",
+            "<table><tr><td>Oak.<td><a href=x>Web version</a></table>",
+            "<span style=display:none>Oak.</span><a href=x><img src=y></a>",
+        ] {
+            let message = format!("Content-Type: text/html\n\n{html}");
+            assert_eq!(preview(message.as_bytes()), "Oak.", "{html}");
+        }
+        for text in [
+            "View this email in your browser:\nhttps://x.example/1\n\n=======\nOak.",
+            "[Oak](https://x.example/1).",
+            "Oak ( https://x.example/1 ).\n<https://x.example/2>",
+        ] {
+            assert_eq!(preview(format!("\n{text}").as_bytes()), "Oak.", "{text}");
+        }
+    }
+
+    #[test]
+    fn the_html_of_an_alternative_comes_first() {
+        let message = |html: &str| {
+            format!(
+                "Content-Type: multipart/mixed; boundary=a\n\n--a\nContent-Type: multipart/alternative; boundary=b\n\n\
+                 --b\n\nPlain\n--b\nContent-Type: text/html\n\n{html}\n--b--\n--a\n\nFooter\n--a--\n"
+            )
+        };
+        assert_eq!(preview(message("<p>Shown").as_bytes()), "Shown");
+        assert_eq!(preview(message("<img src=x>").as_bytes()), "Plain");
+    }
+
+    #[test]
+    fn people_keep_their_words_and_a_lone_link() {
+        for (text, wanted) in [
+            ("https://x.example/a?b", "https://x.example/a?b"),
+            (
+                "See https://x.example/a?b for more :)",
+                "See x.example for more :)",
+            ),
+            ("The web version: https://x.example/a", "The web version:"),
+            (
+                "I have trouble viewing the plan.",
+                "I have trouble viewing the plan.",
+            ),
+            (
+                "詳細はhttps://x.example/aをご覧ください",
+                "詳細はx.exampleをご覧ください",
+            ),
+        ] {
+            assert_eq!(preview(format!("\n{text}").as_bytes()), wanted);
+        }
+        assert_eq!(preview_of_incomplete(b"\nhttps://x.example/a"), "");
     }
 
     #[test]

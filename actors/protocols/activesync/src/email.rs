@@ -165,12 +165,12 @@ impl OpenMail {
                     .map(|(html, is_whole)| (html_to_text(html), *is_whole))
             })
             .unwrap_or((String::new(), true));
-        let words = plain
-            .split_whitespace()
-            .flat_map(|word| word.chars().chain([' ']));
-        let preview = String::from_iter(words.take(options.preview.into()))
-            .trim_end()
-            .to_owned();
+        let mut preview = String::new();
+        if options.preview > 0 {
+            let words = search::preview(&self.raw(search::PREVIEW_SOURCE_OCTETS)?);
+            preview.extend(words.chars().take(options.preview.into()));
+            preview.truncate(preview.trim_end().len());
+        }
 
         let size = self.stored.row.size as usize;
         let (takes_plain, takes_html) = (

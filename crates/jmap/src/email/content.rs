@@ -104,9 +104,13 @@ pub(super) fn preview<S: EmailSource>(source: &mut S, part: &MimePart) -> Result
         .max(part.body_start.saturating_sub(MAX_HEADER as u64));
     let mut limit = SHORT_PREVIEW_SOURCE;
     loop {
-        let preview = search::preview(&source.read(start..part.body_end.min(part.body_start + limit))?);
-        if limit >= part.octets().min(PREVIEW_SOURCE_OCTETS) || preview.chars().count() >= PREVIEW_CHARACTERS
-        {
+        let beginning = source.read(start..part.body_end.min(part.body_start + limit))?;
+        if limit >= part.octets().min(PREVIEW_SOURCE_OCTETS) {
+            return Ok(search::preview(&beginning));
+        }
+
+        let preview = search::preview_of_incomplete(&beginning);
+        if preview.chars().count() >= PREVIEW_CHARACTERS {
             return Ok(preview);
         }
         limit *= 8;

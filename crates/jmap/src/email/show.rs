@@ -289,11 +289,12 @@ impl<S: EmailSource> ShownEmail<'_, S> {
         self.counted(value, header.len())
     }
 
+    /// Mail programs show the HTML, so that comes first.
     fn preview(&mut self, lists: &BodyLists) -> Result<String, S::Error> {
         let parts = lists
-            .text
+            .html
             .iter()
-            .chain(&lists.html)
+            .chain(&lists.text)
             .filter_map(|index| self.parts.get(*index));
         for part in parts
             .filter(|part| part.media.main() == "text")
