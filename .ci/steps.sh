@@ -379,7 +379,7 @@ step_jmap() {
     need_clients jmap
     need_corpus
     export CORPUS=$CACHE/corpus
-    interop interop/jmap_{core,email,mailboxes,submission,groupware,clients}.py interop/{export,conversations,gmail_labels,signed_mail}.py
+    interop interop/jmap_{core,email,mailboxes,submission,groupware,clients}.py interop/{export,conversations,gmail_labels,signed_mail,inbox_categories}.py
 }
 
 # Alone, because the hostile tenant gets only the CPU time that is left over.

@@ -19,6 +19,7 @@ from collections import Counter
 from collections.abc import Callable
 from unittest import mock
 
+from jmap import Jmap
 from limited_provider import LIMIT, CutNotice, LimitedProvider
 from providers import NOBODY, PROVIDER_PASSWORD, Provider, make_certificate
 from scripted_server import ScriptedServer
@@ -149,6 +150,17 @@ def mail_arrives_unchanged_with_its_date_and_flags(site: Site) -> None:
     site.expect(["imap", "pop3", "new"])
     with site.provider.imap(BY_IMAP) as client:
         assert client.search(None, "UNSEEN")[1] == [b"2"]
+
+
+def fetched_mail_gets_its_category(site: Site) -> None:
+    Jmap(site.ports["web"], ALICE).call("Preferences/set", update={"singleton": {"categories": True}})
+    for user in BOTH:
+        newsletter = letter(user, fields="List-Unsubscribe: <https://timber.test/leave>\r\n")
+        site.provider.deliver(user, newsletter.replace(BOB.encode(), b"news@timber.test"))
+
+    site.connect()
+    site.expect(BOTH)
+    assert all(b"$newsletter" in facts for facts, _ in site.messages()), site.messages()
 
 
 def kills_lose_nothing_and_double_nothing(site: Site) -> None:
@@ -611,6 +623,7 @@ def another_login_with_the_same_uids_is_fetched(site: Site) -> None:
 
 CHECKS = [
     mail_arrives_unchanged_with_its_date_and_flags,
+    fetched_mail_gets_its_category,
     kills_lose_nothing_and_double_nothing,
     a_rebuilt_mailbox_is_not_fetched_again,
     mail_with_an_irregular_header_is_known_when_the_account_is_connected_again,

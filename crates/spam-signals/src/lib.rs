@@ -2,7 +2,10 @@
 //!
 //! An [`Examiner`] reads a message as it arrives, and gives a [`Letter`]. Its signals are found by `client`, `header`, `text`, `links`
 //! and `files`, and kept in a [`Report`], which travels with the message as a header field.
+//!
+//! [`Category`] sorts the mail that is not spam.
 
+mod category;
 mod client;
 mod domains;
 mod file;
@@ -17,6 +20,7 @@ mod signal;
 mod text;
 
 pub use self::{
+    category::{Category, Relation},
     client::{Arrival, ReverseName, is_public},
     domains::{is_free_mail, is_same_site, label as site_label, looks_like},
     file::{letter_of_file, report_of_file},

@@ -5,10 +5,11 @@
 //!
 //! Deliveries call [`SpamFilter::judge`]. Sessions call [`observe`], which turns what users do into training events (`labels`,
 //! `training`), from which `models` computes the models. The statistics are in the crate `spam-classifier`. Imports call
-//! [`learn_from_mailboxes`]. `standing` has what an account thinks of each sender.
+//! [`learn_from_mailboxes`]. `standing` has what an account thinks of each sender. [`Categories`] sorts the mail that is not junk.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
+mod categories;
 mod explain;
 mod labels;
 mod mailboxes;
@@ -24,6 +25,7 @@ use operation_schema::Problem;
 use store::{blob::BlobRef, key::filter::ModelKey, read::tenant::plan, store::Store, view::View};
 
 pub use self::{
+    categories::Categories,
     explain::{FilterExplain, MailExplain},
     labels::{MailAction, observe},
     mailboxes::{FilterTrain, learn_from_mailboxes},

@@ -7,6 +7,7 @@
 //! scripts (`filter`), a `Batch` if a calendar changes, too (`invitation`), or `Settle` for a copy to another tenant
 //! (`other_tenant`) and for failures. Mail for a mailing list makes a `Batch` (`list`, `members`).
 
+mod category;
 mod feedback;
 mod filter;
 mod invitation;
@@ -42,11 +43,7 @@ use store::{
     blob::BlobError,
     command::{Append, Command, Spooled},
     read::{directory::account as read_account, spool::SpoolView},
-    record::{
-        mailbox::{Flags, MAX_PREFIX_OCTETS},
-        reason::ReasonKind,
-        spool::Route,
-    },
+    record::{mailbox::MAX_PREFIX_OCTETS, reason::ReasonKind, spool::Route},
     store::Store,
 };
 use supervision::{Actor, ActorError, Address, Context, Timer};
@@ -224,6 +221,8 @@ struct Restrictions {
     races: u32,
     /// Why the calendar is not changed.
     no_calendar: Option<String>,
+    /// Set if the message or its mailbox may have no room for the keyword of its category.
+    no_category: bool,
 }
 
 /// Why an attempt has made no command.
@@ -438,6 +437,7 @@ impl State {
             return Box::pin(self.filter(attempt, account, findings)).await;
         }
 
+        let flags = Box::pin(self.category_flags(attempt, account, &findings.private_fields)).await;
         let accept = self.success_report(attempt).await.map(Box::new);
         let now = self.args.node.clock.latest();
         Ok(Command::Append(Append {
@@ -448,7 +448,7 @@ impl State {
             account,
             mailbox,
             prefix,
-            flags: Flags::default(),
+            flags,
             internal_date: attempt.spool.message.first_due().min(now),
             thread: scanned.thread,
             parsed: scanned.parsed,

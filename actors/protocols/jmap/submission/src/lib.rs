@@ -10,11 +10,12 @@
 //! | `shared_label` | `SharedLabel`: the labels of a team |
 //! | `masked_email` | Fastmail's `MaskedEmail` |
 //! | `quota` | RFC 9425 |
-//! | `junk`, `unsubscribe`, `invitation`, `suggest`, `unpack` | the other methods of the webmail's capability |
+//! | `categories`, `junk`, `unsubscribe`, `invitation`, `suggest`, `unpack` | the other methods of the webmail's capability |
 //! | `listed` | what the types share whose objects are all read at once |
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
+mod categories;
 mod email;
 mod identity;
 mod invitation;
@@ -169,6 +170,7 @@ static WEBMAIL: Capability = Capability {
         write "SearchRule/set" in Rules => search_rule::set,
         read "Preferences/get" => preferences::get,
         write "Preferences/set" in Preferences => preferences::set,
+        read "Email/getCategories" => categories::get,
         read "Email/explainJunk" => junk::explain_junk,
         send "Email/unsubscribe" => unsubscribe::unsubscribe,
         read "Email/getInvitation" => invitation::get,

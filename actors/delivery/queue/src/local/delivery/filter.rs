@@ -18,6 +18,7 @@ use store::{
 
 use super::{
     AttemptError, AttemptResult, DeliveryAttempt, Findings, MAX_CRASHES_SCANNING, State,
+    category::has_category,
     scan::skip,
     scripts::{Decision, ScriptJob},
 };
@@ -70,6 +71,7 @@ impl State {
             filings.push(filing);
             has_calendar |= may_have_calendar;
         }
+        self.add_category(attempt, account, &decision, &mut filings).await;
         for mail in &decision.plan.sent {
             let (accept, blob) = self.outgoing(attempt, &decision, mail).await?;
             notes.push(format!(
@@ -119,6 +121,26 @@ impl State {
         }
         commands.insert(0, Command::Deliver(deliver));
         Ok(Command::Batch(Batch(commands)))
+    }
+
+    /// Every copy gets the category, also one in Junk or in a folder: the user may move it to the inbox. A script's own choice stays.
+    async fn add_category(
+        &self,
+        attempt: &DeliveryAttempt,
+        account: AccountId,
+        decision: &Decision,
+        filings: &mut [Filing],
+    ) {
+        if filings.is_empty() || decision.copies.iter().any(|(_, copy)| has_category(&copy.flags)) {
+            return;
+        }
+
+        let category = self
+            .category_flags(attempt, account, &decision.private_fields)
+            .await;
+        for (_, flags) in filings.iter_mut().flat_map(|filing| &mut filing.mailboxes) {
+            *flags = flags.with(&category);
+        }
     }
 
     /// Prepares copies with the same header. They share the data in the spool, unless the header was edited or too much was added.

@@ -16,7 +16,8 @@ use supervision::{ActorError, Context};
 use telemetry::{QUEUE_ATTEMPTS_TIME, QUEUE_BOUNCED};
 
 use super::{
-    AttemptError, AttemptResult, DeliveryAttempt, Msg, State, account_deleted, members::may_not_send,
+    AttemptError, AttemptResult, DeliveryAttempt, Msg, State, account_deleted, category::stores_category,
+    members::may_not_send,
 };
 use crate::{
     attempt::{Failure, count_delivered, log_settled},
@@ -140,7 +141,13 @@ impl State {
                 break false;
             };
             let is_for_list = matches!(attempt.spool.recipient.route, Route::List | Route::Members { .. });
+            let has_category = !attempt.restrictions.no_category && stores_category(delivery(&command));
             let result = match (&*command, why) {
+                // A mailbox has room for only so many keywords, and that of a category must not keep mail out.
+                (_, Rejected::TooLarge { .. }) if has_category => {
+                    attempt.restrictions.no_category = true;
+                    Box::pin(self.attempt(&attempt)).await
+                }
                 (Command::Batch(_), why) if is_for_list => match why {
                     // The member has changed, or the attempt has ended: the queue reads again what is due.
                     Rejected::Stale(_) | Rejected::NoSuchMessage | Rejected::NoSuchRecipient => break false,

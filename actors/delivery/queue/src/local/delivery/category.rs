@@ -1,0 +1,75 @@
+//! Gives a message the keyword of its category in the inbox. Whatever fails here, the message is delivered at once, without one.
+
+use message::{
+    AccountId,
+    mailbox::{Flags, Keyword, SystemFlags},
+};
+use operation_schema::Problem;
+use spam::Categories;
+use spam_signals::Category;
+use store::{command::Command, key::filter::ModelKey, store::Store};
+
+use super::{DeliveryAttempt, MAX_CRASHES_SCANNING, State};
+
+impl State {
+    /// The keyword for a message, or no flags. `private_fields` stand before its header.
+    pub(super) async fn category_flags(
+        &self,
+        attempt: &DeliveryAttempt,
+        account: AccountId,
+        private_fields: &str,
+    ) -> Flags {
+        if attempt.restrictions.no_category || attempt.deaths >= MAX_CRASHES_SCANNING {
+            return Flags::default();
+        }
+
+        let owner = ModelKey {
+            tenant: self.args.tenant,
+            account,
+        };
+        let directory = self.args.directory.snapshot();
+        let blob = attempt.spool.blob.id;
+        let mut header = private_fields.as_bytes().to_vec();
+        let read = move |store: &Store| -> Result<Category, Problem> {
+            let view = store.snapshot();
+            let categories = Categories::read(&view, owner)?;
+            if !categories.is_on() {
+                return Ok(Category::People);
+            }
+
+            header.extend_from_slice(spam::header_of(&store.blob_chunk(owner.tenant, blob, 0)?));
+            categories.of(&view, &directory, &header)
+        };
+
+        let category = self.args.node.try_read(read).await.unwrap_or_else(|error| {
+            let message = attempt.recipient.message;
+            tracing::warn!(target: "angarium::queue", %message, %error, "cannot find the category; delivering without one");
+            Category::People
+        });
+        let keyword = category.keyword().and_then(|name| Keyword::new(name).ok());
+        Flags::new(SystemFlags::NONE, keyword)
+    }
+}
+
+/// Whether a script or the rule has chosen a category.
+pub(super) fn has_category(flags: &Flags) -> bool {
+    let mut names = Category::ALL.into_iter().filter_map(Category::keyword);
+    names.any(|name| {
+        flags
+            .keywords()
+            .iter()
+            .any(|it| it.as_str().eq_ignore_ascii_case(name))
+    })
+}
+
+/// Whether a command stores a message with a category.
+pub(super) fn stores_category(command: &Command) -> bool {
+    match command {
+        Command::Append(append) => has_category(&append.flags),
+        Command::Deliver(deliver) => {
+            let mut copies = deliver.filings.iter().flat_map(|filing| &filing.mailboxes);
+            copies.any(|(_, flags)| has_category(flags))
+        }
+        _ => false,
+    }
+}
