@@ -155,12 +155,12 @@ export class Server {
   }
 
   /** Sends a message over SMTP, from outside or as a user, and returns its id. */
-  async send({ user, from = user ?? 'jonas@post.example', to, subject, rest = '\r\nHello.' }) {
+  async send({ user, from = user ?? 'jonas@post.example', author = from, to, subject, rest = '\r\nHello.' }) {
     const socket = connect(user ? this.ports.submission : this.ports.mx, '127.0.0.1');
     const commands = [
       'EHLO mx.post.example', ...(user ? [`AUTH PLAIN ${btoa(`\0${user}\0${PASSWORD}`)}`] : []),
       `MAIL FROM:<${from}>`, ...[to].flat().map((address) => `RCPT TO:<${address}>`), 'DATA',
-      `From: ${from}\r\nMessage-ID: <${Date.now()}@post.example>\r\nSubject: ${subject}\r\n${rest}\r\n.`,
+      `From: ${author}\r\nMessage-ID: <${Date.now()}@post.example>\r\nSubject: ${subject}\r\n${rest}\r\n.`,
     ];
     try {
       for await (const line of createInterface({ input: socket, crlfDelay: Infinity })) {

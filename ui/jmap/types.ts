@@ -100,6 +100,8 @@ export interface Content {
   blobId: string;
   /** What the server has recorded at the delivery. */
   authorProof?: { by: 'login' | 'dmarc'; domain?: string } | null;
+  /** Whether this server has checked the sender. Copies that an earlier version of the app has kept lack it. */
+  isSenderChecked?: boolean | null;
   /** Null for an attached message. Copies that an earlier version of the app has kept lack it. */
   answerFrom?: AnswerFrom | null;
   smimeSignature?: {

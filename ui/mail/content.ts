@@ -22,6 +22,7 @@ export const CONTENT = {
     'sentAt',
     'headers',
     'authorProof',
+    'isSenderChecked',
     'answerFrom',
     'smimeSignature',
     'header:Delivered-To:asText:all',
@@ -107,30 +108,32 @@ export function listAddress(content: Content): string | undefined {
 export interface Checks {
   /** The domain in From, if the message is known to come from there. */
   author?: string;
-  hasFailed: boolean;
   signers: string[];
   sender?: string;
 }
 
-/**
- * What this server found out about the sender, or null if it did not check. Its Authentication-Results is above its
- * Received; what is below may be the sender's own. RFC 8601 §5
- */
-export function authentication({ headers, from, authorProof }: Content): Checks | null {
+/** The Authentication-Results of the last server that has received the message. What is below its Received may be the sender's own. RFC 8601 §5 */
+function latestResults({ headers }: Content): string | undefined {
   const first = headers.find(({ name }) => /^(received|authentication-results)$/i.test(name));
-  if (first?.name !== 'Authentication-Results') return null;
+  return first?.name === 'Authentication-Results' ? first.value : undefined;
+}
+
+/** Also for imported mail, by the word of its former server: a forger gains nothing by claiming a failure. */
+export const mayBeForged = (content: Content): boolean => /;\s+dmarc=fail/.test(latestResults(content) ?? '');
+
+/** What this server found out about the sender, or null if it did not check. An imported message can have any header. */
+export function authentication(content: Content): Checks | null {
+  const { from, authorProof, isSenderChecked } = content;
+  const results = latestResults(content);
+  if (!results || !(isSenderChecked ?? authorProof)) return null;
 
   const passed = (method: string, property: string): string[] =>
-    [...first.value.matchAll(new RegExp(`;\\s+${method}=pass\\s+${property}=([^\\s;]+)`, 'g'))].map(
-      ([, domain]) => domain,
-    );
-  // A message that was imported, or put into a shared folder, can have any header.
+    [...results.matchAll(new RegExp(`;\\s+${method}=pass\\s+${property}=([^\\s;]+)`, 'g'))].map(([, domain]) => domain);
   const author = authorProof?.domain;
   const claimed = from?.length === 1 && URL.parse(`http://${from[0].email.split('@').at(-1)}`)?.hostname;
 
   return {
     author: author === claimed ? author : undefined,
-    hasFailed: /;\s+dmarc=fail/.test(first.value),
     signers: [...new Set(passed('dkim', 'header.d'))],
     sender: passed('spf', 'smtp.mailfrom')[0],
   };

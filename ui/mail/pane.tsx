@@ -143,7 +143,7 @@ function Content({ listing, onClose }: { listing: Listing; onClose: () => void }
   return (
     listing.total > 0 && (
       <Empty title={wording(t('No conversation is open'), t('No message is open'))}>
-        <p>{t('Press j for the first one, or ? for all keys.')}</p>
+        <p>{t('Choose one from the list to read it here.')}</p>
       </Empty>
     )
   );

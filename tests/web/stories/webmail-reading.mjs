@@ -58,7 +58,7 @@ mailStory('a conversation is read, unfolded and printed', async (mail) => {
   await mail.press(';');
   await mail.see('Letter 0', page.locator('.plain-text'));
 
-  await more(mail, 'Show source');
+  await more(mail, 'Show original');
   await mail.see('Message-ID: <6@post.example>', mail.dialog);
   await mail.check();
   await mail.press('Escape');
@@ -95,11 +95,11 @@ mailStory('a newsletter fits a phone, and loads images only on request', async (
   await until(() => frameOf(mail).locator('section').evaluate((all) => all.scrollWidth <= innerWidth + 1 && Math.abs(all.offsetHeight - innerHeight) <= 1));
   assert.equal(await page.locator('.attachments').count(), 0);
   await page.locator('.recipients summary').click();
-  await mail.see('The message comes from holzhof.example (DMARC).');
+  await mail.see('The message comes from holzhof.example.');
   await mail.check();
   assert.equal(beacon.connections, 0);
 
-  await mail.click('Always from this sender');
+  await more(mail, 'Always load images from this sender');
   await until(() => widthOf('Oak, 40 mm'));
   await mail.click('Unsubscribe');
   await mail.see('was asked to unsubscribe you');
@@ -119,11 +119,14 @@ mailStory('a newsletter fits a phone, and loads images only on request', async (
   await mail.read('Issue 2');
   await until(() => widthOf('Oak, 40 mm'));
   await more(mail, 'Stop loading images from this sender');
-  await mail.see('Remote images are blocked');
+  await mail.see('Images are hidden');
   await page.goBack();
   await mail.read('Claimed');
-  await mail.see('Remote images are blocked');
-  assert(await page.getByText('Always from this sender').isHidden());
+  await mail.see('Images are hidden');
+  await mail.click('More for this message');
+  await page.getByRole('menuitem', { name: 'Show original' }).waitFor();
+  assert.equal(await page.getByText(/^Always (load images )?from this sender/).count(), 0);
+  await mail.press('Escape');
   await frameOf(mail).getByText('Write to us').press('Enter');
   await mail.see('sales@holzhof.example', page.getByRole('form', { name: /^Compose/ }));
 }, { ...PHONE, settings: [...CHECKED.settings, 'web.image_proxy=false'] });

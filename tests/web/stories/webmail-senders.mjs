@@ -6,7 +6,7 @@ import { until } from '../server.mjs';
 import { jmapClient, mailStory, USER } from '../webmail.mjs';
 
 const COLLEAGUE = 'tom@localhost';
-const LOGGED_IN = 'Sent by somebody who has logged in to this server';
+const LOGGED_IN = 'Verified sender with an account here';
 const FORGED =
   'Authentication-Results: localhost; dmarc=pass header.from=localhost\r\n' +
   'Received: from a.example by localhost with ESMTPSA id 1; Mon, 2 Mar 2026 10:00:00 +0000\r\n';
@@ -62,7 +62,7 @@ mailStory(
     );
     await mail.start();
 
-    assert.deepEqual(await proofsOf(mail, 'Checked'), ['Really from holzhof.example']);
+    assert.deepEqual(await proofsOf(mail, 'Checked'), ['Verified sender at holzhof.example']);
     await mail.check();
     assert.deepEqual(await proofsOf(mail, 'Stranger'), ['The address of the sender is not verified.']);
     await mail.check();
@@ -78,7 +78,7 @@ mailStory('unchecked mail claims no sender, and the proxy does not reach a priva
   const planted = `X-Angarium-Author: login\r\n${FORGED}From: ${COLLEAGUE}\r\nSubject: Planted\r\n\r\nHello.\r\n`;
   await (await jmapClient(server, USER)).add([{ folder: 'Inbox', raw: planted }]);
   await mail.start();
-  assert.deepEqual(await proofsOf(mail, 'Planted'), ['The address of the sender is not verified.']);
+  assert.deepEqual(await proofsOf(mail, 'Planted'), []);
   assert.deepEqual(await proofsOf(mail, 'Tagged'), []);
   assert.deepEqual(await proofsOf(mail, 'Scanner'), []);
 
@@ -101,7 +101,7 @@ mailStory(
     await mail.start();
 
     await open(mail, 'First');
-    await mail.see('Remote images are blocked');
+    await mail.see('Images are hidden');
     assert.equal(asked.connections, 0);
     await mail.click('Load images');
     await seeImage(mail);
@@ -114,7 +114,7 @@ mailStory(
     await seeImage(mail);
     await mail.folder('Junk');
     await open(mail, 'Third');
-    await mail.see('Remote images are blocked');
+    await mail.see('Images are hidden');
     assert.equal(junk.connections, 0);
 
     const browser = await page.evaluate(() => navigator.userAgent);

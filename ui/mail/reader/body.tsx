@@ -22,7 +22,6 @@ import { PlainText } from './text';
 
 /** Each part may need a frame. */
 const MAX_PARTS = 20;
-const NAMED_HOSTS = 3;
 
 /** The subject of a forward, whose original is its point, as mail programs write it in their languages. */
 const FORWARD = /^\s*(fwd?|wg|tr|rv|enc|i|vs|vb|pd|doorst|転送|转发|轉寄|전달)\s*[:：]/i;
@@ -34,20 +33,21 @@ export interface BodyProps {
   isFixedWidth?: boolean;
 }
 
-function BlockedImages({ email, content, hosts }: BodyProps & { hosts: string[] }) {
+/** A phone has room for one line. There, the message's menu offers to always load them. */
+function BlockedImages({ email, content }: BodyProps) {
   const sender = provenSender(email, content);
-  const named = hosts.slice(0, NAMED_HOSTS).join(', ') + (hosts.length > NAMED_HOSTS ? ', …' : '');
 
   return (
-    <div class="banner">
-      <p title={hosts.join(', ')}>
-        {t('Remote images are blocked. Loading them tells {hosts} that you opened this message.', { hosts: named })}
+    <div class="banner blocked-images">
+      <p>
+        {t('Images are hidden.')}{' '}
+        <span class="wide">{t('Loading them tells the sender that you opened this message.')}</span>
       </p>
       <button class="bare" onClick={() => allowImages(content)}>
         {t('Load images')}
       </button>
       {sender && (
-        <button class="bare" onClick={() => attempt(() => trustSender(sender, true))}>
+        <button class="bare wide" onClick={() => attempt(() => trustSender(sender, true))}>
           {t('Always from this sender')}
         </button>
       )}
@@ -106,7 +106,7 @@ export function Body({ email, content, isFixedWidth }: BodyProps) {
 
   return (
     <>
-      {hosts.length > 0 && !isAllowed && <BlockedImages email={email} content={content} hosts={hosts} />}
+      {hosts.length > 0 && !isAllowed && <BlockedImages email={email} content={content} />}
       {shown.map(show)}
       {Boolean(failed) && (
         <p class="muted">

@@ -2,6 +2,7 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { useKeys } from '../../app/keys';
 import type { Email } from '../../jmap/types';
+import { classes } from '../../shared/classes';
 import { withoutControls } from '../../shared/format';
 import { t } from '../../shared/language';
 import { redraw } from '../../shared/redraw';
@@ -62,6 +63,7 @@ function useBrowserKeys(print: () => void): void {
 
 export default function Conversation({ thread }: { thread: Email[] }) {
   const [showsAll, setShowsAll] = useState(false);
+  const [showsWholeSubject, setShowsWholeSubject] = useState(false);
   const [printout, setPrintout] = useState<(Start & { key: number }) | null>(null);
   const emails = thread.filter((email) => !isBeingEdited(email));
   const last = emails.findLast(({ keywords }) => !keywords.$draft);
@@ -149,7 +151,9 @@ export default function Conversation({ thread }: { thread: Email[] }) {
     <div class="conversation">
       <div class="title">
         <div>
-          <h1 dir="auto">{subject}</h1>
+          <h1 dir="auto" class={classes(!showsWholeSubject && 'shortened')} onClick={() => setShowsWholeSubject(true)}>
+            {subject}
+          </h1>
           <Labels emails={thread} />
         </div>
         {emails.length > 1 && (

@@ -12,7 +12,7 @@ import { setKeyword, trash } from '../actions';
 import { distinct, nameOf } from '../address';
 import { contentOf, loadContent } from '../bodies';
 import { SentBy } from '../compose/team';
-import { listAddress, textParts } from '../content';
+import { imageHosts, listAddress, textParts } from '../content';
 import { byRole, isIn } from '../mailboxes';
 import { account, isOwnAddress, may, own } from '../state';
 import { type Mode, Unsent, write } from '../write';
@@ -22,7 +22,7 @@ import { addressOfPart, isJunk, isTrusted, provenSender, trustSender } from './i
 import { Invitation } from './invitation';
 import { MaskedAuthor, MaskNotice } from './mask';
 import { JunkReasons, Snoozed, Unsubscribe, Warnings } from './notices';
-import { FirstMessage, type Opened, Proof, Recipients, showPerson } from './origin';
+import { FirstMessage, type Opened, Proof, Recipients, SenderAddress, showPerson } from './origin';
 import { Preview, type ShownFile } from './preview';
 import { ReceiptRequest } from './receipt';
 
@@ -45,8 +45,8 @@ function Content({ isFixedWidth, ...opened }: Opened & { isFixedWidth: boolean }
         <Recipients {...opened} />
         <FirstMessage {...opened} />
         <Unsubscribe {...opened} />
+        {!isSent && <Proof content={content} />}
       </div>
-      {!isSent && <Proof content={content} />}
       <MaskedAuthor content={content} />
       <Unsent email={email} accountId={account.id} />
       <SentBy email={email} />
@@ -63,7 +63,7 @@ function Content({ isFixedWidth, ...opened }: Opened & { isFixedWidth: boolean }
 
 function sourceOf({ blobId, size, subject }: Email): ShownFile {
   const address = addressOfPart({ blobId, name: `${subject?.slice(0, 80) || 'message'}.eml`, type: 'message/rfc822' });
-  return { name: t('Source'), type: 'text/plain', size, address };
+  return { name: t('Original message'), type: 'text/plain', size, address };
 }
 
 async function makeEvent(email: Email): Promise<void> {
@@ -91,6 +91,15 @@ function answerItems(email: Email): Maybe<MenuItem>[] {
   ];
 }
 
+function imagesItem(email: Email, content: Opened['content']): Maybe<MenuItem> {
+  const sender = provenSender(email, content);
+  if (isTrusted(email, content))
+    return { label: t('Stop loading images from this sender'), run: () => trustSender(sender, false) };
+
+  if (!sender || !imageHosts(content).length) return null;
+  return { label: t('Always load images from this sender'), run: () => trustSender(sender, true) };
+}
+
 function senderItems(email: Email): Maybe<MenuItem>[] {
   const content = contentOf(email).data;
   const from = email.from?.find((address) => !isOwnAddress(address));
@@ -98,6 +107,7 @@ function senderItems(email: Email): Maybe<MenuItem>[] {
   const rules = () => import('../rules');
 
   return [
+    from && { label: t('About {name}', { name: nameOf(from) }), run: () => showPerson(from) },
     from && {
       label: t('Save sender as contact'),
       run: async () => (await import('../../contacts/save')).saveContact(from),
@@ -109,11 +119,7 @@ function senderItems(email: Email): Maybe<MenuItem>[] {
       },
     from && isOwn && { label: t('Block sender'), run: async () => (await rules()).block(email, from.email) },
     isOwn && { label: t('Mute conversation'), run: async () => (await rules()).mute(email) },
-    content &&
-      isTrusted(email, content) && {
-        label: t('Stop loading images from this sender'),
-        run: () => trustSender(provenSender(email, content), false),
-      },
+    content && imagesItem(email, content),
   ];
 }
 
@@ -141,7 +147,7 @@ export function Message({ email, showsSubject, isExpanded, setExpanded, print, p
       },
       { label: printAll ? t('Print this message') : t('Print'), run: print },
       printAll && { label: t('Print conversation'), run: printAll },
-      { label: t('Show source'), run: () => setShowsSource(true) },
+      { label: t('Show original'), run: () => setShowsSource(true) },
       { label: t('Download'), run: () => saveAs(sourceOf(email).address) },
     ];
   }
@@ -160,7 +166,7 @@ export function Message({ email, showsSubject, isExpanded, setExpanded, print, p
           </b>
           <span class="secondary truncate" dir={isExpanded ? undefined : 'auto'}>
             {isDraft && <span class="warning">{t('Draft')} </span>}
-            {isExpanded ? from?.name && withoutControls(from.email) : email.preview}
+            {isExpanded ? from?.name && <SenderAddress {...from} /> : email.preview}
           </span>
           {email.hasAttachment && !isExpanded && <Icon name="file" label={t('Has attachments')} />}
           <time class="secondary" datetime={email.receivedAt} title={dateTime(email.receivedAt)}>
@@ -170,7 +176,12 @@ export function Message({ email, showsSubject, isExpanded, setExpanded, print, p
         {isExpanded && !isDraft && (
           <>
             {from && (
-              <Tool icon="person" label={t('About {name}', { name: nameOf(from) })} onClick={() => showPerson(from)} />
+              <Tool
+                class="tool about"
+                icon="person"
+                label={t('About {name}', { name: nameOf(from) })}
+                onClick={() => showPerson(from)}
+              />
             )}
             <Tool icon="reply" label={t('Reply')} shortcut="r" onClick={compose(email, 'reply')} />
             <MenuButton label={t('More for this message')} items={items} />

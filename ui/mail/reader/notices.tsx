@@ -12,7 +12,7 @@ import { Notice } from '../../shared/parts';
 import { attempt, toast } from '../../shared/toast';
 import { toInbox } from '../actions';
 import { nameOf } from '../address';
-import { addedFields, authentication } from '../content';
+import { addedFields, mayBeForged } from '../content';
 import { byRole, isIn } from '../mailboxes';
 import { account, may, own } from '../state';
 import { isJunk } from './images';
@@ -43,10 +43,10 @@ export function Warnings({ content }: { content: Content }) {
   const warnings = addedFields(content, 'X-Angarium-Warning');
   return (
     <>
-      {authentication(content)?.hasFailed && (
+      {mayBeForged(content) && (
         <Notice level="warning">
           {t(
-            'This message may be forged: the domain of its sender does not confirm it. Be careful with its links and attachments.',
+            'This message may be forged: it may not come from the address shown. Be careful with its links and attachments.',
           )}
         </Notice>
       )}

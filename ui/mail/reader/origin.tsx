@@ -1,7 +1,8 @@
 // Who has sent a message, and to whom.
 import { call } from '../../jmap/client';
 import type { Address, Content, Email } from '../../jmap/types';
-import { dateTime, nameList, size } from '../../shared/format';
+import { classes } from '../../shared/classes';
+import { dateTime, nameList, shortTime, size, withoutControls } from '../../shared/format';
 import { Icon } from '../../shared/icons';
 import { t } from '../../shared/language';
 import { useLoaded } from '../../shared/lazy';
@@ -21,18 +22,34 @@ export function showPerson(address: Address): void {
   attempt(async () => (await import('../../contacts/card')).showPerson(address));
 }
 
+/** Where room is short, the end of the address stays, because that says who it is. */
+export function SenderAddress({ email }: Address) {
+  const shown = withoutControls(email);
+  const at = Math.max(shown.lastIndexOf('@'), 0);
+  return (
+    <span class="sender-address" dir="ltr">
+      <span class="truncate">{shown.slice(0, at)}</span>
+      <span class="truncate domain">
+        <bdi dir="ltr">{shown.slice(at)}</bdi>
+      </span>
+    </span>
+  );
+}
+
 /** What the server has checked, in sentences. */
 function checksOf(content: Content): string | null {
+  if (content.authorProof?.by === 'login') return t('Verified sender with an account here');
+
   const checks = authentication(content);
   if (!checks) return null;
 
   const { author, signers, sender } = checks;
   return present([
     author
-      ? t('The message comes from {domain} (DMARC).', { domain: author })
+      ? t('The message comes from {domain}.', { domain: author })
       : t('The address of the sender is not verified.'),
-    signers.length > 0 && t('Signed by {domains} (DKIM).', { domains: signers.join(', ') }),
-    sender && t('Sent by a server of {domain} (SPF).', { domain: sender }),
+    signers.length > 0 && t('Signed by {domains}.', { domains: signers.join(', ') }),
+    sender && t('Sent through {domain}.', { domain: sender }),
   ]).join(' ');
 }
 
@@ -40,20 +57,20 @@ function checksOf(content: Content): string | null {
 export function Proof({ content }: { content: Content }) {
   const checks = authentication(content);
   const line = (text: string, isProven: boolean) => (
-    <p class="proof">
+    <p class={classes('proof', isProven && 'proven')}>
       <Icon name={isProven ? 'shield' : 'alert'} size={14} />
-      {text}
+      <span>{text}</span>
     </p>
   );
 
-  if (content.authorProof?.by === 'login') return line(t('Sent by somebody who has logged in to this server'), true);
+  if (content.authorProof?.by === 'login') return line(t('Verified sender with an account here'), true);
   if (!checks) return null;
 
   const other = checks.signers[0] ?? checks.sender;
-  if (checks.author) return line(t('Really from {domain}', { domain: checks.author }), true);
+  if (checks.author) return line(t('Verified sender at {domain}', { domain: checks.author }), true);
   return line(
     other
-      ? t('Sent by {domain}. The address above is not verified.', { domain: other })
+      ? t('Sender not verified. Sent through {domain}.', { domain: other })
       : t('The address of the sender is not verified.'),
     false,
   );
@@ -78,6 +95,7 @@ export function Recipients({ email, content }: Opened) {
     <details class="recipients">
       <summary>
         <span class="truncate">{names.length ? t('to {names}', { names: nameList(names) }) : t('Details')}</span>
+        <time datetime={email.receivedAt}>{shortTime(email.receivedAt)}</time>
         <Icon name="down" size={12} />
       </summary>
       {facts({
@@ -85,7 +103,7 @@ export function Recipients({ email, content }: Opened) {
         [t('Subject')]: content.subject,
         [t('Date')]: dateTime(content.sentAt),
         [t('Size')]: size(email.size),
-        [t('Checks')]: checksOf(content),
+        [t('Security')]: checksOf(content),
       })}
     </details>
   );
