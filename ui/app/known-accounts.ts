@@ -1,4 +1,5 @@
 // The accounts that have logged in to the app in this browser, and not logged out. Their sessions may have ended.
+import { brandName } from '../shared/brand';
 import { inSlot, local, slot, SLOTS, storageName } from '../shared/slot';
 
 const KEY = 'account';
@@ -19,6 +20,12 @@ export const otherAccounts = (): KnownAccount[] =>
 
 export function rememberAccount(id: string, address: string): void {
   local.setItem(KEY, JSON.stringify({ slot, id, address }));
+}
+
+/** The title of the tab. It names the account if the browser has several. */
+export function tabTitle(page: string): string {
+  const address = otherAccounts().length > 0 && accountIn(slot)?.address;
+  return [page, address, brandName()].filter(Boolean).join(' · ');
 }
 
 /** Drafts and waiting changes stay in their slot's storage until the user comes back. */

@@ -5,7 +5,6 @@ import { connection, isOnline, reconnect } from '../jmap/client';
 import { waiting } from '../mail/changes';
 import { chooseAccount, own } from '../mail/state';
 import { DraftWindows } from '../mail/write';
-import { brandName } from '../shared/brand';
 import { Dialog } from '../shared/dialog';
 import { FactorReminder } from '../shared/factor-reminder';
 import { Icon } from '../shared/icons';
@@ -18,9 +17,11 @@ import { go } from '../shared/route';
 import { isLoggedIn, user } from '../shared/session';
 import { attempt, undoToast } from '../shared/toast';
 import { showKeys, useKeys } from './keys';
+import { tabTitle } from './known-accounts';
 import { Menu, type MenuItem, openMenu } from './menu';
 import { currentPage, type Page, PAGES } from './pages';
 import { Palette } from './palette';
+import { UnreadMark, unreadTitle } from './unread-mark';
 
 /** Where each page was left, so that the rail leads back there. */
 const lastPlaces = new Map<string, string>();
@@ -50,9 +51,11 @@ function Rail({ current, openPalette }: { current: Page; openPalette: () => void
       key={page.id}
       href={page === current ? `/${page.id}` : placeOf(page)}
       aria-current={[current.id, current.parent].includes(page.id) ? 'page' : undefined}
+      title={page.id === 'settings' ? unreadTitle() : undefined}
     >
       <i>
         <Icon name={page.icon} size={18} />
+        {page.id === 'settings' && <UnreadMark />}
       </i>
       <span class="truncate">{page.name}</span>
     </a>
@@ -82,11 +85,12 @@ function Rail({ current, openPalette }: { current: Page; openPalette: () => void
         class="wide-only"
         aria-haspopup="dialog"
         aria-label={own.name}
-        title={own.name}
+        title={unreadTitle() ?? own.name}
         onClick={({ currentTarget }) => attempt(async () => openMenu(currentTarget, own.name, await userItems()))}
       >
         <i>
           <Icon name="person" size={18} />
+          <UnreadMark />
         </i>
         <span class="truncate">{own.name.split('@')[0]}</span>
       </button>
@@ -114,9 +118,10 @@ const Connection = () => (
 
 /** A page other than the mail. It also uses the REST API, with its session and its events. */
 function OtherPage({ page }: { page: Page }) {
+  const title = tabTitle(page.name);
   useLayoutEffect(() => {
-    document.title = `${page.name} · ${brandName()}`;
-  }, [page, brandName(), connection]);
+    document.title = title;
+  }, [title, connection]);
   useLayoutEffect(() => (isOnline && isLoggedIn() ? connect(reconnect) : undefined), [isOnline, user.id]);
 
   if (isLoggedIn()) return <page.View />;

@@ -13,6 +13,7 @@ import { endOwnSession, readUser } from '../shared/session';
 import { expectAccount, inSlot, slot } from '../shared/slot';
 import { showError } from '../shared/toast';
 import { accountIn, otherAccounts, rememberAccount } from './known-accounts';
+import { watchOtherAccounts } from './other-unread';
 import { adoptLocalPreferences, loadPreferences } from './preferences';
 import { store, stored, wipe } from './storage';
 
@@ -112,6 +113,7 @@ function startBackground(): void {
   onChange('Preferences', () => loadPreferences().catch(showLasting));
   if (accounts.length > 1) void refreshMailboxes();
   followPush();
+  watchOtherAccounts();
 
   adoptLocalPreferences().catch(showError);
   import('./notifications')

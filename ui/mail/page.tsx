@@ -1,11 +1,11 @@
 // The mail: folders, the list, and the reading pane.
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { useKeys } from '../app/keys';
+import { tabTitle } from '../app/known-accounts';
 import { Tool } from '../app/menu';
 import { preferences } from '../app/preferences';
 import { connection } from '../jmap/client';
 import { onChange, useObjects } from '../jmap/push';
-import { brandName } from '../shared/brand';
 import { classes } from '../shared/classes';
 import { count } from '../shared/format';
 import { Icon } from '../shared/icons';
@@ -67,7 +67,7 @@ export function Mail() {
   const isReading = Boolean(threadId && listing);
 
   const unread = byRole('inbox', own)?.unreadEmails;
-  const title = `${unread ? `(${count(unread)}) ` : ''}${listing?.label ?? (query || t('Mail'))} · ${brandName()}`;
+  const title = tabTitle(`${unread ? `(${count(unread)}) ` : ''}${listing?.label ?? (query || t('Mail'))}`);
   useLayoutEffect(() => {
     if (connection !== 'ended') document.title = title;
   }, [title, connection]);

@@ -30,6 +30,10 @@ export const slotValue = (): string => (expectedAccount ? `${slot}.${expectedAcc
 export const authenticated = (address: string): string =>
   expectedAccount ? withParameter(address, slotValue()) : inSlot(address);
 
+/** The address of a request as another account of this browser. */
+export const asAccountIn = (address: string, number: number, id: string): string =>
+  withParameter(address, `${number}.${id}`);
+
 /** The name of a key, a database or a cache. Slot 0 has the names of the versions without slots. */
 export const storageName = (name: string, number = slot): string => (number ? `slot ${number} ${name}` : name);
 

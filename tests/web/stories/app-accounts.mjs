@@ -112,6 +112,33 @@ mailStory('on a phone, one account logs out, and then all', async (mail, server)
   assert.deepEqual(await page.evaluate(async () => (await indexedDB.databases()).map(({ name }) => name)), ['mail']);
 }, PHONE);
 
+mailStory('another account shows its unread mail, and the title names the account', async (mail, server) => {
+  const { page } = mail;
+  const mark = page.locator('.unread-mark').filter({ visible: true });
+  const comeBack = () => page.evaluate(() => dispatchEvent(new Event('focus')));
+  await startBoth(mail, server);
+  await until(async () => (await page.title()).startsWith(`(1) Inbox · ${BOB} · `));
+  await page.getByRole('button', { name: BOB }).locator(mark).waitFor();
+
+  await mail.add([{ subject: 'More for Nora' }]);
+  await comeBack();
+  await mail.click(BOB);
+  await mail.see('2 unread', page.getByRole('menuitem', { name: USER }));
+  await mail.check();
+  await mail.press('Escape');
+
+  await page.setViewportSize(PHONE.viewport);
+  await page.locator('.rail').getByRole('link', { name: 'Settings' }).filter({ has: mark }).click();
+  await page.getByRole('button', { name: 'Accounts' }).locator(mark).waitFor();
+  await until(async () => (await page.title()).startsWith(`Settings · ${BOB} · `));
+
+  await page.context().clearCookies({ name: 'angarium' });
+  await comeBack();
+  await until(async () => (await mark.count()) === 0);
+  await mail.click('Accounts');
+  await mail.see('Logged out', page.getByRole('menuitem', { name: USER }));
+});
+
 mailStory('a page does not send once another account has its cookie', async (mail, server) => {
   const { page } = mail;
   await startBoth(mail, server);
