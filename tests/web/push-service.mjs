@@ -25,7 +25,7 @@ function replacePushManager(origin) {
 /** Chromium forgets a notification that it is still showing when it is asked for its list, so the worker notes them itself. */
 function noteNotifications() {
   globalThis.shown = [];
-  globalThis.registration.showNotification = async (title, { body }) => void globalThis.shown.push(`${title}: ${body}`);
+  globalThis.registration.showNotification = async (title, options) => void globalThis.shown.push({ title, ...options });
 }
 
 /** Call it before the first page is opened. The server needs the settings of `trustProvider`. */
@@ -36,8 +36,17 @@ export async function pushService({ page, server }) {
   const registered = new Promise((resolve) => protocol.on('ServiceWorker.workerRegistrationUpdated', ({ registrations: [first] }) => first && resolve(first)));
   await protocol.send('ServiceWorker.enable');
 
+  const received = [];
+  let failsNext = false;
   const listener = createServer({ cert: readFileSync(CERTIFICATE), key: readFileSync(KEY) }, async (request, response) => {
     const data = (await request.toArray()).join('');
+    const { urgency, ttl, topic } = request.headers;
+    received.push({ type: JSON.parse(data)['@type'], urgency, ttl, topic });
+    if (failsNext) {
+      failsNext = false;
+      return response.writeHead(503).end();
+    }
+
     const current = await (await worker).evaluate(async () => (await globalThis.registration.pushManager.getSubscription())?.endpoint);
     if (current !== origin + request.url) return response.writeHead(410).end();
 
@@ -55,9 +64,35 @@ export async function pushService({ page, server }) {
     return started;
   });
 
+  const inWorker = async (run, value) => (await worker).evaluate(run, value);
+  const shown = () => inWorker(() => globalThis.shown);
+  let taken = 0;
+
   return {
-    inWorker: async (run, value) => (await worker).evaluate(run, value),
+    inWorker,
+    /** The type and the header fields of each message that the server has posted. */
+    received,
+    failOnce: () => (failsNext = true),
     /** Waits for a notification whose title and text match. */
-    shows: (pattern) => until(async () => (await (await worker).evaluate(() => globalThis.shown)).some((text) => pattern.test(text))),
+    shows: (pattern) => until(async () => (await shown()).some(({ title, body }) => pattern.test(`${title}: ${body}`))),
+    /** Waits for the first notification that this has not returned yet: its title and its options. */
+    async next() {
+      const notification = await until(async () => (await shown())[taken]);
+      taken++;
+      return notification;
+    },
+    /** Presses a button of a notification, and waits until the worker has dealt with that. */
+    click: (notification, action) => inWorker((event) => new Promise((waitUntil) => {
+      globalThis.onnotificationclick({ action: event.action, notification: { ...event.notification, close() {} }, waitUntil });
+    }), { notification, action }),
   };
 }
+
+/** The subscriptions that the server has for the session of the browser. Asking does not count as use of the session. */
+export const subscriptions = (push) => push.inWorker(async () => {
+  const body = JSON.stringify({ using: ['urn:ietf:params:jmap:core'], methodCalls: [['PushSubscription/get', { ids: null }, '0']] });
+  const response = await fetch('/jmap/api', { method: 'POST', headers: { 'Content-Type': 'application/json', 'X-Background': '1' }, body });
+  return response.ok ? (await response.json()).methodResponses[0][1].list : [];
+});
+
+export const verified = (push, isWanted = () => true) => until(async () => (await subscriptions(push)).find((it) => it.verificationCode && isWanted(it)));

@@ -1,9 +1,11 @@
 // Starts the service worker, and tells it of new mail: from this tab while it is open, and else by Web Push (RFC 8620 §7.2).
+import { SNOOZE_MINUTES } from '../calendar/open-reminder';
 import { call, session } from '../jmap/client';
 import { onChange } from '../jmap/push';
-import { removeSubscriptionNote, RENEW_MS, renewSubscription } from '../jmap/subscription';
+import { removeSubscriptionNote, RENEW_MS, renewSubscription, UNKNOWN_MAIL } from '../jmap/subscription';
 import { language, locale, t } from '../shared/language';
-import { ownRegistration, SCOPE } from '../shared/registration';
+import { closeNotifications, ownRegistration, SCOPE } from '../shared/registration';
+import { user } from '../shared/session';
 import { local, slot, storageName } from '../shared/slot';
 import { toast } from '../shared/toast';
 import { preferences } from './preferences';
@@ -51,6 +53,17 @@ async function activeRegistration(): Promise<ServiceWorkerRegistration> {
 
 const tellWorker = async (message: unknown): Promise<void> => (await activeRegistration()).active?.postMessage(message);
 
+const wording = () => ({
+  locale,
+  hourCycle: preferences.hourCycle ?? undefined,
+  noTitle: t('Reminder'),
+  snooze: t('Snooze for {minutes, plural, one {# minute} other {# minutes}}', { minutes: SNOOZE_MINUTES }),
+  dismiss: t('Dismiss'),
+  notSnoozed: t('This reminder could not be snoozed.'),
+  newMail: t('New mail for {address}', { address: session.username }),
+  openToRead: t('Open the app to read it.'),
+});
+
 /** Browsers have service workers only with HTTPS and on loopback. */
 export async function startWorker(): Promise<void> {
   if (!navigator.serviceWorker) return;
@@ -61,10 +74,10 @@ export async function startWorker(): Promise<void> {
 
   await register('/');
   onChange('EmailDelivery', () => isNotifying() && tellWorker('announce'));
-  await tellWorker({
-    language,
-    wording: { locale, hourCycle: preferences.hourCycle ?? undefined, noTitle: t('Reminder') },
-  });
+  await tellWorker({ language, wording: wording() });
+
+  // A subscription that is left now is that of an earlier user of this browser, whose idle session would still notify.
+  if (local.getItem(KEY) === null) await unsubscribeLeftover();
 
   // A subscription ends with its session, which a new password or a new login replaces, and otherwise after some time.
   renew();
@@ -82,6 +95,7 @@ async function subscribe(): Promise<void> {
   const deviceClientId = local.getItem(KEY);
   if (!deviceClientId) return;
 
+  await closeNotifications(UNKNOWN_MAIL);
   isVerified = await renewSubscription({
     deviceClientId,
     session,
@@ -95,6 +109,11 @@ async function subscribe(): Promise<void> {
 async function silence(registration?: ServiceWorkerRegistration): Promise<void> {
   await (await registration?.pushManager?.getSubscription())?.unsubscribe();
   (await registration?.getNotifications?.())?.forEach((notification) => notification.close());
+}
+
+async function unsubscribeLeftover(): Promise<void> {
+  const registration = await ownRegistration();
+  if (await registration?.pushManager?.getSubscription()) await silence(registration);
 }
 
 export async function unsubscribe(): Promise<void> {
@@ -119,7 +138,7 @@ export async function setNotifying(isOn: boolean): Promise<void> {
   if (!navigator.serviceWorker || !globalThis.Notification) {
     throw new Error(
       t(
-        'This browser shows no notifications for this page. They need HTTPS, and on an iPhone the page must be on the home screen.',
+        'This browser cannot show notifications here. On an iPhone, add the app to the home screen first. Its address must begin with https.',
       ),
     );
   }
@@ -128,10 +147,12 @@ export async function setNotifying(isOn: boolean): Promise<void> {
 
   local.setItem(KEY, crypto.randomUUID());
   await tellWorker('begin');
-  toast({ text: t('Notifications are on.') });
+  toast({
+    text: user.remembered
+      ? t('Notifications are on.')
+      : t('Notifications are on. They name the sender only while you are logged in.'),
+  });
   await subscribe().catch(() =>
-    toast({
-      text: t('Notifications are on while this page is open. The push service of the browser is not available.'),
-    }),
+    toast({ text: t('Notifications are on, but this browser can show them only while the app is open.') }),
   );
 }

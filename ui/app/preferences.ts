@@ -1,5 +1,6 @@
 // The user's choices. They are on the server, so they follow the user; the browser has a copy for the first screen.
 import { call, isTemporary, pointer, set } from '../jmap/client';
+import type { Snoozes } from '../calendar/open-reminder';
 import type { Patch } from '../jmap/types';
 import { setHourCycle } from '../shared/format';
 import { type Locale, rememberLocale } from '../shared/language';
@@ -29,6 +30,8 @@ export interface Preferences extends Locale {
   timeZone?: string | null;
   /** The language and region in which the app was last shown, such as "de-AT", for reminder mail. */
   shownLocale?: string | null;
+  /** The server reads them, too. */
+  snoozedReminders?: Snoozes | null;
   /** A time zone whose hours the calendar shows beside those of the browser. */
   secondZone?: string | null;
   /** Proven senders whose images are always loaded. */

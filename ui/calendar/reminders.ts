@@ -10,7 +10,15 @@ import { ownRegistration } from '../shared/registration';
 import { local, storageName } from '../shared/slot';
 import { FIRST_DEFAULT_REMINDER } from './events';
 import { type Alert, dayOf, inDays, type Instance, queryEvents } from './instances';
-import { openReminder, startName } from './reminder-bar';
+import {
+  dismissedNotifications,
+  notificationOptions,
+  type ReminderId,
+  settles,
+  snoozeExpires,
+  tagOf,
+} from './open-reminder';
+import { closeSettled, openReminder, startName } from './reminder-bar';
 
 const READ_MS = 5 * 60_000;
 const CHECK_MS = 10_000;
@@ -18,9 +26,8 @@ const CHECK_MS = 10_000;
 const DAYS_AHEAD = 8;
 /** A reminder that was missed is still shown until so long after the start. */
 const GRACE_MS = 5 * 60_000;
-/** So long a hidden tab leaves a reminder to a visible one. */
-const HIDDEN_MS = 2 * CHECK_MS;
 const KEY = 'reminded';
+const NOTES = storageName('notes');
 
 interface Reminder {
   key: string;
@@ -29,7 +36,10 @@ interface Reminder {
   expires: number;
 }
 
-let reminders: Reminder[] = [];
+/** Those of the coming days that have a reminder. */
+let events: Instance[] = [];
+
+const idOf = ({ event, at }: Reminder): ReminderId => ({ uid: event.uid, start: Date.parse(event.utcStart), at });
 
 /** In milliseconds. RFC 8984 §1.4.7 */
 function signedDuration(text: string): number {
@@ -60,6 +70,13 @@ function remindersOf(event: Instance): Reminder[] {
   });
 }
 
+function snoozedOf(event: Instance): Reminder[] {
+  const snooze = preferences.snoozedReminders?.[tagOf({ uid: event.uid, start: Date.parse(event.utcStart) })];
+  return snooze
+    ? [{ key: `${event.id} ${snooze.until}`, event, at: snooze.until, expires: snoozeExpires(snooze) }]
+    : [];
+}
+
 const mayNotify = (): boolean => 'Notification' in window && Notification.permission === 'granted' && !getsPushes();
 
 /** Those that no tab has shown, which from now on count as shown. */
@@ -77,30 +94,35 @@ function claim(due: Reminder[]): Reminder[] {
 }
 
 async function show(due: Reminder[]): Promise<void> {
-  const latest = new Map(due.toSorted((a, b) => a.at - b.at).map(({ event, at }) => [event, at]));
-  const shown = [...latest].map(([event, at]) => ({
-    tag: `${event.uid} ${at}`,
-    reminder: {
-      id: event.id,
-      title: event.title || t('No title'),
-      utcStart: event.utcStart,
-      showWithoutTime: event.showWithoutTime,
-      address: withQuery('/calendar', { day: dayOf(event), show: 'day' }),
-    },
+  const latest = new Map(due.toSorted((a, b) => a.at - b.at).map((reminder) => [reminder.event, idOf(reminder)]));
+  const shown = [...latest].map(([event, source]) => ({
+    id: event.id,
+    title: event.title || t('No title'),
+    utcStart: event.utcStart,
+    showWithoutTime: event.showWithoutTime,
+    address: withQuery('/calendar', { day: dayOf(event), show: 'day' }),
+    source,
   }));
-  for (const { reminder } of shown) openReminder(reminder);
+  shown.forEach(openReminder);
 
+  // Without pushes, nothing could bring a notification back once the app is closed, so it offers no snooze.
   const registration = mayNotify() ? await ownRegistration() : undefined;
-  for (const { tag, reminder } of shown)
-    await registration?.showNotification(reminder.title, { body: startName(reminder), tag, data: reminder.address });
+  for (const reminder of shown) {
+    const data = { ...reminder.source, address: reminder.address };
+    const options = notificationOptions(data, startName(reminder), { dismiss: t('Dismiss') });
+    await registration?.showNotification(reminder.title, options);
+  }
 }
 
 async function check(): Promise<void> {
-  // Nobody would see the reminder, so it waits.
-  if (document.hidden && !mayNotify()) return;
+  const handled = [...(await dismissedNotifications(NOTES)), ...Object.values(preferences.snoozedReminders ?? {})];
+  closeSettled(handled);
 
   const now = Date.now();
-  const due = reminders.filter(({ at, expires }) => at + (document.hidden ? HIDDEN_MS : 0) <= now && now < expires);
+  const due = events
+    .flatMap((event) => [...remindersOf(event), ...snoozedOf(event)])
+    .filter(({ at, expires }) => at <= now && now < expires)
+    .filter((reminder) => !handled.some((one) => settles(one, idOf(reminder))));
   if (!due.length) return;
 
   // Browsers have locks only with HTTPS and on loopback.
@@ -139,19 +161,20 @@ async function tellServer(): Promise<void> {
 
 /** For the worker: once the session is idle, the server pushes reminders without their titles. */
 async function keepTitles(): Promise<void> {
-  const titles = reminders.map(({ event }) => [event.uid, event.title]);
-  await (await caches.open(storageName('notes'))).put('/calendar/titles', Response.json(titles));
+  const titles = events.map(({ uid, title }) => [uid, title]);
+  await (await caches.open(NOTES)).put('/calendar/titles', Response.json(titles));
 }
 
 async function read(): Promise<void> {
   const query = {
-    filter: { after: inDays(-1 / 24), before: inDays(DAYS_AHEAD) },
+    // A reminder can be snoozed beyond the end of its event.
+    filter: { after: inDays(-1), before: inDays(DAYS_AHEAD) },
     expandRecurrences: true,
     sort: [{ property: 'start' }],
     limit: limit('maxObjectsInGet'),
   };
   try {
-    reminders = (await queryEvents(query, { isBackground: true })).flatMap(remindersOf);
+    events = (await queryEvents(query, { isBackground: true })).filter((event) => remindersOf(event).length > 0);
     if (isNotifying()) await keepTitles();
   } catch (error) {
     // Offline, those that are known still come.
@@ -167,5 +190,5 @@ export function watchReminders(): void {
   setInterval(read, READ_MS);
   setInterval(check, CHECK_MS);
   setInterval(tellServer, CHECK_MS);
-  addEventListener('visibilitychange', check);
+  for (const type of ['visibilitychange', 'focus']) addEventListener(type, check);
 }

@@ -9,7 +9,10 @@ export const RENEW_MS = 6 * 3_600_000;
 const VERIFICATION_MS = 60_000;
 
 const NOTE = '/mail/subscription';
-const TYPES = ['EmailDelivery', 'Reminder'];
+const TYPES = ['NewMail', 'Reminder'];
+
+/** The tag of the notification for mail that the worker could not read. */
+export const UNKNOWN_MAIL = 'new mail';
 
 /** What this browser has last told the server. The note exists only while notifications are on. */
 export interface SubscriptionNote {

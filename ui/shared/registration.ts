@@ -12,6 +12,11 @@ export async function ownRegistration(): Promise<ServiceWorkerRegistration | und
   return registration?.scope === location.origin + SCOPE ? registration : undefined;
 }
 
+export async function closeNotifications(tag: string): Promise<void> {
+  const shown = await (await ownRegistration())?.getNotifications?.({ tag });
+  shown?.forEach((notification) => notification.close());
+}
+
 /** A push subscription ends with its session. Pages without a JMAP client ask the worker to make one for a new session. */
 export function askWorkerToSubscribe(): void {
   ownRegistration().then(

@@ -3,11 +3,16 @@ import type { Session } from '../jmap/types';
 import { inSlot } from './slot';
 
 const MAIL = 'urn:ietf:params:jmap:mail';
+const USING = ['urn:ietf:params:jmap:core', MAIL, 'urn:angarium:jmap:webmail'];
+
+/** A push must end in a notification before the browser stops the worker, also if the server does not answer. */
+const REQUEST_MS = 10_000;
 
 async function send<T>(address: string, options?: RequestInit): Promise<T | null> {
   const headers = { 'Content-Type': 'application/json', 'X-Background': '1' };
-  const response = await fetch(inSlot(address), { headers, ...options }).catch(() => null);
-  return response?.ok ? response.json() : null;
+  const signal = AbortSignal.timeout(REQUEST_MS);
+  const response = await fetch(inSlot(address), { headers, signal, ...options }).catch(() => null);
+  return response?.ok ? response.json().catch(() => null) : null;
 }
 
 /** Null if the session has ended or the server is away. */
@@ -16,7 +21,7 @@ export const readSession = (): Promise<Session | null> => send('/jmap/session');
 /** The names and results of method calls; none if the session has ended or the server is away. */
 export async function request<T>(session: Session, calls: [string, object][]): Promise<[string, T][]> {
   const methodCalls = calls.map((call, index) => [...call, String(index)]);
-  const body = JSON.stringify({ using: ['urn:ietf:params:jmap:core', MAIL], methodCalls });
+  const body = JSON.stringify({ using: USING, methodCalls });
   const answer = await send<{ methodResponses: [string, T][] }>(new URL(session.apiUrl, location.href).pathname, {
     method: 'POST',
     body,

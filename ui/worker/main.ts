@@ -2,10 +2,11 @@
 // Its address changes with the files, so each version has a worker and a cache of its own.
 import { APP_PAGES } from '../shared/app-pages';
 import { jmap } from './jmap';
-import { announce } from './new-mail';
-import { keepWording, remind, type Reminder, type Wording } from './reminders';
+import { announce, announceUnknown } from './new-mail';
+import { dismissReminder, isReminder, remind, type Reminder, snoozeReminder } from './reminders';
 import { inSlot, slot, tabs } from './slot';
 import { subscribe, subscribeIfDue } from './subscription';
+import { keepWording, type Wording } from './wording';
 
 declare const self: ServiceWorkerGlobalScope;
 
@@ -49,12 +50,15 @@ async function keepLanguage(language: string, wording?: Wording): Promise<void> 
   if (language !== 'en') await (await caches.open(ASSETS)).add(`${ASSETS}languages/${language}.json`);
 }
 
-async function openNotification(notification: Notification): Promise<void> {
+async function takeClick({ notification, action }: NotificationEvent): Promise<void> {
   notification.close();
+  if (action === 'snooze') return snoozeReminder(notification);
+  if (action === 'dismiss') return dismissReminder(notification);
 
+  const address: string = isReminder(notification) ? notification.data.address : notification.data;
   const [tab] = await tabs();
-  tab?.postMessage(notification.data);
-  await (tab ? tab.focus() : self.clients.openWindow(inSlot(notification.data)));
+  tab?.postMessage(address);
+  await (tab ? tab.focus() : self.clients.openWindow(inSlot(address)));
 }
 
 async function takePush(event: PushEvent): Promise<void> {
@@ -63,7 +67,11 @@ async function takePush(event: PushEvent): Promise<void> {
 
   const { pushSubscriptionId: id, verificationCode } = message;
   if (id) await jmap(() => [['PushSubscription/set', { update: { [id]: { verificationCode } } }]]);
-  else if (await announce({ isSilent: false })) return;
+  else {
+    const announced = await announce({ isSilent: false });
+    if (announced === 'shown') return;
+    if (announced === 'unreadable' && message['@type'] === 'NewMail') return announceUnknown();
+  }
 
   // Safari ends a subscription at the third push that shows nothing. With one tag, these replace each other.
   const subscription = await self.registration.pushManager.getSubscription();
@@ -73,7 +81,10 @@ async function takePush(event: PushEvent): Promise<void> {
 
 self.oninstall = (event) => event.waitUntil(install());
 self.onactivate = (event) => event.waitUntil(activate());
-self.onnotificationclick = (event) => event.waitUntil(openNotification(event.notification));
+self.onnotificationclick = (event) => event.waitUntil(takeClick(event));
+self.onnotificationclose = (event) => {
+  if (isReminder(event.notification)) event.waitUntil(dismissReminder(event.notification));
+};
 
 self.onfetch = (event) => {
   const { request } = event;

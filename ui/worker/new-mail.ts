@@ -1,7 +1,9 @@
 // Finds the mail that is new, and shows a notification for it.
+import { UNKNOWN_MAIL } from '../jmap/subscription';
 import type { Email } from '../jmap/types';
 import { jmap } from './jmap';
 import { NOTES, tabs } from './slot';
+import { readWording } from './wording';
 
 declare const self: ServiceWorkerGlobalScope;
 
@@ -38,10 +40,10 @@ async function newestInInbox(): Promise<Email[] | undefined> {
   return emails?.list;
 }
 
-/** The unread mail that has come into the inbox since the last call. */
-async function takeNewMail(): Promise<Email[]> {
+/** The unread mail that has come into the inbox since the last call; null if the inbox cannot be read. */
+async function takeNewMail(): Promise<Email[] | null> {
   const emails = await newestInInbox();
-  if (!emails) return [];
+  if (!emails) return null;
 
   const notes = await caches.open(NOTES);
   const known: { ids: string[]; at: string } = (await (await notes.match(ANNOUNCED))?.json()) ?? { ids: [], at: '' };
@@ -56,14 +58,17 @@ async function takeNewMail(): Promise<Email[]> {
   );
 }
 
+type Announced = 'shown' | 'nothing' | 'unreadable';
+
 /**
- * Shows new mail, unless the user looks at the app, and says whether there was any to show.
+ * Shows new mail, unless the user looks at the app.
  * Tabs and the push service report the same mail, so they take turns.
  */
-export const announce = async ({ isSilent }: { isSilent: boolean }): Promise<boolean> =>
+export const announce = async ({ isSilent }: { isSilent: boolean }): Promise<Announced> =>
   await navigator.locks.request(NOTES, async () => {
     const fresh = await takeNewMail();
-    if (isSilent || (await tabs()).some(({ focused }) => focused)) return false;
+    if (!fresh) return 'unreadable';
+    if (isSilent || (await tabs()).some(({ focused }) => focused)) return 'nothing';
 
     for (const { id, threadId, from, subject } of fresh.slice(0, MAX_NOTIFICATIONS)) {
       const options = {
@@ -74,5 +79,18 @@ export const announce = async ({ isSilent }: { isSilent: boolean }): Promise<boo
       };
       await self.registration.showNotification(from?.[0]?.name || from?.[0]?.email || '✉', options);
     }
-    return fresh.length > 0;
+    return fresh.length > 0 ? 'shown' : 'nothing';
   });
+
+/** For mail that the worker cannot read: the session is idle, its cookie went with a restart of the browser, or the server is away. */
+export async function announceUnknown(): Promise<void> {
+  const { newMail = '✉', openToRead } = await readWording();
+  const options = {
+    body: openToRead,
+    tag: UNKNOWN_MAIL,
+    renotify: true,
+    data: '/mail',
+    icon: new URL('icon.svg', location.href).href,
+  };
+  await self.registration.showNotification(newMail, options);
+}

@@ -4,7 +4,7 @@ import { addAuthenticator } from '../authenticator.mjs';
 import { PHONE, Tab } from '../browser.mjs';
 import { modulesIn } from '../modules.mjs';
 import { trustProvider } from '../provider.mjs';
-import { pushService } from '../push-service.mjs';
+import { pushService, subscriptions, verified } from '../push-service.mjs';
 import { DAY, HOUR, PASSWORD, until } from '../server.mjs';
 import { story } from '../story.mjs';
 import { jmapClient, mailStory, USER, webmail } from '../webmail.mjs';
@@ -138,15 +138,6 @@ for (const path of ['/mail', '/account', '/']) {
     await mail.editor.getByText('Half a thought').waitFor();
   }, { serviceWorkers: 'block' });
 }
-
-/** The subscriptions that the server has for the session of the browser. Asking does not count as use of the session. */
-const subscriptions = (push) => push.inWorker(async () => {
-  const body = JSON.stringify({ using: ['urn:ietf:params:jmap:core'], methodCalls: [['PushSubscription/get', { ids: null }, '0']] });
-  const response = await fetch('/jmap/api', { method: 'POST', headers: { 'Content-Type': 'application/json', 'X-Background': '1' }, body });
-  return response.ok ? (await response.json()).methodResponses[0][1].list : [];
-});
-
-const verified = (push, isWanted = () => true) => until(async () => (await subscriptions(push)).find((it) => it.verificationCode && isWanted(it)));
 
 /** A story that begins on a remembered device whose notifications are on. */
 function pushStory(name, run) {
