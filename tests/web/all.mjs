@@ -33,6 +33,7 @@ import './stories/app.mjs';
 import './stories/app-day.mjs';
 import './stories/app-accounts.mjs';
 import './stories/webmail-team.mjs';
+import './stories/labels.mjs';
 import './stories/webmail-day.mjs';
 import './stories/webmail-list.mjs';
 import './stories/webmail-habits.mjs';

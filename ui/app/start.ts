@@ -110,6 +110,7 @@ async function prepare(): Promise<void> {
 
 function startBackground(): void {
   onChange('Mailbox', refreshMailboxes);
+  onChange('SharedLabel', refreshMailboxes);
   onChange('Preferences', () => loadPreferences().catch(showLasting));
   if (accounts.length > 1) void refreshMailboxes();
   followPush();

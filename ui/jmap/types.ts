@@ -51,8 +51,21 @@ export interface Mailbox {
   sortOrder: number;
   totalEmails: number;
   unreadEmails: number;
+  totalThreads: number;
   myRights: Record<Right, boolean>;
   shareWith?: Record<string, Record<Right, boolean>> | null;
+}
+
+/** The name and the colour of a keyword, for all who share mailboxes of an account. The id is the keyword. */
+export interface SharedLabel {
+  id: string;
+  name: string;
+  colour: string;
+}
+
+export interface UnreadCount {
+  emails: number;
+  threads: number;
 }
 
 /** What a list shows of a message. */
@@ -283,6 +296,11 @@ export interface Results {
   'Email/unsubscribe': { method: string | null; url?: string | null };
   'EmailSubmission/get': GetResult<Submission>;
   'Identity/get': GetResult<Identity>;
+  'SharedLabel/get': GetResult<SharedLabel>;
+  'Email/countUnread': {
+    mailboxes: Partial<Record<string, { threads: number }>>;
+    keywords: Record<string, UnreadCount>;
+  };
   'Mailbox/get': GetResult<Mailbox>;
   'MailRule/get': GetResult<MailRule>;
   'Principal/get': GetResult<{

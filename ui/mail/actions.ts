@@ -140,9 +140,13 @@ export function markRead(emails: Email[], isOn: boolean, of = account): void {
   setKeyword(isOn ? emails : latest(emails), '$seen', isOn, text, of);
 }
 
-/** An email leaves the folder that is shown and stays in its others; from a search, and for Junk and Trash, it leaves all. */
-export function move(emails: Email[], mailbox: Folder, performed: Performed = {}): void {
-  const source = currentListing()?.mailbox;
+/** An email leaves the `source`, usually the folder that is shown, and stays in its others; from a search, and for Junk and Trash, it leaves all. */
+export function move(
+  emails: Email[],
+  mailbox: Folder,
+  performed: Performed = {},
+  source = currentListing()?.mailbox,
+): void {
   const isThrownAway = hasRole(mailbox, 'junk', 'trash');
 
   const isOwnCopy = (id: string): boolean => hasRole(account.mailboxes.get(id), 'sent', 'drafts', 'scheduled');
@@ -178,13 +182,18 @@ export async function moveToRole(emails: Email[], role: string, name: string, pe
   move(emails, byRole(role) ?? (await ensureMailbox(role, name)), performed);
 }
 
-export const archive = (emails: Email[]): Promise<void> =>
-  moveToRole(emails, 'archive', 'Archive', {
-    text: wording(
-      t('{count, plural, one {Conversation} other {# conversations}} archived.', conversations(emails)),
-      t('Archived.'),
-    ),
-  });
+/** In the list of a label it only takes mail out of the inbox, as in Gmail: the label stays, and so do other folders. */
+export async function archive(emails: Email[]): Promise<void> {
+  const listing = currentListing();
+  const source = listing?.keyword ? byRole('inbox') : listing?.mailbox;
+  const leaving = listing?.keyword ? emails.filter((email) => isIn(email, source)) : emails;
+
+  const text = wording(
+    t('{count, plural, one {Conversation} other {# conversations}} archived.', conversations(leaving)),
+    t('Archived.'),
+  );
+  move(leaving, byRole('archive') ?? (await ensureMailbox('archive', 'Archive')), { text }, source);
+}
 
 export const junk = (emails: Email[]): Promise<void> =>
   moveToRole(emails, 'junk', 'Junk', {

@@ -1,16 +1,16 @@
 // The commands for the selected conversations, or else the open one: as a toolbar, as keys, and as the menu of a row.
 import { useKeys } from '../app/keys';
 import { type Anchor, type MenuItem, openMenu, Tool } from '../app/menu';
-import type { Email } from '../jmap/types';
+import type { Email, Right } from '../jmap/types';
 import { classes } from '../shared/classes';
 import type { IconName } from '../shared/icons';
 import { t } from '../shared/language';
 import { present } from '../shared/lists';
 import { attempt, toast } from '../shared/toast';
 import { archive, chooseFolder, flag, junk, markRead, move, otherFolders, snooze, toInbox, trash } from './actions';
-import { chooseLabel } from './labels';
+import { chooseLabel, setLabel } from './labels';
 import { fetchEmails, type Listing } from './listing';
-import { byRole, isIn } from './mailboxes';
+import { byRole, folders, isIn } from './mailboxes';
 import { closeConversation, place } from './place';
 import { own } from './state';
 import { chooseTime } from './times';
@@ -60,13 +60,21 @@ export function commandsFor(listing: Listing, threadIds: Target): Command[] {
     listing.mailbox?.role ??
     ['junk', 'trash'].find((name) => emails.length && emails.every((email) => isIn(email, byRole(name)))) ??
     '';
-  const { mayRemoveItems = true, maySetKeywords = true, maySetSeen = true } = listing.mailbox?.myRights ?? {};
+
+  // A label, a view or a search has mail of any folder.
+  const sources = listing.mailbox ? [listing.mailbox] : folders(listing.account);
+  const hasRight = (right: Right): boolean => sources.some(({ myRights }) => myRights[right]);
+  const mayRemoveItems = hasRight('mayRemoveItems');
+  const maySetKeywords = hasRight('maySetKeywords');
 
   const isOwn = listing.account === own;
   const isFlagged = emails.some(({ keywords }) => keywords.$flagged);
   const isUnread = emails.some(({ keywords }) => !keywords.$seen);
   const isReceived = mayRemoveItems && !['drafts', 'scheduled'].includes(role);
-  const isPutAway = ['archive', 'trash', 'snoozed'].includes(role) && Boolean(byRole('inbox'));
+  const inbox = byRole('inbox');
+  const { listedLabel } = listing;
+  const isOutOfInbox = listedLabel && threadIds && !emails.some((email) => isIn(email, inbox));
+  const isPutAway = Boolean(inbox && (isOutOfInbox || ['archive', 'trash', 'snoozed'].includes(role)));
 
   // The folders for these cannot be created in the account of another user.
   const has = (name: string): boolean => isOwn || Boolean(byRole(name));
@@ -78,7 +86,9 @@ export function commandsFor(listing: Listing, threadIds: Target): Command[] {
   }
 
   return present<Command>([
-    isReceived && isPutAway && { icon: 'inbox', label: t('Move to Inbox'), key: 'e', run: () => use(toInbox) },
+    // A label lists archived mail beside that of the inbox, so the key for archiving must not bring mail back there.
+    isReceived &&
+      isPutAway && { icon: 'inbox', label: t('Move to Inbox'), key: listedLabel ? 'i' : 'e', run: () => use(toInbox) },
     isReceived &&
       !isPutAway &&
       has('archive') && { icon: 'archive', label: t('Archive'), key: 'e', run: () => use(archive) },
@@ -116,6 +126,14 @@ export function commandsFor(listing: Listing, threadIds: Target): Command[] {
       isMinor: true,
       run: (anchor) => chooseLabel(anchor, emails, use),
     },
+    maySetKeywords &&
+      listedLabel && {
+        icon: 'close',
+        label: t('Remove label'),
+        key: 'y',
+        isMinor: true,
+        run: () => use((all) => setLabel(all, listedLabel, false)),
+      },
     maySetKeywords && {
       icon: 'flag',
       label: t('Flag'),
@@ -124,7 +142,7 @@ export function commandsFor(listing: Listing, threadIds: Target): Command[] {
       isMinor: true,
       run: () => use((all) => flag(all, !isFlagged)),
     },
-    maySetSeen && {
+    hasRight('maySetSeen') && {
       icon: 'unread',
       label: isUnread ? t('Mark as read') : t('Mark as unread'),
       key: 'u',

@@ -1,90 +1,125 @@
-// Labels. They are keywords of IMAP and JMAP, so other programs see them; their names and colours are preferences.
+// Putting labels on conversations, and showing them. A conversation has a label if any of its messages has the keyword, so a
+// reply needs none of its own.
 import { type Anchor, type MenuItem, openMenu } from '../app/menu';
-import { type Label, preferences, setEntry } from '../app/preferences';
+import { hasConversations } from '../app/preferences';
 import type { Email } from '../jmap/types';
+import { ask } from '../shared/dialog';
+import { count } from '../shared/format';
 import { t } from '../shared/language';
-import { randomId } from '../shared/lists';
+import { chunks } from '../shared/lists';
 import { setKeyword } from './actions';
+import { addLabel, createLabel, type KnownLabel, labelNamed, labels, tidyName } from './label-store';
+import { account, type Account, emailsOf, loadThreads, may, own, threadOf } from './state';
 
-export const COLOURS: Record<string, string> = {
-  '#3b78d8': t('Blue'),
-  '#d9822b': t('Orange'),
-  '#5a9e3a': t('Green'),
-  '#8e5bd0': t('Purple'),
-  '#d0508f': t('Pink'),
-  '#2f8f83': t('Teal'),
-  '#7c8b88': t('Grey'),
-};
+const THREADS_AT_ONCE = 200;
 
-export type KnownLabel = Label & { keyword: string };
+/** Calls an action with the chosen emails, once these are known. */
+type UseEmails = (action: (emails: Email[]) => unknown) => unknown;
 
-export const labels = (): KnownLabel[] =>
-  Object.entries(preferences.labels ?? {})
-    .map(([keyword, label]) => ({ ...label, keyword }))
-    .sort((a, b) => a.name.localeCompare(b.name));
+const threadIdsOf = (emails: Email[]): string[] => [...new Set(emails.map((email) => threadOf(email)))];
 
-export const labelsOf = (emails: Email[]): KnownLabel[] =>
-  labels().filter(({ keyword }) => emails.some(({ keywords }) => keywords[keyword]));
-
-export const isLabelName = (name: string): boolean =>
-  labels().some((label) => label.name.toLowerCase() === name.toLowerCase());
-
-/** A keyword is ASCII without spaces. It is the name where that can be, because other programs show it. */
-export async function createLabel(
-  name: string,
-  colour = Object.keys(COLOURS)[labels().length % Object.keys(COLOURS).length],
-): Promise<KnownLabel> {
-  const plain = name.toLowerCase().replaceAll(' ', '_');
-  const isUsable = /^[a-z\d][\w-]{0,40}$/.test(plain) && !(plain in (preferences.labels ?? {}));
-  const keyword = isUsable ? plain : `label-${randomId().slice(0, 8)}`;
-
-  await setEntry('labels', keyword, { name, colour });
-  return { keyword, name, colour };
+/** The labels of the conversations that these emails are in. */
+export function labelsOf(emails: Email[]): KnownLabel[] {
+  const all = [...emails, ...threadIdsOf(emails).flatMap((id) => emailsOf(account, id))];
+  const keywords = new Set(all.flatMap((email) => Object.keys(email.keywords)));
+  return labels().filter(({ keyword }) => keywords.has(keyword));
 }
 
-/** `use` calls its argument with the emails, once these are known. */
-export function chooseLabel(anchor: Anchor, known: Email[], use: (action: (emails: Email[]) => void) => unknown): void {
-  const apply = ({ keyword, name }: KnownLabel, isOn: boolean): unknown =>
-    use((emails) =>
-      setKeyword(
-        emails,
-        keyword,
-        isOn,
-        isOn ? t('Label “{name}” added.', { name }) : t('Label “{name}” removed.', { name }),
-      ),
-    );
+/** In pieces, because only so many emails are kept in memory. */
+async function fetchThreads(of: Account, threadIds: string[]): Promise<Email[]> {
+  const emails: Email[] = [];
+  for (const ids of chunks(threadIds, THREADS_AT_ONCE)) {
+    await loadThreads(of, ids);
+    emails.push(...ids.flatMap((id) => emailsOf(of, id)));
+  }
+  return emails;
+}
 
-  const items = labels().map((label): MenuItem => {
-    const isOn = known.some(({ keywords }) => keywords[label.keyword]);
-    return {
-      label: label.name,
-      icon: isOn ? 'done' : 'label',
-      colour: label.colour,
-      hint: isOn ? t('Remove') : undefined,
-      run: () => apply(label, !isOn),
-    };
+/** Adds a label to whole conversations, or takes it from them, in whichever folders their messages are. */
+export async function setLabel(chosen: Email[], { keyword, name }: KnownLabel, isOn: boolean): Promise<void> {
+  const of = account;
+  let emails = chosen;
+  if (hasConversations()) {
+    // "Select all" reads emails without their threads.
+    const areKnown = chosen.every((email) => of.emails.get(email.id) === email);
+    const threadIds = threadIdsOf(chosen);
+    emails = areKnown ? threadIds.flatMap((id) => emailsOf(of, id)) : await fetchThreads(of, threadIds);
+  }
+
+  // If the user may change none of them, the server says so.
+  const allowed = emails.filter((email) => may(email, 'maySetKeywords'));
+  const text = isOn ? t('Label “{name}” added.', { name }) : t('Label “{name}” removed.', { name });
+  setKeyword(allowed.length ? allowed : emails, keyword, isOn, text, of);
+}
+
+/** The name of a private label reaches colleagues only by this question. */
+function askToShare(label: KnownLabel, of: Account, use: UseEmails): void {
+  async function submit(): Promise<void> {
+    const shared = await addLabel({ ...label, sharedIn: of });
+    await use((emails) => setLabel(emails, shared, true));
+  }
+
+  ask({
+    title: t('Share the label “{name}”?', { name: label.name }),
+    text: t('Everybody who uses {mailbox} will see this label on the mail there.', { mailbox: of.name }),
+    action: t('Share the label'),
+    submit,
   });
-  openMenu(
-    anchor,
-    t('Find or create a label'),
-    items,
-    (name) =>
-      !isLabelName(name) && {
-        label: t('Create “{name}”', { name }),
-        icon: 'write',
-        run: async () => apply(await createLabel(name), true),
-      },
-  );
 }
 
-export const Labels = ({ emails, most }: { emails: Email[]; most?: number }) => (
-  <>
-    {labelsOf(emails)
-      .slice(0, most)
-      .map(({ keyword, name, colour }) => (
-        <span key={keyword} class="label" style={{ '--colour': colour }}>
+export function chooseLabel(anchor: Anchor, known: Email[], use: UseEmails): void {
+  const of = account;
+  const present = new Set(labelsOf(known).map(({ keyword }) => keyword));
+  const apply = (label: KnownLabel, isOn: boolean): unknown => use((emails) => setLabel(emails, label, isOn));
+  const isForeign = ({ sharedIn }: KnownLabel): boolean => of !== own && !sharedIn;
+
+  function itemOf(label: KnownLabel): MenuItem {
+    const item: MenuItem = { label: label.name, icon: 'label', colour: label.colour, run: () => apply(label, true) };
+    if (present.has(label.keyword)) return { ...item, icon: 'done', hint: t('Remove'), run: () => apply(label, false) };
+    if (isForeign(label)) return { ...item, hint: t('Only yours'), run: () => askToShare(label, of, use) };
+    return item;
+  }
+
+  // The team's labels come first. A private one is not offered beside the team's of the same name.
+  const { team = [], personal = [] } = Object.groupBy(labels(of), (label) => (isForeign(label) ? 'personal' : 'team'));
+  const offered = [...team, ...personal.filter(({ keyword, name }) => present.has(keyword) || !labelNamed(name, of))];
+
+  function creation(typed: string): MenuItem | null {
+    const name = tidyName(typed);
+    if (!name || offered.some((label) => label.name.toLowerCase() === name.toLowerCase())) return null;
+    return {
+      label: t('Create “{name}”', { name }),
+      icon: 'write',
+      hint: of === own ? undefined : t('For the team'),
+      run: async () => apply(await createLabel(name, of), true),
+    };
+  }
+
+  openMenu(anchor, t('Find or create a label'), offered.map(itemOf), creation);
+}
+
+/** Beyond the `most` that fit, labels are only counted. */
+export function Labels({ emails, most = Infinity }: { emails: Email[]; most?: number }) {
+  const all = labelsOf(emails);
+  const others = all.slice(most).map(({ name }) => name);
+
+  return (
+    <>
+      {all.slice(0, most).map(({ keyword, name, colour, sharedIn }) => (
+        <span
+          key={keyword}
+          class="label"
+          style={{ '--colour': colour }}
+          title={account === own || sharedIn ? name : `${name} · ${t('Only yours')}`}
+        >
           <bdi class="truncate">{name}</bdi>
         </span>
       ))}
-  </>
-);
+      {others.length > 0 && (
+        <bdi class="more-labels" dir="ltr" role="img" aria-label={others.join(', ')} title={others.join('\n')}>
+          +{count(others.length)}
+        </bdi>
+      )}
+    </>
+  );
+}

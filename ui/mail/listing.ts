@@ -1,4 +1,4 @@
-// The conversations of a folder, a view or a search. Only those around the visible ones are known: a window that moves as the user scrolls.
+// The conversations of a folder, a label, a view or a search. Only those around the visible ones are known: a window that moves as the user scrolls.
 // After a change the window is read again. `/changes` and `/queryChanges` would need this code too, for
 // `cannotCalculateChanges`, and after a day offline they cost more than a window.
 import { hasConversations } from '../app/preferences';
@@ -9,7 +9,9 @@ import { asError } from '../shared/api';
 import { chunks } from '../shared/lists';
 import { redraw } from '../shared/redraw';
 import { serial } from '../shared/serial';
+import { type KnownLabel, labelAt } from './label-store';
 import { byRole, hasRole } from './mailboxes';
+import { join, labelFilter } from './operators';
 import { place, type Place } from './place';
 import { parseQuery } from './query';
 import {
@@ -86,6 +88,8 @@ export class Listing {
   /** None for a view or a search. */
   readonly mailboxId?: string;
   readonly view?: View;
+  /** That of the label whose conversations it lists. */
+  readonly keyword?: string;
   readonly order: Order;
 
   /** The folders that a view or a search leaves out. */
@@ -128,6 +132,7 @@ export class Listing {
     const { folder, show, sort } = listed;
     this.mailboxId = (byRole(folder) ?? account.mailboxes.get(folder))?.id;
     this.view = viewAt(folder);
+    this.keyword = labelAt(folder)?.keyword;
     this.order = ORDERS.find(({ id }) => id === sort) ?? ORDERS[0];
 
     this.#listed = listed;
@@ -141,12 +146,16 @@ export class Listing {
   }
 
   get isSearch(): boolean {
-    return !this.mailboxId && !this.view;
+    return !this.mailboxId && !this.view && !this.keyword;
   }
 
   /** None for a search. */
   get label(): string | undefined {
-    return (this.mailbox ?? this.view)?.label;
+    return (this.mailbox ?? this.view)?.label ?? this.listedLabel?.name;
+  }
+
+  get listedLabel(): KnownLabel | undefined {
+    return labelAt(this.#listed.folder, this.account);
   }
 
   get mailbox(): Folder | undefined {
@@ -160,8 +169,13 @@ export class Listing {
   holds = ({ mailboxIds }: Email): boolean =>
     this.mailboxId ? mailboxIds[this.mailboxId] : Object.keys(mailboxIds).some((id) => !this.excluded.includes(id));
 
-  /** The emails of a thread that are in this folder. */
-  members = (threadId: string): Email[] => emailsOf(this.account, threadId).filter(this.holds);
+  /** The emails of a thread that are in this folder, or that a label of the thread brings into this list. */
+  members = (threadId: string): Email[] => {
+    const { keyword } = this;
+    const emails = emailsOf(this.account, threadId);
+    if (keyword && !emails.some(({ keywords }) => keywords[keyword])) return [];
+    return emails.filter(this.holds);
+  };
 
   /** The emails of a thread that are shown: deleted ones and junk only where the user looks for them. */
   conversation(threadId: string): Email[] {
@@ -250,7 +264,7 @@ export class Listing {
   /** The meaning of a query changes with the time, and with the user's folders, labels and addresses. */
   async #parse(options: Options): Promise<void> {
     const { filter, excluded, hints } = await parseQuery(this.view?.query ?? this.#listed.query, this.account, options);
-    this.#filter = filter;
+    this.#filter = this.keyword ? join('AND', [filter, labelFilter(this.keyword)]) : filter;
     this.excluded = excluded;
     this.hints = hints;
   }
@@ -271,7 +285,7 @@ export class Listing {
       this.key,
       error,
     );
-    const isNarrowed = this.#listed.show || this.view?.query;
+    const isNarrowed = this.#listed.show || this.keyword || this.view?.query;
     const prefix = copyPrefix(this.account, this.isThreaded);
     const opened = isComplete || isNarrowed || this.order.id ? [] : (await readCopies<Email[][]>(prefix)).flat();
     await absorbCopy(this.account, threads, this.isThreaded);
@@ -314,7 +328,7 @@ export class Listing {
     const properties = overlaps ? CHANGING : SUMMARY;
     const [{ rows, total }, woken] = await Promise.all([
       this.#find(
-        { filter: this.filter, position, limit: count, calculateTotal: Boolean(this.mailboxId) },
+        { filter: this.filter, position, limit: count, calculateTotal: Boolean(this.mailboxId ?? this.keyword) },
         properties,
         options,
       ),
@@ -427,7 +441,8 @@ export const currentListing = (): Listing | null => listingAt(place());
 /** There is none for a folder that does not exist. */
 export function listingAt(listed: Listed): Listing | null {
   const { folder, query, show, sort } = listed;
-  if (folder !== 'search' && !viewAt(folder) && !byRole(folder) && !account.mailboxes.has(folder)) return null;
+  const isFolder = Boolean(byRole(folder)) || account.mailboxes.has(folder);
+  if (folder !== 'search' && !isFolder && !viewAt(folder) && !labelAt(folder)) return null;
 
   const kind = `${hasConversations() ? 'list' : 'singles'}${sort && `/${sort}`}`;
   const key = [kind, account.id, folder, show, query].join(' ');

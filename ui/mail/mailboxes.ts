@@ -1,8 +1,8 @@
 // The folders of the accounts.
 import { copyInstead, keepCopy } from '../app/storage';
-import { call, type Options, set } from '../jmap/client';
+import { call, type Options, request, set } from '../jmap/client';
 import { refusalWords } from '../jmap/refusal-words';
-import type { Email, Mailbox } from '../jmap/types';
+import type { Email, Mailbox, SharedLabel, UnreadCount } from '../jmap/types';
 import type { IconName } from '../shared/icons';
 import { t } from '../shared/language';
 import { redraw } from '../shared/redraw';
@@ -39,7 +39,14 @@ function labelOf(mailbox: Mailbox): string {
   return mailbox.name === TEMPLATES ? t('Templates') : mailbox.name;
 }
 
-function inTreeOrder(list: Mailbox[]): Folder[] {
+/** What the server says about the folders and labels of an account. A copy of an earlier version has only the list. */
+interface Overview {
+  list: Mailbox[];
+  sharedLabels?: SharedLabel[];
+  unread?: { mailboxes: Partial<Record<string, { threads: number }>>; keywords: Record<string, UnreadCount> };
+}
+
+function inTreeOrder({ list, unread }: Overview): Folder[] {
   const rank = (mailbox: Mailbox): number =>
     usual(mailbox) ? ROLES.findIndex(({ role }) => role === mailbox.role) : ROLES.length;
   const compare = (a: Mailbox, b: Mailbox): number =>
@@ -52,38 +59,56 @@ function inTreeOrder(list: Mailbox[]): Folder[] {
   const below = (parent?: Folder): Folder[] =>
     (children.get(parent?.id ?? null) ?? []).sort(compare).flatMap((mailbox) => {
       const label = labelOf(mailbox);
+      const unreadConversations = unread ? (unread.mailboxes[mailbox.id]?.threads ?? 0) : mailbox.unreadEmails;
       const folder: Folder = parent
         ? {
             ...mailbox,
+            unreadConversations,
             label,
             depth: parent.depth + 1,
             path: `${parent.path}/${mailbox.name}`,
             shownPath: `${parent.shownPath}/${label}`,
           }
-        : { ...mailbox, label, depth: 0, path: mailbox.name, shownPath: label };
+        : { ...mailbox, unreadConversations, label, depth: 0, path: mailbox.name, shownPath: label };
       return [folder, ...below(folder)];
     });
   return below();
 }
 
+async function readOverview({ id: accountId }: Account, options?: Options): Promise<Overview> {
+  const [mailboxes, labels, unread] = await request(
+    [
+      ['Mailbox/get', { accountId, ids: null }],
+      ['SharedLabel/get', { accountId, ids: null }],
+      ['Email/countUnread', { accountId }],
+    ],
+    options,
+  );
+  return { list: mailboxes.list, sharedLabels: labels.list, unread };
+}
+
+/** Reads the folders of an account, its shared labels, and the figures of both. */
 export async function loadMailboxes(of: Account, options?: Options): Promise<void> {
   const key = `mailboxes ${of.id}`;
   const askedAt = performance.now();
-  const { list } = await call('Mailbox/get', { accountId: of.id, ids: null }, options).catch((error: unknown) => {
+  const overview = await readOverview(of, options).catch((error: unknown) => {
     if (of.mailboxes.size) throw error;
-    return copyInstead<{ list: Mailbox[] }>(key, error);
+    return copyInstead<Overview>(key, error);
   });
 
   // The figures on the page have the changes that the answer may not have seen.
   const isBehind = changes.some(({ doneAt = Infinity }) => doneAt > askedAt);
+  if (!isBehind || !of.mailboxes.size) of.unreadByKeyword = new Map(Object.entries(overview.unread?.keywords ?? {}));
+  of.sharedLabels = overview.sharedLabels ?? [];
   of.mailboxes = new Map(
-    inTreeOrder(list).map((folder) => {
-      const { unreadEmails, totalEmails } = (isBehind && of.mailboxes.get(folder.id)) || folder;
-      return [folder.id, { ...folder, unreadEmails, totalEmails }];
+    inTreeOrder(overview).map((folder) => {
+      const { unreadEmails, totalEmails, unreadConversations, totalThreads } =
+        (isBehind && of.mailboxes.get(folder.id)) || folder;
+      return [folder.id, { ...folder, unreadEmails, totalEmails, unreadConversations, totalThreads }];
     }),
   );
 
-  keepCopy(key, { list });
+  keepCopy(key, overview);
   redraw();
 }
 

@@ -1,8 +1,9 @@
 // What the operators of a search mean, as conditions of RFC 8621 §4.4.1. They are Gmail's, and a few more.
-import { preferences } from '../app/preferences';
+import { hasConversations } from '../app/preferences';
 import type { Filter } from '../jmap/types';
 import { utcDate } from '../shared/days';
 import { t } from '../shared/language';
+import { labels } from './label-store';
 import { byRole, folders } from './mailboxes';
 import type { Account, Folder } from './state';
 
@@ -98,22 +99,26 @@ function inFolder(word: string, { account }: Context): Filter | undefined {
   return ['snoozed', 'scheduled'].includes(word) ? not(ANYWHERE) : undefined;
 }
 
-function withLabel(word: string): Filter | undefined {
-  const all = Object.entries(preferences.labels ?? {});
-  const found =
-    all.find(([, { name }]) => name.toLowerCase() === word) ??
-    all.find(([keyword, { name }]) => keyword === word || dashed(name) === dashed(word));
-  return found && { hasKeyword: found[0] };
+/** A label belongs to the conversation, so it also finds the replies that have come since. */
+export const labelFilter = (keyword: string): Filter =>
+  hasConversations() ? { someInThreadHaveKeyword: keyword } : { hasKeyword: keyword };
+
+/** In a shared mailbox, a private label and one of the team can have the same name. */
+function withLabel(word: string, { account }: Context): Filter | undefined {
+  const all = labels(account);
+  let found = all.filter(({ name }) => name.toLowerCase() === word);
+  if (!found.length) found = all.filter(({ keyword, name }) => keyword === word || dashed(name) === dashed(word));
+  return found.length ? anyOf(found.map(({ keyword }) => labelFilter(keyword))) : undefined;
 }
 
 function placeCondition(word: string, context: Context): Filter | undefined {
   if (word === 'anywhere' || word === 'all') return ANYWHERE;
-  return inFolder(word, context) ?? withLabel(word) ?? STATES.get(word);
+  return inFolder(word, context) ?? withLabel(word, context) ?? STATES.get(word);
 }
 
-/** Gmail's labels are folders after an import. A keyword that another program has set has no name but itself. */
+/** Gmail's labels may be folders after an import. A keyword that another program has set has no name but itself. */
 function labelCondition(word: string, context: Context): Filter | undefined {
-  const label = withLabel(word);
+  const label = withLabel(word, context);
   if (label) return label;
 
   const place = placeCondition(word, context);
@@ -124,8 +129,8 @@ function labelCondition(word: string, context: Context): Filter | undefined {
   return { hasKeyword: word };
 }
 
-function contentCondition(word: string): Filter | undefined {
-  const labelled = anyOf(Object.keys(preferences.labels ?? {}).map((hasKeyword) => ({ hasKeyword })));
+function contentCondition(word: string, { account }: Context): Filter | undefined {
+  const labelled = anyOf(labels(account).map(({ keyword }) => labelFilter(keyword)));
   if (word === 'userlabels') return labelled;
   if (word === 'nouserlabels') return not(labelled);
 

@@ -14,6 +14,7 @@ import { Empty } from '../shared/parts';
 import { focusOn, redraw } from '../shared/redraw';
 import { serial } from '../shared/serial';
 import { snoozedUntil } from './actions';
+import { unreadIn } from './counts';
 import { List, ListMenus } from './list';
 import { currentListing, type Listing } from './listing';
 import { byRole } from './mailboxes';
@@ -66,7 +67,8 @@ export function Mail() {
   const listing = currentListing();
   const isReading = Boolean(threadId && listing);
 
-  const unread = byRole('inbox', own)?.unreadEmails;
+  const inbox = byRole('inbox', own);
+  const unread = inbox && unreadIn(inbox);
   const title = tabTitle(`${unread ? `(${count(unread)}) ` : ''}${listing?.label ?? (query || t('Mail'))}`);
   useLayoutEffect(() => {
     if (connection !== 'ended') document.title = title;

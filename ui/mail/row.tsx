@@ -25,6 +25,7 @@ import { type Command, commandsFor } from './commands';
 import { Labels } from './labels';
 import type { Listing, Row } from './listing';
 import { byRole, isIn } from './mailboxes';
+import { isListWide } from './place';
 import { isOwnAddress } from './state';
 import { hasOtherSubject } from './subject';
 
@@ -179,7 +180,7 @@ export function ConversationRow({ listing, row, isCurrent, attributes }: RowProp
         <span class="subject truncate" dir="auto">
           {marked(snippet?.subject) ?? (subject || t('(No subject)'))}
         </span>
-        <Labels emails={emails} most={2} />
+        <Labels emails={emails} most={isListWide() ? 3 : 2} />
         {folder && <span class="folder truncate">{folder.label}</span>}
       </span>
       <span class="text truncate" dir="auto">

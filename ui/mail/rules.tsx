@@ -14,7 +14,7 @@ import { toast } from '../shared/toast';
 import { moveToRole, perform } from './actions';
 import { nameOf } from './address';
 import { loadContent } from './bodies';
-import { labels } from './labels';
+import { labels } from './label-store';
 import { fetchEmails, NEWEST_FIRST } from './listing';
 import { byRole, createFolder, ensureMailbox, folders, hasRole, isIn } from './mailboxes';
 import { parseQuery, term } from './query';
@@ -197,7 +197,7 @@ export function askSearchRule({ id, query = '', folder, keywords = [] }: Partial
   const marks = [
     ['$seen', t('Mark as read')],
     ['$flagged', t('Flag')],
-    ...labels().map(({ keyword, name }) => [keyword, name]),
+    ...labels(own).map(({ keyword, name }) => [keyword, name]),
   ];
   const fields: Field[] = [
     { name: 'from', label: t('From'), isOptional: true, isHalf: true },

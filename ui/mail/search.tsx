@@ -7,7 +7,7 @@ import { Icon } from '../shared/icons';
 import { t } from '../shared/language';
 import { focusOn } from '../shared/redraw';
 import { nameOf } from './address';
-import { labels } from './labels';
+import { labels } from './label-store';
 import { currentListing, type Listing, listingAt } from './listing';
 import { folders } from './mailboxes';
 import { VALUES } from './operators';

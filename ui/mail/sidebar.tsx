@@ -1,26 +1,23 @@
 // The folders of all accounts, labels, saved searches, and the quota.
 import { Fragment } from 'preact';
-import { useState } from 'preact/hooks';
 import { type Keys, useKeys } from '../app/keys';
 import { type Anchor, type MenuItem, openMenu, Tool } from '../app/menu';
 import { preferences } from '../app/preferences';
 import { useObjects } from '../jmap/push';
 import { classes } from '../shared/classes';
 import { count, size } from '../shared/format';
-import { Icon, type IconName } from '../shared/icons';
+import { Icon } from '../shared/icons';
 import { t } from '../shared/language';
 import { meter } from '../shared/parts';
-import { redraw } from '../shared/redraw';
-import { local } from '../shared/slot';
 import { attempt } from '../shared/toast';
 import { move } from './actions';
-import { withEmails } from './commands';
-import { labels } from './labels';
-import { DRAGGED } from './list-input';
+import { totalIn, unreadIn } from './counts';
+import { labelsOfAccount } from './label-store';
+import { labelPlace, LabelTree } from './label-tree';
 import type { Listing } from './listing';
 import { byRole, folders, hasRole, iconOf, takesMail } from './mailboxes';
 import { addressOf, folderPlace, open, place, type Place } from './place';
-import { term } from './query';
+import { FoldButton, isFolded, UnreadFigure, useDropTarget } from './sidebar-line';
 import { account, type Account, accounts, type Folder, own } from './state';
 import { VIEWS } from './views';
 import { write } from './write';
@@ -30,15 +27,6 @@ const JUMPS = { i: 'inbox', b: 'snoozed', d: 'drafts', t: 'sent', e: 'archive', 
 const placeOf = (of: Account, { role, id }: Folder): Place => folderPlace(role ?? id, of === own ? '' : of.id);
 const folderMenu = () => import('./folder-menu');
 
-/** The ids of the folders whose children are hidden. */
-const folded = new Set<string>(JSON.parse(local.getItem('folded') ?? '[]'));
-
-function fold(id: string): void {
-  if (!folded.delete(id)) folded.add(id);
-  local.setItem('folded', JSON.stringify([...folded]));
-  redraw();
-}
-
 interface TreeProps {
   of: Account;
   listing: Listing | null;
@@ -46,41 +34,18 @@ interface TreeProps {
 
 function Figure({ mailbox }: { mailbox: Folder }) {
   if (hasRole(mailbox, 'drafts', 'scheduled', 'snoozed'))
-    return mailbox.totalEmails > 0 && <span class="figures">{count(mailbox.totalEmails)}</span>;
-  if (mailbox.role === 'trash' || mailbox.unreadEmails <= 0) return null;
-
-  return (
-    <span class={classes('figures', mailbox.role !== 'junk' && 'unread')}>
-      {count(mailbox.unreadEmails)}
-      <span class="visually-hidden"> {t('unread')}</span>
-    </span>
-  );
+    return totalIn(mailbox) > 0 && <span class="figures">{count(totalIn(mailbox))}</span>;
+  return mailbox.role !== 'trash' && <UnreadFigure unread={unreadIn(mailbox)} isQuiet={mailbox.role === 'junk'} />;
 }
 
 function FolderLine({ of, mailbox, hasChildren, listing }: TreeProps & { mailbox: Folder; hasChildren: boolean }) {
   const { id, label: name } = mailbox;
-  const [isTarget, setTarget] = useState(false);
   const isCurrent = of === account && id === listing?.mailboxId;
   const showMenu = (anchor: Anchor): void =>
     attempt(async () => (await folderMenu()).openFolderMenu(anchor, of, mailbox));
 
-  function onDragOver(event: DragEvent): void {
-    if (!event.dataTransfer?.types.includes(DRAGGED) || of !== account || isCurrent || !takesMail(mailbox)) return;
-    event.preventDefault();
-    setTarget(true);
-  }
-
-  function onDrop(event: DragEvent): void {
-    event.preventDefault();
-    setTarget(false);
-    attempt(
-      () =>
-        listing &&
-        withEmails(listing, JSON.parse(event.dataTransfer?.getData(DRAGGED) ?? '[]'), (emails) =>
-          move(emails, mailbox),
-        ),
-    );
-  }
+  const accepts = of === account && !isCurrent && takesMail(mailbox);
+  const dropTarget = useDropTarget(listing, accepts, (emails) => move(emails, mailbox));
 
   function onContextMenu(event: MouseEvent): void {
     event.preventDefault();
@@ -88,28 +53,13 @@ function FolderLine({ of, mailbox, hasChildren, listing }: TreeProps & { mailbox
   }
 
   return (
-    <li
-      class={classes(isTarget && 'target')}
-      style={{ '--depth': Math.min(mailbox.depth, 5) }}
-      onDragOver={onDragOver}
-      onDragLeave={() => setTarget(false)}
-      onDrop={onDrop}
-      onContextMenu={onContextMenu}
-    >
+    <li style={{ '--depth': Math.min(mailbox.depth, 5) }} onContextMenu={onContextMenu} {...dropTarget}>
       <a href={addressOf(placeOf(of, mailbox))} aria-current={isCurrent ? 'page' : undefined} draggable={false}>
         <Icon name={iconOf(mailbox)} />
         <bdi class="truncate">{name}</bdi>
         <Figure mailbox={mailbox} />
       </a>
-      {hasChildren && (
-        <Tool
-          class="tool fold"
-          icon={folded.has(id) ? 'open' : 'down'}
-          label={t('Folders in {name}', { name })}
-          aria-expanded={!folded.has(id)}
-          onClick={() => fold(id)}
-        />
-      )}
+      {hasChildren && <FoldButton id={id} label={t('Folders in {name}', { name })} />}
       <Tool
         class="tool options"
         icon="more"
@@ -147,7 +97,7 @@ function Tree({ of, listing }: TreeProps) {
 
   function isHidden({ parentId }: Folder): boolean {
     const parent = of.mailboxes.get(parentId ?? '');
-    return parent ? folded.has(parent.id) || isHidden(parent) : false;
+    return parent ? isFolded(parent.id) || isHidden(parent) : false;
   }
 
   return (
@@ -169,34 +119,27 @@ function Tree({ of, listing }: TreeProps) {
   );
 }
 
-function Searches({
-  title,
-  icon,
-  searches,
-}: {
-  title: string;
-  icon: IconName;
-  searches: { name: string; query: string; colour?: string }[];
-}) {
+function SavedSearches() {
+  const searches = Object.entries(preferences.searches ?? {});
+  if (!searches.length) return null;
+
   return (
-    searches.length > 0 && (
-      <>
-        <h2>{title}</h2>
-        <ul>
-          {searches.map(({ name, query, colour }) => (
-            <li key={name} style={{ '--colour': colour }}>
-              <a
-                href={addressOf({ ...folderPlace('search', ''), query })}
-                aria-current={place().query === query ? 'page' : undefined}
-              >
-                <Icon name={icon} />
-                <bdi class="truncate">{name}</bdi>
-              </a>
-            </li>
-          ))}
-        </ul>
-      </>
-    )
+    <>
+      <h2>{t('Saved searches')}</h2>
+      <ul>
+        {searches.map(([name, query]) => (
+          <li key={name}>
+            <a
+              href={addressOf({ ...folderPlace('search', ''), query })}
+              aria-current={place().query === query ? 'page' : undefined}
+            >
+              <Icon name="find" />
+              <bdi class="truncate">{name}</bdi>
+            </a>
+          </li>
+        ))}
+      </ul>
+    </>
   );
 }
 
@@ -214,12 +157,15 @@ function chooseAnyFolder(): void {
       run: () => open(placeOf(of, mailbox)),
     }));
   const views = VIEWS.map(({ id, label, icon }): MenuItem => ({ label, icon, run: () => open(folderPlace(id, '')) }));
-  const labelled = labels().map(({ name, colour }): MenuItem => ({
-    label: name,
-    icon: 'label',
-    colour,
-    run: () => open({ ...folderPlace('search', ''), query: term('label', name) }),
-  }));
+  const labelled = accounts.flatMap((of) =>
+    labelsOfAccount(of).map((label): MenuItem => ({
+      label: label.name,
+      icon: 'label',
+      colour: label.colour,
+      hint: of === own ? undefined : of.name,
+      run: () => open(labelPlace(of, label)),
+    })),
+  );
 
   openMenu(null, t('Folder or label'), [...accounts.flatMap(itemsOf), ...views, ...labelled], () => null);
 }
@@ -263,16 +209,8 @@ export function Sidebar({
             <Icon name="write" />
             <span class="truncate">{t('New folder')}…</span>
           </button>
-          <Searches
-            title={t('Labels')}
-            icon="label"
-            searches={labels().map((label) => ({ ...label, query: term('label', label.name) }))}
-          />
-          <Searches
-            title={t('Saved searches')}
-            icon="find"
-            searches={Object.entries(preferences.searches ?? {}).map(([name, query]) => ({ name, query }))}
-          />
+          <LabelTree of={own} listing={listing} />
+          <SavedSearches />
           {accounts
             .filter((of) => of !== own)
             .map((of) => (
@@ -281,6 +219,7 @@ export function Sidebar({
                   {of.name}
                 </h2>
                 <Tree of={of} listing={listing} />
+                <LabelTree of={of} listing={listing} />
               </>
             ))}
           {isOpen && (

@@ -13,9 +13,10 @@ import {
   session,
 } from '../jmap/client';
 import { announce } from '../jmap/push';
-import type { Email, Flags, GetResult, Mailbox, Right, Thread } from '../jmap/types';
+import type { Email, Flags, GetResult, Mailbox, Right, SharedLabel, Thread, UnreadCount } from '../jmap/types';
 import { chunks } from '../shared/lists';
 import { addressKey } from './address';
+import { countEmail, countThread } from './counts';
 import { place } from './place';
 
 export interface Folder extends Mailbox {
@@ -25,6 +26,8 @@ export interface Folder extends Mailbox {
   /** With the names of the folders above it, as on the server and as shown. */
   path: string;
   shownPath: string;
+  /** Those with an unread message in this folder. */
+  unreadConversations: number;
 }
 
 export interface Account {
@@ -34,6 +37,8 @@ export interface Account {
   mailboxes: Map<string, Folder>;
   emails: Map<string, Email>;
   threads: Map<string, string[]>;
+  sharedLabels: SharedLabel[];
+  unreadByKeyword: Map<string, UnreadCount>;
 }
 
 /** `mailboxIds` as a whole, and single keywords as "keywords/NAME". */
@@ -94,6 +99,8 @@ export function adoptAccounts(): void {
         mailboxes: new Map(),
         emails: new Map(),
         threads: new Map(),
+        sharedLabels: [],
+        unreadByKeyword: new Map(),
       },
   );
   own = accounts.find(({ id }) => id === ownAccountId()) ?? accounts[0];
@@ -115,30 +122,29 @@ export function trim(map: Map<string, unknown>, size: number): void {
 export const keywordOf = (path: string): string =>
   path.slice('keywords/'.length).replaceAll('~1', '/').replaceAll('~0', '~');
 
-function countIn(of: Account, email: Email, sign: 1 | -1): void {
-  for (const mailbox of Object.keys(email.mailboxIds).flatMap((id) => of.mailboxes.get(id) ?? [])) {
-    mailbox.totalEmails += sign;
-    if (!email.keywords.$seen && !email.keywords.$draft) mailbox.unreadEmails += sign;
-  }
+function countIn(of: Account, emails: Email[], sign: 1 | -1): void {
+  for (const email of emails) countEmail(of, email, sign);
+  for (const id of new Set(emails.map(({ threadId }) => threadId))) countThread(of, emailsOf(of, id), sign);
 }
 
-/** Makes a change to the known emails, and if it `isCounted` to the figures of their folders. */
+/** Makes a change to the known emails, and if it `isCounted` to the figures of their folders and labels. */
 export function apply({ accountId, ids, patch }: Omit<Change, 'key'>, isCounted = false): void {
   const of = accounts.find(({ id }) => id === accountId);
   if (!of) return;
 
   const { mailboxIds, ...keywords } = patch;
-  for (const email of ids.flatMap((id) => of.emails.get(id) ?? [])) {
-    if (isCounted) countIn(of, email, -1);
+  const emails = ids.flatMap((id) => of.emails.get(id) ?? []);
+  if (isCounted) countIn(of, emails, -1);
 
+  for (const email of emails) {
     email.mailboxIds = mailboxIds ?? email.mailboxIds;
     for (const [path, isOn] of Object.entries(keywords)) {
       if (isOn) email.keywords[keywordOf(path)] = true;
       else delete email.keywords[keywordOf(path)];
     }
-
-    if (isCounted) countIn(of, email, 1);
   }
+
+  if (isCounted) countIn(of, emails, 1);
 }
 
 /** Takes in what the server has answered, and reads the summaries that are missing. The answer may not have seen changes that were confirmed after it was asked for. */

@@ -5,7 +5,7 @@ import { folders } from '../mail/mailboxes';
 import { own } from '../mail/state';
 import { report } from '../shared/api';
 import { ask } from '../shared/dialog';
-import type { Field, Texts } from '../shared/form';
+import type { Field, Values } from '../shared/form';
 import { count, sentence } from '../shared/format';
 import { t } from '../shared/language';
 import { facts, Item, Section } from '../shared/parts';
@@ -16,7 +16,7 @@ import { ofUser } from '../shared/session';
 const FIELDS: Field[] = [
   {
     name: 'user',
-    label: t('Address or user name there'),
+    label: t('Address or user name at your old provider'),
     also: (value, { user = '', host = '' }) =>
       host === serverOf(String(user)) ? { host: serverOf(String(value)) } : {},
   },
@@ -26,15 +26,22 @@ const FIELDS: Field[] = [
     type: 'password',
     hint: t('It is not stored. Gmail, iCloud and others need an app password.'),
   },
-  { name: 'host', label: t('IMAP server'), isHalf: true },
+  { name: 'host', label: t('IMAP server'), hint: t('Your old provider’s help pages name it.'), isHalf: true },
   {
     name: 'port',
     label: t('Port'),
     type: 'number',
     value: '993',
-    hint: '993: TLS · 143: STARTTLS',
+    hint: t('Usually 993.'),
     attributes: { min: 1, max: 65535 },
     isHalf: true,
+  },
+  {
+    name: 'labels',
+    label: t('Keep Gmail’s labels as labels, instead of copying mail into folders'),
+    type: 'checkbox',
+    value: true,
+    when: ({ user, host }) => [user, host].some((name) => /[@.](gmail|googlemail)\.com$/i.test(String(name))),
   },
 ];
 
@@ -50,8 +57,9 @@ function Progress() {
   );
 }
 
-async function importMail({ port, ...values }: Texts): Promise<void> {
-  const answer = await report<'mail_import'>(ofUser('/imap-import'), { ...values, port: Number(port) });
+async function importMail({ port, ...values }: Values): Promise<void> {
+  const request = { ...values, port: Number(port) };
+  const answer = await report<'mail_import'>(ofUser('/imap-import'), request);
   ask({
     title: answer.failed ? t('Import incomplete') : t('Import finished'),
     body: (
@@ -61,10 +69,20 @@ async function importMail({ port, ...values }: Texts): Promise<void> {
           [t('Already there')]: count(answer.mailboxes.reduce((sum, { already_there }) => sum + already_there, 0)),
         })}
         <ul class="items">
-          {[...answer.not_copied, ...answer.notes].map((line) => (
+          {answer.notes.map((line) => (
             <li>{sentence(line)}</li>
           ))}
         </ul>
+        {answer.failed > 0 && (
+          <details>
+            <summary>{t('Some mail could not be copied. Repeat the import to try again.')}</summary>
+            <ul class="items">
+              {answer.not_copied.map((line) => (
+                <li>{sentence(line)}</li>
+              ))}
+            </ul>
+          </details>
+        )}
       </>
     ),
   });
@@ -72,7 +90,7 @@ async function importMail({ port, ...values }: Texts): Promise<void> {
 
 export function askImport(): void {
   const text = t(
-    'Copies all folders, and changes nothing there. It goes on if you close this page, and you can repeat it to fetch what has arrived since.',
+    'Your mail is copied, and also stays at your old provider. You can close this page meanwhile, and import again later to get what is new.',
   );
   ask({ title: t('Import mail'), text, body: <Progress />, fields: FIELDS, action: t('Import'), submit: importMail });
 }
@@ -80,10 +98,10 @@ export function askImport(): void {
 export const Import = () => (
   <Section title={t('Import from your old provider')}>
     <ul class="items">
-      <Item title={t('Mail')} detail="IMAP">
+      <Item title={t('Mail')} detail={t('All your folders and messages')}>
         <button onClick={askImport}>{t('Import mail')}…</button>
       </Item>
-      <Item title={t('Calendars and contacts')} detail="CalDAV, CardDAV">
+      <Item title={t('Calendars and contacts')} detail={t('Your events and address books')}>
         <button onClick={importServer}>{t('Import from a server')}…</button>
       </Item>
     </ul>

@@ -1,8 +1,9 @@
 // The rules for new mail, in the order in which they apply: the simple ones, then those of a search.
 import { useObjects } from '../jmap/push';
 import type { MailRule, SearchRule } from '../jmap/types';
-import { labels } from '../mail/labels';
+import { labels } from '../mail/label-store';
 import { askSearchRule, askSimpleRule, RULE_ACTIONS, RULE_FIELDS } from '../mail/rules';
+import { own } from '../mail/state';
 import { AskButton } from '../shared/dialog';
 import { t } from '../shared/language';
 import { present } from '../shared/lists';
@@ -14,7 +15,7 @@ const MARKS: Record<string, string> = { $seen: t('Mark as read'), $flagged: t('F
 function effectsOf({ folder, keywords }: SearchRule): string {
   const marks = keywords.map(
     (keyword) =>
-      MARKS[keyword] ?? `${t('Label')}: ${labels().find((label) => label.keyword === keyword)?.name ?? keyword}`,
+      MARKS[keyword] ?? `${t('Label')}: ${labels(own).find((label) => label.keyword === keyword)?.name ?? keyword}`,
   );
   return present([folder && `${t('Move to')}: ${folder}`, ...marks]).join(' · ');
 }
