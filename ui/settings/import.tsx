@@ -4,9 +4,10 @@ import { importServer } from '../calendar/collections';
 import { folders } from '../mail/mailboxes';
 import { own } from '../mail/state';
 import { report } from '../shared/api';
+import { Details } from '../shared/details';
 import { ask } from '../shared/dialog';
 import type { Field, Values } from '../shared/form';
-import { count, sentence } from '../shared/format';
+import { count } from '../shared/format';
 import { t } from '../shared/language';
 import { facts, Item, Section } from '../shared/parts';
 import { serverOf } from '../shared/providers';
@@ -68,21 +69,8 @@ async function importMail({ port, ...values }: Values): Promise<void> {
           [t('Imported')]: count(answer.copied),
           [t('Already there')]: count(answer.mailboxes.reduce((sum, { already_there }) => sum + already_there, 0)),
         })}
-        <ul class="items">
-          {answer.notes.map((line) => (
-            <li>{sentence(line)}</li>
-          ))}
-        </ul>
-        {answer.failed > 0 && (
-          <details>
-            <summary>{t('Some mail could not be copied. Repeat the import to try again.')}</summary>
-            <ul class="items">
-              {answer.not_copied.map((line) => (
-                <li>{sentence(line)}</li>
-              ))}
-            </ul>
-          </details>
-        )}
+        {answer.failed > 0 && <p>{t('Some mail could not be copied. Repeat the import to try again.')}</p>}
+        <Details lines={[...answer.not_copied, ...answer.notes]} />
       </>
     ),
   });
