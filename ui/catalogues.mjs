@@ -99,6 +99,46 @@ function findUntranslated(path) {
 }
 
 /**
+ * For each object in a file, the messages that are its keys, as in `facts({ [t('Size')]: … })`.
+ * @param {string} path
+ * @returns {string[][]}
+ */
+function keyGroupsIn(path) {
+  /** @type {string[][]} */
+  const groups = [];
+
+  /** @type {(property: ts.ObjectLiteralElementLike) => string[]} */
+  function messageOf({ name }) {
+    const key = name && ts.isComputedPropertyName(name) ? name.expression : undefined;
+    const message = key && ts.isCallExpression(key) ? key.arguments[0] : undefined;
+    return message && ts.isStringLiteralLike(message) ? [message.text] : [];
+  }
+
+  /** @param {ts.Node} node */
+  function visit(node) {
+    if (ts.isObjectLiteralExpression(node)) groups.push(node.properties.flatMap(messageOf));
+    ts.forEachChild(node, visit);
+  }
+
+  visit(parse(path));
+  return groups;
+}
+
+/**
+ * Two keys of an object need different translations, or the second would silently replace the first.
+ * @param {string} path
+ * @param {string[][]} groups
+ */
+function checkKeys(path, groups) {
+  const catalogue = readCatalogue(path);
+  for (const group of groups) {
+    for (const [text, messages] of Map.groupBy(group, (message) => catalogue[message] ?? message)) {
+      if (messages.length > 1) problems.push(`${path}: "${messages.join('" and "')}" must not both be "${text}"`);
+    }
+  }
+}
+
+/**
  * All elements of a message, also those within its plurals.
  * @param {Elements} elements
  * @returns {Elements}
@@ -189,6 +229,9 @@ if (options.missing) {
   for (const { directory, messages } of [ofApp, ofConsole]) {
     for (const file of files) check(`${directory}/${file}`, messages);
   }
+
+  const keyGroups = consoleSources.flatMap(keyGroupsIn);
+  for (const file of files) checkKeys(`${ofConsole.directory}/${file}`, keyGroups);
   consoleSources.forEach(findUntranslated);
 
   const counts = `${ofApp.messages.size} messages of the app and ${ofConsole.messages.size} of the console`;

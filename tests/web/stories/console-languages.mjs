@@ -43,7 +43,8 @@ for (const [language, locale, direction, device] of [['de', 'de-DE', 'ltr', PHON
       await checkTexts(tab, texts);
       if (!row) continue;
 
-      await tab.select(texts[row] ?? row);
+      // A row of the audit log is a sentence of the server.
+      await tab.select(name === 'Audit' ? row : (texts[row] ?? row));
       await page.locator('.panel, .person, .trail').waitFor();
       await checkTexts(tab, texts);
     }
