@@ -62,7 +62,7 @@ export const Failure = ({ error }: { error?: Error | null }) =>
   error && (
     <div role="alert">
       <Notice level="error">
-        {isFromServer(error) ? english(sentence(error.message)) : sentence(error.message)}
+        <span>{isFromServer(error) ? english(sentence(error.message)) : sentence(error.message)}</span>
         <Details lines={[originalOf(error)]} />
       </Notice>
     </div>
