@@ -8,6 +8,7 @@ import './stories/notifications.mjs';
 import './stories/directory.mjs';
 import './stories/people.mjs';
 import './stories/person.mjs';
+import './stories/categories.mjs';
 import './stories/chores.mjs';
 import './stories/toasts.mjs';
 import './stories/mail.mjs';

@@ -1,9 +1,11 @@
 // The unread mail of the other accounts of this browser. Asking for it does not keep their sessions alive.
+import { unreadQuery } from '../jmap/categories';
 import { session } from '../jmap/client';
 import { redraw } from '../shared/redraw';
 import { serial } from '../shared/serial';
 import { asAccountIn } from '../shared/slot';
 import { type KnownAccount, otherAccounts } from './known-accounts';
+import type { Preferences } from './preferences';
 
 const READ_MS = 60_000;
 
@@ -11,6 +13,7 @@ const READ_MS = 60_000;
 type Unread = number | 'logged out';
 
 interface Mailbox {
+  id: string;
   role: string | null;
   unreadThreads: number;
 }
@@ -25,22 +28,40 @@ export function unreadElsewhere(): number {
   return counts.filter((unread) => typeof unread === 'number').reduce((sum, unread) => sum + unread, 0);
 }
 
-/** While the server cannot be reached, the last count stands. */
-async function read({ id, slot }: KnownAccount): Promise<void> {
+/** The results of calls in another account; none if the server refuses them. */
+async function ask({ id, slot }: KnownAccount, calls: [string, object][]): Promise<unknown[]> {
   const response = await fetch(asAccountIn(new URL(session.apiUrl, location.href).pathname, slot, id), {
     method: 'POST',
     headers: { 'Content-Type': 'application/json', 'X-Background': '1' },
     body: JSON.stringify({
-      using: ['urn:ietf:params:jmap:core', 'urn:ietf:params:jmap:mail'],
-      methodCalls: [['Mailbox/get', { accountId: id, properties: ['role', 'unreadThreads'] }, '0']],
+      using: Object.keys(session.capabilities),
+      methodCalls: calls.map(([name, args], index) => [name, { ...args, accountId: id }, String(index)]),
     }),
   });
   if (response.status === 401) known.set(id, 'logged out');
-  if (!response.ok) return;
+  if (!response.ok) return [];
 
-  const { methodResponses } = (await response.json()) as { methodResponses: [string, { list?: Mailbox[] }][] };
-  const inbox = methodResponses[0][1].list?.find(({ role }) => role === 'inbox');
-  if (inbox) known.set(id, inbox.unreadThreads);
+  const { methodResponses } = (await response.json()) as { methodResponses: [string, unknown][] };
+  return methodResponses.map(([, result]) => result);
+}
+
+/** While the server cannot be reached, the last count stands. In an inbox with categories, only the mail of people counts. */
+async function read(other: KnownAccount): Promise<void> {
+  const [mailboxes, choices] = (await ask(other, [
+    ['Mailbox/get', { properties: ['role', 'unreadThreads'] }],
+    ['Preferences/get', { properties: ['categories'] }],
+  ])) as [{ list?: Mailbox[] }?, { list?: Preferences[] }?];
+  const inbox = mailboxes?.list?.find(({ role }) => role === 'inbox');
+  if (!inbox) return;
+
+  if (!choices?.list?.[0].categories) {
+    known.set(other.id, inbox.unreadThreads);
+    return;
+  }
+  const [people] = (await ask(other, [['Email/query', unreadQuery(inbox.id, 'people', true)]])) as [
+    { total?: number }?,
+  ];
+  if (people?.total !== undefined) known.set(other.id, people.total);
 }
 
 const readAll = serial(async () => {

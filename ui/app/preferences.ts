@@ -1,4 +1,5 @@
 // The user's choices. They are on the server, so they follow the user; the browser has a copy for the first screen.
+import type { Category } from '../jmap/categories';
 import { call, isTemporary, pointer, set } from '../jmap/client';
 import type { Snoozes } from '../calendar/open-reminder';
 import type { Patch } from '../jmap/types';
@@ -38,6 +39,10 @@ export interface Preferences extends Locale {
   imageSenders?: string[] | null;
   /** By their keyword in IMAP and JMAP. */
   labels?: Record<string, Label> | null;
+  /** Whether the inbox has tabs. The server reads this and the next. */
+  categories?: true | null;
+  /** The user's corrections, by the sender's address in lower case. */
+  senderCategories?: Record<string, Category> | null;
   /** Saved searches by their name. */
   searches?: Record<string, string> | null;
 }
@@ -97,14 +102,17 @@ export async function setPreferences(changes: Preferences): Promise<void> {
   }
 }
 
-/** Sets or removes one label or search, and leaves those that another device has added meanwhile. */
-export function setEntry<Name extends 'labels' | 'searches'>(
-  name: Name,
-  key: string,
-  value: NonNullable<Preferences[Name]>[string] | null,
-): Promise<void> {
-  return patch(preferences[name] ? { [`${name}/${pointer(key)}`]: value } : { [name]: { [key]: value } });
+type Table = 'labels' | 'searches' | 'senderCategories';
+type Entry<Name extends Table> = NonNullable<Preferences[Name]>[string] | null;
+
+/** Sets or removes labels, searches or corrections, and leaves those that another device has added meanwhile. */
+export function setEntries<Name extends Table>(name: Name, entries: Record<string, Entry<Name>>): Promise<void> {
+  if (!preferences[name]) return patch({ [name]: entries });
+  return patch(Object.fromEntries(Object.entries(entries).map(([key, value]) => [`${name}/${pointer(key)}`, value])));
 }
+
+export const setEntry = <Name extends Table>(name: Name, key: string, value: Entry<Name>): Promise<void> =>
+  setEntries(name, { [key]: value });
 
 /** Moves the choices of an earlier version to the server. Offline they wait for the next start. */
 export async function adoptLocalPreferences(): Promise<void> {

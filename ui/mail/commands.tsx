@@ -5,13 +5,15 @@ import type { Email, Right } from '../jmap/types';
 import { classes } from '../shared/classes';
 import type { IconName } from '../shared/icons';
 import { t } from '../shared/language';
-import { present } from '../shared/lists';
+import { type Maybe, present } from '../shared/lists';
 import { attempt, toast } from '../shared/toast';
 import { archive, chooseFolder, flag, junk, markRead, move, otherFolders, snooze, toInbox, trash } from './actions';
+import { CATEGORIES } from './categories';
 import { chooseLabel, setLabel } from './labels';
 import { fetchEmails, type Listing } from './listing';
 import { byRole, folders, isIn } from './mailboxes';
 import { closeConversation, place } from './place';
+import { correctSenders } from './sorting';
 import { own } from './state';
 import { chooseTime } from './times';
 
@@ -85,6 +87,18 @@ export function commandsFor(listing: Listing, threadIds: Target): Command[] {
     if (!isUnread && threadIds?.includes(place().threadId)) closeConversation();
   }
 
+  const corrections = CATEGORIES.map(
+    ({ id, label, icon }, index): Maybe<Command> =>
+      listing.category &&
+      listing.category !== id && {
+        icon,
+        label: t('Move sender to {category}', { category: label }),
+        key: String(index + 1),
+        isMinor: true,
+        run: () => use((all) => correctSenders(all, listing, id)),
+      },
+  );
+
   return present<Command>([
     // A label lists archived mail beside that of the inbox, so the key for archiving must not bring mail back there.
     isReceived &&
@@ -149,6 +163,7 @@ export function commandsFor(listing: Listing, threadIds: Target): Command[] {
       isMinor: true,
       run: () => use(toggleRead),
     },
+    ...corrections,
   ]);
 }
 

@@ -1,13 +1,17 @@
 // The figures beside folders and labels. The server counts; a change by the user corrects them until the server has seen it.
 import { hasConversations } from '../app/preferences';
 import type { Email, UnreadCount } from '../jmap/types';
+import { hasCategories, unreadInCategory } from './categories';
 import type { Account, Folder } from './state';
 
 /** Conversations, or messages while conversations are turned off: what the list of the folder has as rows. */
 export const totalIn = (folder: Folder): number => (hasConversations() ? folder.totalThreads : folder.totalEmails);
 
-export const unreadIn = (folder: Folder): number =>
-  hasConversations() ? folder.unreadConversations : folder.unreadEmails;
+/** In an inbox with categories, only the mail of people counts. */
+export function unreadIn(folder: Folder): number {
+  const ofPeople = hasCategories() ? unreadInCategory('people', folder.id) : undefined;
+  return ofPeople ?? (hasConversations() ? folder.unreadConversations : folder.unreadEmails);
+}
 
 export const unreadWithLabel = (of: Account, keyword: string): number =>
   of.unreadByKeyword.get(keyword)?.[hasConversations() ? 'threads' : 'emails'] ?? 0;

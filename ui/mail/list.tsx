@@ -9,12 +9,15 @@ import { count } from '../shared/format';
 import { t } from '../shared/language';
 import { Busy, Empty, Failure, Notice } from '../shared/parts';
 import { isPhone } from '../shared/route';
+import { categoryAt, hasCategories } from './categories';
+import { CategoryTabs } from './category-tabs';
 import { useHeadings } from './headings';
 import { rowHandlers, useListKeys } from './list-input';
 import type { Listing } from './listing';
 import { addressOf, isListWide, open, place } from './place';
 import { ConversationRow } from './row';
 import { HEADING_HEIGHT, useScroll } from './scroll';
+import { setCategories } from './sorting';
 import { accounts, own } from './state';
 import { ORDERS } from './views';
 
@@ -26,7 +29,7 @@ function rowHeight(): number {
   return isCompact ? 52 : 80;
 }
 
-function Nothing({ listing: { label, excluded, isLoaded, error } }: { listing: Listing }) {
+function Nothing({ listing: { label, category, excluded, isLoaded, error } }: { listing: Listing }) {
   const { query, show } = place();
   if (error && isTemporary(error))
     return (
@@ -45,6 +48,7 @@ function Nothing({ listing: { label, excluded, isLoaded, error } }: { listing: L
       </Empty>
     );
   }
+  if (category) return <Empty title={t('Nothing in {category}', { category: categoryAt(category).label })} />;
   if (label) return <Empty title={t('{folder} is empty', { folder: label })} />;
 
   return (
@@ -175,7 +179,7 @@ function searchItems(listing: Listing): (MenuItem | false)[] {
   ];
 }
 
-function viewItems({ order }: Listing): (MenuItem | false)[] {
+function viewItems({ order, account, mailbox }: Listing): (MenuItem | false)[] {
   const hasPane = preferences.readingPane !== 'none';
   const orders = ORDERS.map(({ id, label }): MenuItem => ({
     label,
@@ -191,6 +195,12 @@ function viewItems({ order }: Listing): (MenuItem | false)[] {
       icon: 'unread',
       run: () => setPreferences({ conversations: hasConversations() ? false : null }),
     },
+    account === own &&
+      mailbox?.role === 'inbox' && {
+        label: hasCategories() ? t('Turn categories off') : t('Sort into categories'),
+        icon: 'newspaper',
+        run: () => setCategories(!hasCategories()),
+      },
     !isPhone() && {
       label: hasPane ? t('Hide the reading pane') : t('Show the reading pane'),
       icon: 'table',
@@ -235,6 +245,7 @@ export function List({ listing }: { listing: Listing }) {
           ))}
         </div>
       </div>
+      {listing.category && <CategoryTabs listing={listing} />}
       <Rows key={listing.key} listing={listing} title={title} />
     </>
   );

@@ -3,12 +3,14 @@
 // `cannotCalculateChanges`, and after a day offline they cost more than a window.
 import { hasConversations } from '../app/preferences';
 import { copyInstead, keepCopy, readCopies } from '../app/storage';
+import { type Category, categoryOf, inCategory } from '../jmap/categories';
 import { call, type Call, limit, type Options, ref, request } from '../jmap/client';
 import type { Email, Filter, GetResult, QueryResult, Snippet } from '../jmap/types';
 import { asError } from '../shared/api';
 import { chunks } from '../shared/lists';
 import { redraw } from '../shared/redraw';
 import { serial } from '../shared/serial';
+import { categoryAt, hasCategories } from './categories';
 import { type KnownLabel, labelAt } from './label-store';
 import { byRole, hasRole } from './mailboxes';
 import { join, labelFilter } from './operators';
@@ -24,6 +26,7 @@ import {
   emailsOf,
   type Folder,
   loadThreads,
+  own,
   requestSingles,
   requestThreads,
   SUMMARY,
@@ -40,7 +43,7 @@ export interface Row {
   isWoken?: boolean;
 }
 
-type Listed = Pick<Place, 'folder' | 'query' | 'show' | 'sort'>;
+type Listed = Pick<Place, 'folder' | 'query' | 'show' | 'sort'> & { category?: string };
 
 export const NEWEST_FIRST = [ORDERS[0].comparator];
 
@@ -53,11 +56,11 @@ const MAX_WOKEN = 20;
 const MAX_LISTINGS = 20;
 const SHOWN: Record<string, Filter> = { unread: { notKeyword: '$seen' }, flagged: { hasKeyword: '$flagged' } };
 
-/** The changing properties of all emails that a filter finds, or of a range of them. */
+/** All emails that a filter finds, or a range of them; usually only their changing properties. */
 export async function fetchEmails(
   { id: accountId }: Account,
   filter: Filter,
-  { from = 0, to = Infinity, collapseThreads = false, sort = NEWEST_FIRST } = {},
+  { from = 0, to = Infinity, collapseThreads = false, sort = NEWEST_FIRST, properties = CHANGING } = {},
 ): Promise<Email[]> {
   const found = new Map<string, Email>();
   let position = from;
@@ -74,12 +77,18 @@ export async function fetchEmails(
           limit: Math.min(to - position, limit('maxObjectsInGet')),
         },
       ],
-      ['Email/get', { accountId, '#ids': ref(0, 'Email/query', '/ids'), properties: CHANGING }],
+      ['Email/get', { accountId, '#ids': ref(0, 'Email/query', '/ids'), properties }],
     ]);
     for (const email of list) found.set(email.id, email);
     position = ids.length ? position + ids.length : to;
   }
   return [...found.values()];
+}
+
+/** Only the user's own inbox has categories, and only while they are turned on. */
+function categoryIn({ folder, category }: Listed): Category | undefined {
+  const isInbox = folder === 'inbox' || folder === byRole('inbox')?.id;
+  return isInbox && account === own && hasCategories() ? categoryAt(category).id : undefined;
 }
 
 export class Listing {
@@ -90,6 +99,8 @@ export class Listing {
   readonly view?: View;
   /** That of the label whose conversations it lists. */
   readonly keyword?: string;
+  /** The tab of the inbox that it lists. */
+  readonly category?: Category;
   readonly order: Order;
 
   /** The folders that a view or a search leaves out. */
@@ -133,10 +144,12 @@ export class Listing {
     this.mailboxId = (byRole(folder) ?? account.mailboxes.get(folder))?.id;
     this.view = viewAt(folder);
     this.keyword = labelAt(folder)?.keyword;
+    this.category = categoryIn(listed);
     this.order = ORDERS.find(({ id }) => id === sort) ?? ORDERS[0];
 
     this.#listed = listed;
     this.#filter = { inMailbox: this.mailboxId ?? 'none' };
+    if (this.category) this.#filter = inCategory(this.category, this.#filter);
     this.#hasWoken = folder === 'inbox' && !show && !this.order.id;
   }
 
@@ -171,10 +184,12 @@ export class Listing {
 
   /** The emails of a thread that are in this folder, or that a label of the thread brings into this list. */
   members = (threadId: string): Email[] => {
-    const { keyword } = this;
+    const { keyword, category } = this;
     const emails = emailsOf(this.account, threadId);
     if (keyword && !emails.some(({ keywords }) => keywords[keyword])) return [];
-    return emails.filter(this.holds);
+
+    const held = emails.filter(this.holds);
+    return category && !held.some((email) => categoryOf(email) === category) ? [] : held;
   };
 
   /** The emails of a thread that are shown: deleted ones and junk only where the user looks for them. */
@@ -190,7 +205,7 @@ export class Listing {
   /** The email that a row shows: the one that gives it its place in the list. */
   emailOf({ id, threadId }: Row): Email {
     const members = this.members(threadId);
-    const latest = members[members.length - 1];
+    const latest = members.findLast((member) => categoryOf(member) === this.category) ?? members[members.length - 1];
     if (this.mailboxId && !this.order.id) return latest;
     return members.find((member) => member.id === id) ?? latest;
   }
@@ -333,7 +348,11 @@ export class Listing {
         options,
       ),
       this.#hasWoken && !position
-        ? this.#find({ filter: { ...this.filter, hasKeyword: '$new' }, limit: MAX_WOKEN }, properties, options)
+        ? this.#find(
+            { filter: join('AND', [this.filter, { hasKeyword: '$new' }]), limit: MAX_WOKEN },
+            properties,
+            options,
+          )
         : { rows: [] },
     ]);
 
@@ -445,7 +464,8 @@ export function listingAt(listed: Listed): Listing | null {
   if (folder !== 'search' && !isFolder && !viewAt(folder) && !labelAt(folder)) return null;
 
   const kind = `${hasConversations() ? 'list' : 'singles'}${sort && `/${sort}`}`;
-  const key = [kind, account.id, folder, show, query].join(' ');
+  const category = categoryIn(listed);
+  const key = [kind, account.id, category ? `${folder}/${category}` : folder, show, query].join(' ');
   const listing = listings.get(key) ?? new Listing(key, listed);
   listings.delete(key);
   listings.set(key, listing);

@@ -3,7 +3,7 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { useKeys } from '../app/keys';
 import { tabTitle } from '../app/known-accounts';
 import { Tool } from '../app/menu';
-import { preferences } from '../app/preferences';
+import { hasConversations, preferences } from '../app/preferences';
 import { connection } from '../jmap/client';
 import { onChange, useObjects } from '../jmap/push';
 import { classes } from '../shared/classes';
@@ -14,6 +14,7 @@ import { Empty } from '../shared/parts';
 import { focusOn, redraw } from '../shared/redraw';
 import { serial } from '../shared/serial';
 import { snoozedUntil } from './actions';
+import { followCategories, hasCategories } from './categories';
 import { unreadIn } from './counts';
 import { List, ListMenus } from './list';
 import { currentListing, type Listing } from './listing';
@@ -74,6 +75,9 @@ export function Mail() {
     if (connection !== 'ended') document.title = title;
   }, [title, connection]);
   useLayoutEffect(() => (listing ? follow(listing) : undefined), [listing]);
+
+  const sortedId = hasCategories() ? inbox?.id : undefined;
+  useLayoutEffect(() => (sortedId ? followCategories(sortedId) : undefined), [sortedId, hasConversations()]);
 
   function close(): void {
     if (hasFolders) setFolders(false);

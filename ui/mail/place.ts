@@ -9,13 +9,15 @@ export interface Place {
   folder: string;
   threadId: string;
   query: string;
+  /** The tab of the inbox; none for the first. */
+  category: string;
   show: string;
   /** The id of an order. */
   sort: string;
   accountId: string;
 }
 
-const INBOX: Place = { folder: 'inbox', threadId: '', query: '', show: '', sort: '', accountId: '' };
+const INBOX: Place = { folder: 'inbox', threadId: '', query: '', category: '', show: '', sort: '', accountId: '' };
 
 /** On another page of the app it is the inbox. */
 export function place(): Place {
@@ -25,6 +27,7 @@ export function place(): Place {
     folder: folder || 'inbox',
     threadId,
     query: parameter('q'),
+    category: parameter('category'),
     show: parameter('show'),
     sort: parameter('sort'),
     accountId: parameter('account'),
@@ -32,8 +35,14 @@ export function place(): Place {
 }
 
 export function addressOf(changes: Partial<Place>): string {
-  const { folder, threadId, query, show, sort, accountId } = { ...place(), ...changes };
-  return withQuery(`/mail/${folder}${threadId && `/${threadId}`}`, { q: query, show, sort, account: accountId });
+  const { folder, threadId, query, category, show, sort, accountId } = { ...place(), ...changes };
+  return withQuery(`/mail/${folder}${threadId && `/${threadId}`}`, {
+    q: query,
+    category,
+    show,
+    sort,
+    account: accountId,
+  });
 }
 
 /** If it `replaces` the present place, Back skips that. */
@@ -59,5 +68,5 @@ export function closeConversation(): void {
   else open({ threadId: '' }, true);
 }
 
-/** The place of a folder, without a conversation, search, filter or order. */
+/** The place of a folder, without a conversation, search, category, filter or order. */
 export const folderPlace = (folder: string, accountId = place().accountId): Place => ({ ...INBOX, folder, accountId });

@@ -27,7 +27,7 @@ import type { Listing, Row } from './listing';
 import { byRole, isIn } from './mailboxes';
 import { isListWide } from './place';
 import { isOwnAddress } from './state';
-import { hasOtherSubject } from './subject';
+import { hasOtherSubject, previewAfterSubject } from './subject';
 
 const DAY_MS = 86_400_000;
 /** The keys of the commands that a row has as buttons. */
@@ -184,7 +184,7 @@ export function ConversationRow({ listing, row, isCurrent, attributes }: RowProp
         {folder && <span class="folder truncate">{folder.label}</span>}
       </span>
       <span class="text truncate" dir="auto">
-        {marked(snippet?.preview) ?? email.preview}
+        {marked(snippet?.preview) ?? previewAfterSubject(email)}
       </span>
       {isUnderPointer && <Buttons listing={listing} threadId={threadId} />}
     </div>

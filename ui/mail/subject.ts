@@ -1,3 +1,4 @@
+// Subjects, compared with each other and with previews.
 // People reply to an old message to begin something new, so a conversation can have several subjects.
 import type { Email } from '../jmap/types';
 
@@ -8,3 +9,13 @@ const baseOf = ({ subject }: Email): string => (subject ?? '').replace(PREFIXES,
 
 export const hasOtherSubject = (email: Email, first: Email): boolean =>
   baseOf(email) !== '' && baseOf(email) !== baseOf(first);
+
+/** Shorter subjects, such as "Lunch", may begin a sentence. */
+const MIN_HEADLINE = 20;
+
+/** Many newsletters begin with their subject as a headline, which a row would show twice. */
+export function previewAfterSubject({ subject, preview }: Email): string {
+  const isRepeated = subject && subject.length >= MIN_HEADLINE && preview.startsWith(`${subject} `);
+  const rest = isRepeated ? preview.slice(subject.length + 1) : '';
+  return /^[\p{Lu}\p{Lo}]/u.test(rest) ? rest : preview;
+}

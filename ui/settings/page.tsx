@@ -12,6 +12,7 @@ import { t } from '../shared/language';
 import { isPhone } from '../shared/route';
 import { ofUser, user } from '../shared/session';
 import { attempt } from '../shared/toast';
+import { CategorySettings } from './categories';
 import { ConnectedAccounts } from './connected';
 import { Devices } from './devices';
 import { General } from './general';
@@ -38,6 +39,7 @@ const SECTIONS: { id: string; name: string; icon: IconName; View: FunctionCompon
       <>
         <Identities />
         <Vacation />
+        <CategorySettings />
         <LabelSettings />
         <SavedSearches />
         <Sharing />

@@ -1,4 +1,5 @@
 // Finds the mail that is new, and shows a notification for it.
+import { inCategory } from '../jmap/categories';
 import { UNKNOWN_MAIL } from '../jmap/subscription';
 import type { Email } from '../jmap/types';
 import { jmap } from './jmap';
@@ -23,7 +24,8 @@ async function newestInInbox(): Promise<Email[] | undefined> {
       'Email/query',
       {
         accountId,
-        filter: { inMailbox: mailboxes.ids[0] },
+        // Newsletters and notifications are quiet.
+        filter: inCategory('people', { inMailbox: mailboxes.ids[0] }),
         sort: [{ property: 'receivedAt', isAscending: false }],
         limit: 20,
       },

@@ -125,7 +125,18 @@ mailStory('another account shows its unread mail, and the title names the accoun
   await mail.click(BOB);
   await mail.see('2 unread', page.getByRole('menuitem', { name: USER }));
   await mail.check();
+
+  // With categories, a newsletter does not count.
+  await mail.jmap('Preferences/set', { update: { singleton: { categories: true } } });
+  await mail.add([{ subject: 'Offers', keywords: ['$newsletter'] }, { subject: 'Still more for Nora' }]);
   await mail.press('Escape');
+  await until(async () => {
+    await comeBack();
+    await mail.click(BOB);
+    const text = await page.getByRole('menuitem', { name: USER }).textContent();
+    await mail.press('Escape');
+    return text.includes('3 unread');
+  });
 
   await page.setViewportSize(PHONE.viewport);
   await page.locator('.rail').getByRole('link', { name: 'Settings' }).filter({ has: mark }).click();
