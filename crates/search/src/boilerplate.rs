@@ -22,6 +22,7 @@ const PHRASES: &str = "view in browser,view it in your browser,view this email,v
     forwarded this email?,cannot show html,cannot display html,not support html,\
     nicht richtig dargestellt,nicht korrekt dargestellt,nicht optimal dargestellt,nicht richtig angezeigt,nicht korrekt angezeigt,\
     im browser ansehen,im browser anzeigen,probleme mit der darstellung,\
+    newsletter im browser,diese e-mail nicht lesen,\
     ne s'affiche pas correctement,visualisez pas correctement,voir la version en ligne,\
     no puedes ver este,no puede ver este,no ves correctamente,ver en el navegador,não consegue visualizar,\
     non visualizzi correttamente,non vedi correttamente,niet goed weergegeven,niet goed leesbaar,\

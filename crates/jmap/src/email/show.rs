@@ -291,9 +291,12 @@ impl<S: EmailSource> ShownEmail<'_, S> {
 
     /// Mail programs show the HTML, so that comes first.
     fn preview(&mut self, lists: &BodyLists) -> Result<String, S::Error> {
+        // What both lists have after the HTML, such as the footer of a mailing list, must not come before the plain text.
+        let last_html = lists.html.iter().rposition(|index| !lists.text.contains(index));
         let parts = lists
             .html
             .iter()
+            .take(last_html.map_or(0, |position| position + 1))
             .chain(&lists.text)
             .filter_map(|index| self.parts.get(*index));
         for part in parts

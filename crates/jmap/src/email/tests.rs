@@ -149,6 +149,12 @@ fn parts_are_sorted_into_text_html_and_attachments() {
             true,
             "A",
         ),
+        (
+            "mixed( alternative( A:text/plain B:text/html ) C:text/plain )",
+            ["AC", "BC", ""],
+            false,
+            "B",
+        ),
         ("A:application/pdf", ["", "", "A"], true, ""),
     ] {
         let email = show(message_of(tree).as_bytes(), &MESSAGE_PROPERTIES, json!({}));
