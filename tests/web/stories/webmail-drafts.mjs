@@ -5,8 +5,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { launchWithProfile, PHONE, Tab } from '../browser.mjs';
 import { dav } from '../dav.mjs';
+import { png } from '../messages.mjs';
 import { PASSWORD, until } from '../server.mjs';
-import { network, USER, webmail } from '../webmail.mjs';
+import { network, paste, USER, webmail } from '../webmail.mjs';
 import { BOB, file, has, messagesOf, writer, writingStory } from '../writer.mjs';
 
 const MB = 1_000_000;
@@ -82,7 +83,8 @@ writingStory('another device finishes the draft with large files that a closed t
   await mail.folder('Drafts');
   await openDraft(mail, 'Holiday', 'one');
   await mail.editor.fill('two');
-  await draftsAre(mail, ['one', START_OF_PHOTOS], ['two', NOTE]);
+  await paste(mail.editor, { image: png(1, 1) });
+  await draftsAre(mail, ['one', START_OF_PHOTOS], ['two', NOTE, 'cid:']);
   await mail.see(/^Saved$/, mail.form);
   assert.deepEqual(await mail.subjects(), ['Holiday']);
   await mail.page.goto('about:blank');
@@ -94,7 +96,7 @@ writingStory('another device finishes the draft with large files that a closed t
   await openDraft(other, 'Holiday', 'two');
   await other.click('Send');
   const [message] = await mail.received('Holiday');
-  has(message, 'two', START_OF_PHOTOS);
+  has(message, 'two', START_OF_PHOTOS, png(1, 1).toString('base64').slice(0, 60), `Content-ID: <${message.match(/src="cid:(.*?)"/)[1]}>`);
   assert.doesNotMatch(message, /not included|X-Draft-Files/);
   assert.equal((await mail.jmap('EmailSubmission/get')).list[0].emailId, id, 'the stored copy was current');
 

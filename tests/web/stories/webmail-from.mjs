@@ -250,7 +250,6 @@ senderStory('a typed mask loses name and signature, and a reopened draft keeps i
   assertMasked(await mail.sent(), mail.mask);
 
   await mail.read('Question');
-  await mail.click('Edit draft');
   assert.equal(await mail.sender(), `${NAME} <${GARAGE}>`);
   assert.equal(fromOf(await mail.sent()), `${NAME} <${GARAGE}>`);
   assert(!('answeredEmail' in (await mail.submission())));
@@ -265,7 +264,6 @@ senderStory('a mail program’s draft of a reply to masked mail opens with the m
 
   await mail.start('/mail/drafts');
   await mail.read(JONAS);
-  await mail.click('Edit draft');
   await mail.from.waitFor();
   assert.deepEqual(await mail.from.locator('option').allTextContents(), [mail.mask]);
 });
