@@ -98,9 +98,16 @@ export function chooseLabel(anchor: Anchor, known: Email[], use: UseEmails): voi
   openMenu(anchor, t('Find or create a label'), offered.map(itemOf), creation);
 }
 
-/** Beyond the `most` that fit, labels are only counted. */
-export function Labels({ emails, most = Infinity }: { emails: Email[]; most?: number }) {
-  const all = labelsOf(emails);
+interface LabelsProps {
+  emails: Email[];
+  /** How many fit. The others are only counted. */
+  most?: number;
+  /** The keyword of a label that goes without saying, because the list is that label's. */
+  except?: string;
+}
+
+export function Labels({ emails, most = Infinity, except }: LabelsProps) {
+  const all = labelsOf(emails).filter(({ keyword }) => keyword !== except);
   const others = all.slice(most).map(({ name }) => name);
 
   return (

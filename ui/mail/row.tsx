@@ -106,6 +106,12 @@ function Buttons({ listing, threadId }: { listing: Listing; threadId: string }) 
   );
 }
 
+/** The subject keeps the rest of its line. */
+function labelsThatFit(showsFolder: boolean): number {
+  if (isListWide()) return 3;
+  return showsFolder ? 1 : 2;
+}
+
 interface RowProps {
   listing: Listing;
   row: Row;
@@ -180,7 +186,7 @@ export function ConversationRow({ listing, row, isCurrent, attributes }: RowProp
         <span class="subject truncate" dir="auto">
           {marked(snippet?.subject) ?? (subject || t('(No subject)'))}
         </span>
-        <Labels emails={emails} most={isListWide() ? 3 : 2} />
+        <Labels emails={emails} most={labelsThatFit(Boolean(folder))} except={listing.keyword} />
         {folder && <span class="folder truncate">{folder.label}</span>}
       </span>
       <span class="text truncate" dir="auto">

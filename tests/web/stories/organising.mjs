@@ -54,9 +54,10 @@ mailStory('a label has a colour, and is a keyword in IMAP', async (mail) => {
   await page.goto('/settings/mail');
   await mail.act('Change', { Name: 'Steuer für 2027', Colour: 'Green' });
   await page.goto('/mail');
+  await mail.see('Steuer für 2027', mail.item('Return'));
+  assert.notEqual(await colourOn('Return'), firstColour);
   await activate(inSidebar(mail, 'Steuer für 2027'));
   await lists(mail, ['Receipt', 'Return']);
-  assert.notEqual(await colourOn('Return'), firstColour);
 
   await mail.read('Return');
   await mail.press('l');
