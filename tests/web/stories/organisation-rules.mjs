@@ -193,6 +193,6 @@ story('the app says what a mask hides, and when masks are turned off', async (ta
   await tab.see('has turned off masked addresses');
   await tab.click('Block');
   await tab.see('Blocked');
-  assert.equal(await tab.page.locator('main').getByRole('button', { name: /^(Make address|Make API key|Write$)/ }).count(), 0);
+  assert.equal(await tab.page.locator('main').getByRole('button', { name: /^(Create address|Create API key|Write$)/ }).count(), 0);
   await tab.check();
 }, PHONE);
