@@ -102,7 +102,7 @@ impl User {
         Ok(())
     }
 
-    /// The event after "Enter in calendar"; `None` if the calendar says the same already.
+    /// The event after "Update my calendar"; `None` if the calendar says the same already.
     fn confirmed(&self, reader: &Reader<'_>, part: &CalendarPart) -> Result<Option<Answerable>> {
         let part = &self.counter_as_reply(reader, part)?;
         let Some(stored) = self.stored_event(reader, &part.calendar)? else {
@@ -236,7 +236,7 @@ fn answerable(stored: Option<StoredEvent>, calendar: Component, part: &CalendarP
 
 fn refusal(outcome: &str, obstacle: &Obstacle) -> GroupwareError {
     let remedy = if obstacle.can_be_overruled() {
-        "; if the message is right, choose \"Enter in calendar\" in the app"
+        "; if the message is right, choose \"Update my calendar\" in the app"
     } else {
         ""
     };
