@@ -7,6 +7,7 @@ use message::{
     EmailAddress,
     field::{split_field, split_header},
     list::PostHeader,
+    mailbox::Flags,
     submission::authors,
 };
 
@@ -173,6 +174,20 @@ impl Category {
             Self::Newsletters => Some("$newsletter"),
             Self::Notifications => Some("$notification"),
         }
+    }
+
+    /// The category of a stored message, by its keywords.
+    #[must_use]
+    pub fn of_flags(flags: &Flags) -> Self {
+        let has = |name: &str| {
+            flags
+                .keywords()
+                .iter()
+                .any(|it| it.as_str().eq_ignore_ascii_case(name))
+        };
+        let mut all = Self::ALL.into_iter();
+        all.find(|category| category.keyword().is_some_and(has))
+            .unwrap_or(Self::People)
     }
 }
 

@@ -53,13 +53,7 @@ impl State {
 
 /// Whether a script or the rule has chosen a category.
 pub(super) fn has_category(flags: &Flags) -> bool {
-    let mut names = Category::ALL.into_iter().filter_map(Category::keyword);
-    names.any(|name| {
-        flags
-            .keywords()
-            .iter()
-            .any(|it| it.as_str().eq_ignore_ascii_case(name))
-    })
+    Category::of_flags(flags) != Category::People
 }
 
 /// Whether a command stores a message with a category.

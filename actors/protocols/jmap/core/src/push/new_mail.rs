@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, time::Duration};
 use futures_util::future::join_all;
 use http_listener::push::{Delivery, Urgency};
 use serde_json::json;
+use spam_signals::Category;
 use store::{
     key::mailbox::MailboxKey,
     read::mailbox::{by_name, each_message, keywords, state},
@@ -28,8 +29,6 @@ const TYPE: &str = "NewMail";
 const DELIVERY: Delivery<'static> = Delivery::new(Urgency::High)
     .kept_for(Duration::from_hours(7 * 24))
     .with_topic("new-mail");
-/// The keywords of the categories that do not notify.
-const QUIET_KEYWORDS: [&str; 2] = ["$newsletter", "$notification"];
 
 const RETRIES: Backoff = Backoff::new(Duration::from_secs(15), Duration::from_mins(15));
 /// With [`RETRIES`], a push is given up after about an hour.
@@ -121,10 +120,5 @@ fn read_inbox(call: &JmapCall, store: &Store, known: Option<InboxEnd>) -> Result
 }
 
 fn notifies(flags: &Flags) -> bool {
-    let is_quiet = flags.keywords().iter().any(|keyword| {
-        QUIET_KEYWORDS
-            .iter()
-            .any(|quiet| keyword.as_str().eq_ignore_ascii_case(quiet))
-    });
-    flags.system.unseen() && !is_quiet
+    flags.system.unseen() && Category::of_flags(flags) == Category::People
 }
