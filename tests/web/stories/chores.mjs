@@ -200,7 +200,7 @@ async function rules(admin) {
 async function organisation(admin, server) {
   await admin.open('/organisation');
   await admin.use('Add sender…', { Sender: 'pest.example' });
-  await admin.use('Add sender…', { Sender: 'friend.example', Their: 'allow' });
+  await admin.use('Add sender…', { Sender: 'friend.example', 'What to do': 'allow' });
   await admin.use('Change policy…', { 'What happens': 'junk' });
   await admin.use('Change the time…', { Days: '30' });
   for (const label of ['Turn off…', 'Turn on…']) await admin.use(label);
