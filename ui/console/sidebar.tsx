@@ -94,7 +94,8 @@ export function Sidebar({ pages, current, openPalette }: SidebarProps) {
       </a>
       <Brand />
       <button class="bare menu" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-        <Icon name={isOpen ? 'close' : 'menu'} /> {t('Menu')}{' '}
+        <Icon name={isOpen ? 'close' : 'menu'} />
+        {t('Menu')}
       </button>
       <div class="links" onClick={() => setOpen(false)}>
         {groups.map(([group, members]) => (
@@ -105,7 +106,8 @@ export function Sidebar({ pages, current, openPalette }: SidebarProps) {
         ))}
         {showsAll && (
           <a class="nav-item" href={`${API}/docs`}>
-            <Icon name="code" /> {t('API')}{' '}
+            <Icon name="code" />
+            {t('API')}
           </a>
         )}
         {canFold && (
@@ -115,7 +117,8 @@ export function Sidebar({ pages, current, openPalette }: SidebarProps) {
           </button>
         )}
         <button class="nav-item commands" onClick={openPalette}>
-          <Icon name="open" /> {t('Commands')}
+          <Icon name="open" />
+          {t('Commands')}
           <kbd>{t('Ctrl K')}</kbd>
         </button>
         <UserBox />
