@@ -59,7 +59,7 @@ const setLevel = ({ level }: Texts): Promise<unknown> =>
     'POST',
     '/log-levels',
     { level: [level] },
-    { done: t('The log level is now “{level}”.', { level: LEVELS[level] }) },
+    { done: t('The log now has the level “{level}”.', { level: LEVELS[level] }) },
   );
 
 export const LogLevel = () => (

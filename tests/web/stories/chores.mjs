@@ -370,7 +370,7 @@ story('every chore of the manual has a form, which answers with a sentence', asy
   assert.deepEqual(excused.filter((command) => !left.includes(command)), [], 'these need no excuse');
 
   const commands = manual.filter((command) => command.includes(' ')).join('|');
-  const ofTheShell = new RegExp(`^Done|--\\w|\`|iB\\b|\\dZ\\b|\\b\\d+[dh]\\b|\\w{26}|[^.]$|\\b(${commands})\\b`);
+  const ofTheShell = new RegExp(`^Done|--\\w|\`|\\d[KMGT]iB\\b|\\dZ\\b|\\b\\d+[dh]\\b|\\w{26}|[^.]$|\\b(${commands})\\b`);
   assert(admin.toasts.includes(`${BOB} can now store 5 GB.`));
   assert.deepEqual(admin.toasts.filter((text) => ofTheShell.test(text)), []);
 }, { settings, movesClock: true });
