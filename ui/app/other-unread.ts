@@ -9,13 +9,12 @@ import type { Preferences } from './preferences';
 
 const READ_MS = 60_000;
 
-/** The unread conversations in an inbox, or that the session of its account has ended. */
+/** The figure beside an inbox, or that the session of its account has ended. */
 type Unread = number | 'logged out';
 
 interface Mailbox {
   id: string;
   role: string | null;
-  unreadThreads: number;
 }
 
 /** By the id of the account. One that the server has not answered for yet is missing. */
@@ -48,20 +47,20 @@ async function ask({ id, slot }: KnownAccount, calls: [string, object][]): Promi
 /** While the server cannot be reached, the last count stands. In an inbox with categories, only the mail of people counts. */
 async function read(other: KnownAccount): Promise<void> {
   const [mailboxes, choices] = (await ask(other, [
-    ['Mailbox/get', { properties: ['role', 'unreadThreads'] }],
-    ['Preferences/get', { properties: ['categories'] }],
+    ['Mailbox/get', { properties: ['role'] }],
+    ['Preferences/get', { properties: ['categories', 'conversations'] }],
   ])) as [{ list?: Mailbox[] }?, { list?: Preferences[] }?];
   const inbox = mailboxes?.list?.find(({ role }) => role === 'inbox');
   if (!inbox) return;
 
-  if (!choices?.list?.[0].categories) {
-    known.set(other.id, inbox.unreadThreads);
-    return;
-  }
-  const [people] = (await ask(other, [['Email/query', unreadQuery(inbox.id, 'people', true)]])) as [
-    { total?: number }?,
-  ];
-  if (people?.total !== undefined) known.set(other.id, people.total);
+  // `unreadThreads` of the inbox would also count a conversation whose unread message is in another folder.
+  const { categories, conversations } = choices?.list?.[0] ?? {};
+  const query = {
+    ...unreadQuery(inbox.id, 'people', conversations !== false),
+    ...(!categories && { filter: { inMailbox: inbox.id, notKeyword: '$seen' } }),
+  };
+  const [unread] = (await ask(other, [['Email/query', query]])) as [{ total?: number }?];
+  if (unread?.total !== undefined) known.set(other.id, unread.total);
 }
 
 const readAll = serial(async () => {
