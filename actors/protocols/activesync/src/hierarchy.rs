@@ -339,7 +339,7 @@ async fn update(
             mailboxes,
             list_modseq,
         };
-        Ok(rename_with_rules(reader.view, rename)?)
+        rename_with_rules(reader.view, rename)
     });
     let rename = Command::Batch(Batch(rename.await.map_err(Err)?));
     client.node.propose(rename).await.map(drop).map_err(refused)

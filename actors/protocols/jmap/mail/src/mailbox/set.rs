@@ -269,7 +269,7 @@ impl MailboxTree {
             list_modseq: self.list_modseq,
         };
 
-        let with_rules = move |_: &JmapCall, store: &Store| Ok(rename_with_rules(&store.snapshot(), rename)?);
+        let with_rules = move |_: &JmapCall, store: &Store| rename_with_rules(&store.snapshot(), rename);
         self.call.read(with_rules).await
     }
 
