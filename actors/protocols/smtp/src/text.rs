@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use message::{
     conversion::{ConversionFault, ConversionTarget, EncodingConverter},
+    field::named_fields,
     header::{HeaderExcess, HeaderGauge, HeaderLimits},
     submission::{Claims, SubmissionCompleter, SubmissionFault, Supplement},
 };
@@ -21,6 +22,9 @@ pub fn header_limits(config: &config::Config) -> HeaderLimits {
 
 /// Recorded about a message that was converted from BINARYMIME.
 const CONVERTED: &str = "converted=base64";
+
+/// Marks a draft that the web app has saved with a note in place of its files (ui/mail/compose/marks.ts).
+const OUTLINE_FIELD: &[u8] = b"x-draft-files";
 
 /// The text of one message.
 pub(super) struct Text {
@@ -91,8 +95,18 @@ impl Text {
         let claims = completion
             .feed(&octets, &mut completed)
             .map_err(not_submittable)?;
+
+        // The whole header comes out at once, together with the claims.
+        if claims.is_some() && is_outline(&completed) {
+            let text = "This draft lacks its attachments. Open it in the web app, and send or close it there";
+            return Err(SmtpReply::new("554 5.6.0", text));
+        }
         Ok((completed.into(), claims))
     }
+}
+
+fn is_outline(message: &[u8]) -> bool {
+    named_fields(message).any(|(name, _)| name.eq_ignore_ascii_case(OUTLINE_FIELD))
 }
 
 /// X.3.4, "message too big for system", is the nearest that RFC 3463 §3.4 has to a header that is too big.
