@@ -1,7 +1,7 @@
 //! The versions of a draft that a mail client has replaced are not deleted mail.
 
 use anyhow::Result;
-use testkit::{Imap, Node, eventually};
+use testkit::{Imap, Node, PASSWORD, eventually};
 
 fn draft(id: &str, to: &str, subject: &str) -> String {
     format!(
@@ -71,5 +71,68 @@ async fn a_version_with_a_new_message_id_replaces_only_the_draft_that_it_continu
 
     assert_eq!(deleted_subjects(&node).await?, ["Invoice"]);
     keeps(&node, 1).await?;
+    node.stop().await
+}
+
+#[tokio::test]
+async fn another_text_does_not_replace_a_draft() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let mut imap = node.imap("alice").await?;
+    let speech = draft("one", "bob@example.org", "Wedding").replace("Hello", "My whole speech");
+    imap.append("Drafts", speech).await?;
+    delete_first_draft(&mut imap).await?;
+    imap.append("Sent", draft("two", "bob@example.org", "Wedding"))
+        .await?;
+
+    assert_eq!(deleted_subjects(&node).await?, ["Wedding"]);
+    node.stop().await
+}
+
+#[tokio::test]
+async fn a_version_without_the_files_does_not_replace_the_one_that_has_them() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let mut imap = node.imap("alice").await?;
+    let complete = draft("one", "bob@example.org", "Photos");
+    imap.append("Drafts", format!("Content-Disposition: attachment\r\n{complete}"))
+        .await?;
+    imap.append("Drafts", format!("X-Draft-Files: list\r\n{complete}"))
+        .await?;
+    delete_first_draft(&mut imap).await?;
+    assert_eq!(deleted_subjects(&node).await?, ["Photos"]);
+
+    imap.append("Drafts", complete).await?;
+    assert!(deleted_subjects(&node).await?.is_empty());
+    node.stop().await
+}
+
+#[tokio::test]
+async fn under_a_legal_hold_every_version_is_deleted_mail() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let mut imap = node.imap("alice").await?;
+    node.run("hold add audit --account alice@example.org").await?;
+    for subject in ["Plan", "Holiday"] {
+        imap.append("Drafts", draft("one", "bob@example.org", subject))
+            .await?;
+    }
+    delete_first_draft(&mut imap).await?;
+
+    assert_eq!(deleted_subjects(&node).await?, ["Plan"]);
+    node.stop().await
+}
+
+#[tokio::test]
+async fn a_version_without_the_files_cannot_be_sent() -> Result<()> {
+    const ALICE: &str = "alice@example.org";
+    let node = Node::new(&[]).await?;
+    let mut client = node.submission(ALICE, PASSWORD).await?;
+    let complete = draft("one", ALICE, "Photos");
+
+    let outline = format!("X-Draft-Files: list\r\n{complete}");
+    let reply = client.send_message(ALICE, &[ALICE], &outline).await?;
+    assert!(reply.contains("lacks its attachments"), "{reply}");
+
+    let mentioning = format!("{complete}X-Draft-Files: list\r\n");
+    let reply = client.send_message(ALICE, &[ALICE], &mentioning).await?;
+    assert!(reply.starts_with("250"), "{reply}");
     node.stop().await
 }

@@ -4,10 +4,11 @@
 //! So a deleted draft counts as replaced if a later draft or sent message
 //!
 //! - has its Message-ID, or
-//! - was saved at the moment of the deletion, and continues its sender, recipients and subject. Some clients give each version a
-//!   new Message-ID.
+//! - was saved at the moment of the deletion, and continues its sender, recipients, subject and text. Some clients give each
+//!   version a new Message-ID.
 //!
-//! The last version of a draft has no such successor, so it can come back like other mail. So can a draft that cannot be read now.
+//! The last version of a draft has no such successor, so it can come back like other mail. So can a draft that cannot be read now,
+//! one whose successor was saved without its files, and every draft under a legal hold.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -16,19 +17,21 @@ use std::{
 
 use message::{
     Structure,
+    field::named_fields,
     id::{AccountId, BlobId, MessageId, TenantId},
     mailbox::{SpecialUse, Uid},
     structure::ImapAddress,
     time::Timestamp,
 };
-use search::decode::header_value;
+use search::{decode::header_value, first_words};
 use store::{
     engine::StoreError,
     key::{expunged::EXPUNGED, mailbox::MailboxKey},
     read::{
-        self,
+        self, ReadError,
         mailbox::{self, MailboxEntry},
         outbound::saved_after,
+        retention::holds,
     },
     record::{expunged::ExpungedMessage, mailbox::SystemFlags},
     store::Store,
@@ -41,6 +44,12 @@ pub(crate) const SAME_SAVE: Duration = Duration::from_secs(30);
 /// Successors are looked for among so many of the newest UIDs of a folder.
 const NEWEST_UIDS: u32 = 200;
 
+/// So many characters at the beginning of two texts are compared.
+const COMPARED_CHARACTERS: usize = 2000;
+
+/// Marks a copy that the web app has saved without its files (ui/mail/compose/marks.ts).
+const OUTLINE_FIELD: &[u8] = b"x-draft-files";
+
 /// A message that may be a version of a draft.
 struct Version {
     id: MessageId,
@@ -48,6 +57,11 @@ struct Version {
     from: BTreeSet<String>,
     recipients: BTreeSet<String>,
     subject: String,
+    /// The beginning of the text, without quoted lines.
+    text: String,
+    /// Whether the files are in an earlier version or in uploads, instead of in this message.
+    is_outline: bool,
+    has_files: bool,
 }
 
 impl Version {
@@ -55,8 +69,11 @@ impl Version {
     fn read(store: &Store, view: &View, tenant: TenantId, id: MessageId, blob: BlobId) -> Option<Self> {
         let blob = read::blob(view, tenant, blob).ok()?;
         let beginning = store.blob_reader(tenant, &blob).chunk(0).ok()?;
-        let envelope = Structure::of(&beginning).envelope;
+        let structure = Structure::of(&beginning);
+        let has_files = structure.parts.iter().any(|part| part.disposition.is_some());
+        let is_outline = named_fields(&beginning).any(|(name, _)| name.eq_ignore_ascii_case(OUTLINE_FIELD));
 
+        let envelope = structure.envelope;
         let message_id = envelope.message_id.map(|it| it.to_string());
         let subject = envelope.subject.map(|it| header_value(it.as_bytes()));
         Some(Self {
@@ -65,6 +82,9 @@ impl Version {
             from: addresses(&envelope.from),
             recipients: addresses(&[envelope.to, envelope.cc, envelope.bcc].concat()),
             subject: subject.unwrap_or_default().trim().to_owned(),
+            text: first_words(&beginning, COMPARED_CHARACTERS),
+            is_outline,
+            has_files,
         })
     }
 
@@ -72,12 +92,25 @@ impl Version {
         self.id.id().timestamp()
     }
 
+    /// Whether this version is the later one, and does not need the files of the other.
+    fn can_replace(&self, earlier: &Self) -> bool {
+        let needs_its_files = self.is_outline && earlier.has_files && !earlier.is_outline;
+        self.id > earlier.id && !needs_its_files
+    }
+
     /// Whether this version can be what became of an earlier one while somebody wrote on.
     fn continues(&self, earlier: &Self) -> bool {
-        self.id > earlier.id
-            && self.from == earlier.from
+        self.from == earlier.from
             && self.recipients.is_superset(&earlier.recipients)
             && self.subject.starts_with(&earlier.subject)
+            && self.keeps_words_of(earlier)
+    }
+
+    /// Whether three quarters of the earlier words are still there. The last one may have been only begun.
+    fn keeps_words_of(&self, earlier: &Self) -> bool {
+        let words = earlier.text.split_whitespace();
+        let lost = words.clone().filter(|word| !self.text.contains(*word)).count();
+        lost * 4 <= words.count()
     }
 }
 
@@ -91,9 +124,9 @@ pub fn replaced_drafts(
     tenant: TenantId,
     account: AccountId,
     since: Timestamp,
-) -> Result<BTreeSet<String>, StoreError> {
+) -> Result<BTreeSet<String>, ReadError> {
     let mut deleted = deleted_since(view, tenant, account, since)?;
-    if deleted.is_empty() {
+    if deleted.is_empty() || holds(view, tenant)?.on(&[account]).is_some() {
         return Ok(BTreeSet::new());
     }
 
@@ -118,12 +151,14 @@ pub fn replaced_drafts(
     let read = |(id, blob)| Version::read(store, view, tenant, id, blob);
     let versions = Vec::from_iter(messages.into_iter().filter_map(read));
 
-    let mut newest_by_message_id = HashMap::new();
+    let mut by_message_id: HashMap<&String, Vec<&Version>> = HashMap::new();
     for version in &versions {
         if let Some(message_id) = &version.message_id {
-            newest_by_message_id.insert(message_id, version.id);
+            by_message_id.entry(message_id).or_default().push(version);
         }
     }
+    let deleted_at: HashMap<MessageId, Timestamp> =
+        deleted.iter().map(|(_, row)| (row.message, row.at)).collect();
 
     let mut replaced = BTreeSet::new();
     for (name, row) in deleted {
@@ -132,13 +167,15 @@ pub fn replaced_drafts(
             continue;
         };
 
-        let newest = draft
-            .message_id
-            .as_ref()
-            .and_then(|it| newest_by_message_id.get(it));
-        let has_newer_version = newest.is_some_and(|newest| *newest > draft.id);
-        let was_continued =
-            was_in_drafts(&row) && saved_around(&versions, row.at).any(|it| it.continues(draft));
+        // The version that outlasts the others is the last one, even if a clock that was set back has given it the lowest id.
+        let is_successor = |other: &Version| {
+            other.can_replace(draft) && deleted_at.get(&other.id).is_none_or(|at| *at >= row.at)
+        };
+
+        let namesakes = draft.message_id.as_ref().and_then(|it| by_message_id.get(it));
+        let has_newer_version = namesakes.is_some_and(|all| all.iter().rev().copied().any(is_successor));
+        let was_continued = was_in_drafts(&row)
+            && saved_around(&versions, row.at).any(|it| is_successor(it) && it.continues(draft));
         if has_newer_version || was_continued {
             replaced.insert(name);
         }

@@ -12,7 +12,6 @@ use store::{
     apply::{Change, change::MailboxEvent},
     command::{Command, ForgetExpunged, MAX_EXPUNGED},
     feed::{Changes, Feed},
-    read::retention::holds,
 };
 use tokio::{
     sync::Notify,
@@ -106,9 +105,6 @@ async fn forget(node: &Node, tenant: TenantId, account: AccountId) -> Result<(),
     let read = node.try_read(move |store| {
         let view = store.snapshot();
         let replaced = replaced_drafts(store, &view, tenant, account, since)?;
-        if replaced.is_empty() || holds(&view, tenant)?.on(&[account]).is_some() {
-            return Ok(Vec::new());
-        }
         Ok::<_, Problem>(Vec::from_iter(replaced))
     });
 
