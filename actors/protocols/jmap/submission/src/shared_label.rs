@@ -51,10 +51,10 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
     if labels.is_empty() || !has_right(call, Rights::READ)? {
         return Ok(Vec::new());
     }
-    Ok(labels
-        .iter()
-        .map(|(keyword, label)| object(keyword, label))
-        .collect())
+
+    // The owner can write anything into the preferences.
+    let valid = labels.iter().filter(|(_, label)| checked(label).is_ok());
+    Ok(valid.map(|(keyword, label)| object(keyword, label)).collect())
 }
 
 /// The stored labels, by keyword.
