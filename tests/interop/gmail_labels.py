@@ -8,6 +8,7 @@ import socketserver
 import sys
 import tempfile
 import threading
+import zipfile
 
 from jmap import Jmap
 from server import PASSWORD, Server, run_checks
@@ -131,6 +132,28 @@ def without_the_option_labels_are_folders(server):
     assert contents(server, COPIES) == copies
 
 
+def a_message_in_the_files_of_two_labels_comes_once(server):
+    account, path = "selected@localhost", pathlib.Path(server.data).parent / "takeout.zip"
+    server.shell("account", "add", account, input=PASSWORD + "\n")
+    with zipfile.ZipFile(path, "w") as archive:
+        for label in ("Inbox", "Work"):
+            archive.write(takeout(server, {"Offer": "Inbox,Work"}), f"Takeout/Mail/{label}.mbox")
+
+    for _ in range(2):
+        server.shell("import", account, path, "--labels")
+        assert contents(server, account) == [("Offer", ["Inbox"], ["Work"])]
+
+
+def odd_names_are_tidied_and_mark_no_mail_as_junk(server):
+    account = "odd@localhost"
+    server.shell("account", "add", account, input=PASSWORD + "\n")
+    server.shell("import", account, takeout(server, {"Offer": "Inbox,Junk,Work / Clients/"}), "--labels")
+
+    labels = labels_of(server, account)
+    assert sorted(labels.values()) == ["Junk", "Work", "Work/Clients"]
+    assert "junk" not in labels
+
+
 def too_many_labels_cost_no_mail(server):
     labels = {f"Mail{number}": f"Inbox,Label {number}" for number in range(300)}
     crowded = ",".join(f"Label {number}" for number in range(70))
@@ -166,6 +189,8 @@ CHECKS = [
     a_takeout_gets_labels_once,
     new_mail_gets_the_label_that_was_renamed,
     without_the_option_labels_are_folders,
+    a_message_in_the_files_of_two_labels_comes_once,
+    odd_names_are_tidied_and_mark_no_mail_as_junk,
     too_many_labels_cost_no_mail,
     gmail_gives_its_labels_over_imap,
     labelled_mail_comes_without_all_mail,

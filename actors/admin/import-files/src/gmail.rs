@@ -180,7 +180,7 @@ impl Labels {
 
     /// What the user should know when the file is read.
     pub(crate) fn notes(&self) -> impl Iterator<Item = &'static str> {
-        let language = "none of Gmail's own labels was recognised, so each label became a folder and all mail counts as read; \
+        let language = "none of Gmail's own labels was recognised, so they were imported like yours and all mail counts as read; \
             if they are in another language, set Gmail to English and export again";
         let categories = "Gmail's categories, such as Promotions, are no folders and were left out";
         let language = (self.has_labels && !self.has_known_language).then_some(language);

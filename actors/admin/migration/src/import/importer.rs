@@ -70,6 +70,8 @@ pub(crate) struct Importer {
     labels: Option<Labels>,
     /// Whether a source was Gmail's.
     has_seen_gmail: bool,
+    /// The origin of the last message of a Google Takeout, which names its file.
+    takeout_file: Option<Vec<u8>>,
     stored: StoredMessages,
     /// The messages of this run.
     added: HashSet<Fingerprint>,
@@ -101,6 +103,7 @@ impl Importer {
             folders,
             labels: None,
             has_seen_gmail: false,
+            takeout_file: None,
             added: HashSet::new(),
             source: 0,
             occurrences: HashMap::new(),
@@ -171,6 +174,13 @@ impl Importer {
 
     /// The same for a message of a Google Takeout.
     pub(crate) async fn add_labelled(&mut self, mut mail: Mail, labels: GmailLabels) -> Result<(), Problem> {
+        // A Takeout of selected labels has a file for each, and a message is in the files of all its labels.
+        let file = mail.identity.first();
+        if self.takeout_file.as_ref() != file {
+            self.takeout_file = file.cloned();
+            self.begin_source();
+        }
+
         if self.meet_gmail() == LabelsAs::Folders {
             return self.add_mail(mail).await;
         }
@@ -192,6 +202,10 @@ impl Importer {
         let text = repaired(&mem::take(&mut mail.text));
         let digest = Digest::of(&text);
         targets.retain(|target| !self.is_in_earlier_source(digest, *target));
+        if targets.is_empty() {
+            return Ok(());
+        }
+
         let fingerprint = self.fingerprint(&Vec::from_iter(mail.identity.iter().map(Vec::as_slice)));
         if self.has(fingerprint, &targets).await? {
             self.note_unchanged_labels(labels);

@@ -32,6 +32,10 @@ const COLOURS: [&str; 7] = [
 ];
 /// The longest name that is its own keyword, as in the web app.
 const MAX_PLAIN_NAME: usize = 41;
+/// Keywords that mail programs act on, as in the web app: Thunderbird takes a message with `junk` for spam.
+const RESERVED_KEYWORDS: [&str; 6] = ["junk", "nonjunk", "notjunk", "forwarded", "redirected", "old"];
+/// The longest name of a shared label.
+const MAX_NAME_CHARACTERS: usize = 225;
 
 /// The labels of the account that an import fills. Its functions block.
 pub(super) struct Labels {
@@ -70,10 +74,12 @@ impl Labels {
 
     /// Finds or creates a label, and those that it is nested in. `None` if the account has no room for it.
     pub(super) async fn keyword(&mut self, name: &str) -> Result<Option<String>, Problem> {
+        let tidy = tidy_name(name);
+        let name = tidy.as_str();
         let parents = name.match_indices('/').filter_map(|(end, _)| name.get(..end));
         let mut keyword = None;
 
-        for name in parents.filter(|parent| !parent.is_empty()).chain([name]) {
+        for name in parents.chain([name]) {
             keyword = match self.keywords.get(&name.to_lowercase()) {
                 Some(known) => known.clone(),
                 None => self.find_or_create(name).await?,
@@ -144,6 +150,23 @@ impl Labels {
     }
 }
 
+/// A name as the web app has it: one line, and no spaces around its levels. Gmail also allows "Work / Clients/".
+fn tidy_name(name: &str) -> String {
+    let line = name.replace(char::is_control, " ");
+    let line: String = line.chars().take(MAX_NAME_CHARACTERS).collect();
+    let levels: Vec<&str> = line
+        .split('/')
+        .map(str::trim)
+        .filter(|it| !it.is_empty())
+        .collect();
+
+    if levels.is_empty() {
+        "-".to_owned()
+    } else {
+        levels.join("/")
+    }
+}
+
 /// The keyword of the label with this name, or of the one that had the name before the user renamed it.
 fn find(labels: &Map<String, Value>, name: &str) -> Option<String> {
     let wanted = name.to_lowercase();
@@ -163,6 +186,7 @@ fn find(labels: &Map<String, Value>, name: &str) -> Option<String> {
 fn keyword_for(name: &str) -> String {
     let name = name.to_lowercase();
     let is_plain = name.len() <= MAX_PLAIN_NAME
+        && !RESERVED_KEYWORDS.contains(&name.as_str())
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name
             .bytes()
