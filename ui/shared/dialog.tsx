@@ -41,11 +41,16 @@ export function ask<V = Texts>(next: Question<V> | null): void {
 export const confirmed = (question: Pick<Question, 'title' | 'text' | 'action'>): Promise<boolean> =>
   new Promise((resolve) => ask({ ...question, submit: () => resolve(true), onEnd: () => resolve(false) }));
 
-export function showSecret(title: string, text: string, secret: string): void {
+export function showSecret(title: string, text: string, secret: string, below?: ComponentChildren): void {
   ask({
     title,
     text: `${text} ${t('Copy it now: it is not shown again.')}`,
-    body: <Copyable text={secret} what={t('secret')} />,
+    body: (
+      <>
+        <Copyable text={secret} what={t('secret')} />
+        {below}
+      </>
+    ),
   });
 }
 

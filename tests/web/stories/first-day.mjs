@@ -79,3 +79,15 @@ story('somebody who is invited to replace a forgotten password gets the inbox', 
   const mail = await acceptInvitation(tab, server);
   await mail.see('Inbox is empty');
 });
+
+for (const allowsResets of [false, true]) {
+  story(`the console's invitation ${allowsResets ? 'has no note' : 'says'} that no recovery address is asked for`, async (tab) => {
+    await tab.logIn();
+    await tab.visit('Accounts');
+    await tab.act('Add account', { Address: USER, 'Let them choose': true });
+    await tab.see('#invitation=', tab.dialog);
+
+    const note = /will not be asked for a recovery address.*“Users reset forgotten passwords” under Settings/;
+    assert.equal(note.test(await tab.dialog.innerText()), !allowsResets);
+  }, { settings: [`auth.password_reset=${allowsResets}`] });
+}

@@ -2,12 +2,13 @@
 import type { ComponentChildren } from 'preact';
 import { NEW_PASSWORD } from '../../account/credentials';
 import { Action, change, REASON } from '../../shared/action';
-import type { Row } from '../../shared/api';
+import { request, type Row } from '../../shared/api';
 import { showSecret } from '../../shared/dialog';
 import type { Field } from '../../shared/form';
 import { dateTime, day } from '../../shared/format';
 import { t } from '../../shared/language';
 import { useWholeList } from '../../shared/live';
+import type { LoginMethods } from '../../shared/login';
 import { badge, facts, Failure, Section } from '../../shared/parts';
 import { roleOptions, ROLES } from '../roles';
 import { serverPhrase } from '../server-text';
@@ -51,12 +52,25 @@ const PASSWORDS = [
 const passwordOf = ({ password }: Account): ComponentChildren =>
   PASSWORDS.find(([words]) => password.startsWith(words))?.[1] ?? serverPhrase(password);
 
+const NoRecoveryNote = () => (
+  <p class="secondary">
+    {t(
+      'This person will not be asked for a recovery address, because password resets are off. To allow them, an operator turns on “{setting}” under Settings.',
+      { setting: t('Users reset forgotten passwords') },
+    )}
+  </p>
+);
+
 export async function invite(address: string): Promise<void> {
+  // This is asked first: a failure after the invitation would lose its link.
+  const methods = await request<LoginMethods>('GET', '/session/methods');
+
   const { link, expires } = await change<'account_invite'>('POST', `${pathOf(address)}/invitation`);
   showSecret(
     t('Invitation for {address}', { address }),
     t('With this link they choose a password, once, until {day}.', { day: day(expires) }),
     link,
+    !methods.password_reset && <NoRecoveryNote />,
   );
 }
 
