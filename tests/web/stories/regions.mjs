@@ -1,6 +1,6 @@
 // Dates, hours and weeks follow the region of the browser, or the chosen one, in every language.
 import assert from 'node:assert/strict';
-import { Tab } from '../browser.mjs';
+import { PHONE, Tab } from '../browser.mjs';
 import { PASSWORD, until } from '../server.mjs';
 import { mailStory, USER, webmail } from '../webmail.mjs';
 
@@ -54,3 +54,28 @@ mailStory('every region can be chosen, and it applies in any language', async (m
   assert.match(await sample(page), /^\d\d\.\d\d\.\d{4}, \d+:\d\d\s[AP]M$/);
   assert.match(await firstWeekday(mail), /So/i);
 }, { locale: 'de-DE' });
+
+/** Runs in the page. Returns the words that stand on more than one line. A hyphen ends a word. */
+const brokenWords = (elements) => elements.flatMap(({ firstChild: text }) => [...text.data.matchAll(/\p{L}+/gu)].flatMap(({ 0: word, index }) => {
+  const range = new Range();
+  range.setStart(text, index);
+  range.setEnd(text, index + word.length);
+  return range.getClientRects().length > 1 ? [word] : [];
+}));
+
+mailStory('German settings on a phone break no word of a heading', async (mail) => {
+  const { page } = mail;
+  await page.goto('/settings/mail');
+  await page.locator('[name="address"]').fill(USER);
+  await page.locator('[name="password"]').fill(PASSWORD);
+  await mail.press('Enter');
+  await mail.see('Absenderadressen und Signaturen');
+
+  for (const section of ['mail', 'masks', 'connected', 'rules', 'junk', 'security', 'devices', 'data']) {
+    await page.goto(`/settings/${section}`);
+    await page.locator('.section').first().waitFor();
+    await mail.loaded();
+    assert.deepEqual(await page.locator('.section > .heading > h2').evaluateAll(brokenWords), [], section);
+    await mail.checkContent();
+  }
+}, { ...PHONE, locale: 'de-DE', settings: ['auth.password_reset=true'] });
