@@ -2,11 +2,13 @@
 import { getsPushes, isNotifying } from '../app/notifications';
 import { loadPreferences, type Preferences, preferences, setPreferences } from '../app/preferences';
 import { isOnline, isTemporary, limit, session } from '../jmap/client';
+import { onChange } from '../jmap/push';
 import { withQuery } from '../shared/api';
 import { ZONE } from '../shared/days';
 import { language, region, t } from '../shared/language';
 import { follow } from '../shared/live';
 import { ownRegistration } from '../shared/registration';
+import { serial } from '../shared/serial';
 import { local, storageName } from '../shared/slot';
 import { FIRST_DEFAULT_REMINDER } from './events';
 import { type Alert, dayOf, inDays, type Instance, queryEvents } from './instances';
@@ -184,10 +186,15 @@ async function read(): Promise<void> {
 }
 
 export function watchReminders(): void {
-  void read();
+  const readAgain = serial(read);
+  void readAgain();
   void tellServer();
-  follow(read, { on: ['collection.'] });
-  setInterval(read, READ_MS);
+
+  // The mail page has only JMAP's push, and no event stream.
+  follow(readAgain, { on: ['collection.'] });
+  onChange('CalendarEvent', readAgain);
+
+  setInterval(readAgain, READ_MS);
   setInterval(check, CHECK_MS);
   setInterval(tellServer, CHECK_MS);
   for (const type of ['visibilitychange', 'focus']) addEventListener(type, check);
