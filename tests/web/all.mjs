@@ -32,6 +32,7 @@ import './stories/pages.mjs';
 import './stories/console-languages.mjs';
 import './stories/app.mjs';
 import './stories/app-day.mjs';
+import './stories/app-week.mjs';
 import './stories/app-accounts.mjs';
 import './stories/webmail-team.mjs';
 import './stories/labels.mjs';

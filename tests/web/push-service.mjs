@@ -28,50 +28,87 @@ function noteNotifications() {
   globalThis.registration.showNotification = async (title, options) => void globalThis.shown.push({ title, ...options });
 }
 
-/** Call it before the first page is opened. The server needs the settings of `trustProvider`. */
-export async function pushService({ page, server }) {
+/**
+ * Prepares a browser that has just started. `site` is the origin of the app, and `origin` that of the push service.
+ * The worker and its registration are promises: on the first visit, they come only with the app.
+ */
+async function prepareBrowser(page, site, origin) {
   const context = page.context();
   await context.grantPermissions(['notifications']);
-  const protocol = await context.newCDPSession(page);
-  const registered = new Promise((resolve) => protocol.on('ServiceWorker.workerRegistrationUpdated', ({ registrations: [first] }) => first && resolve(first)));
-  await protocol.send('ServiceWorker.enable');
-
-  const received = [];
-  let failsNext = false;
-  const listener = createServer({ cert: readFileSync(CERTIFICATE), key: readFileSync(KEY) }, async (request, response) => {
-    const data = (await request.toArray()).join('');
-    const { urgency, ttl, topic } = request.headers;
-    received.push({ type: JSON.parse(data)['@type'], urgency, ttl, topic });
-    if (failsNext) {
-      failsNext = false;
-      return response.writeHead(503).end();
-    }
-
-    const current = await (await worker).evaluate(async () => (await globalThis.registration.pushManager.getSubscription())?.endpoint);
-    if (current !== origin + request.url) return response.writeHead(410).end();
-
-    await protocol.send('ServiceWorker.deliverPushMessage', { origin: server.origin, registrationId: (await registered).registrationId, data });
-    response.writeHead(201).end();
-  });
-  await once(listener.unref().listen(0, '127.0.0.1'), 'listening');
-  page.on('close', () => listener.close().closeAllConnections());
-  const origin = `https://127.0.0.1:${listener.address().port}`;
-
   await context.addInitScript(replacePushManager, origin);
-  const worker = context.waitForEvent('serviceworker', { timeout: 0 }).then(async (started) => {
+
+  const [running] = context.serviceWorkers();
+  const worker = Promise.resolve(running ?? context.waitForEvent('serviceworker', { timeout: 0 })).then(async (started) => {
     await started.evaluate(replacePushManager, origin);
     await started.evaluate(noteNotifications);
     return started;
   });
 
-  const inWorker = async (run, value) => (await worker).evaluate(run, value);
-  const shown = () => inWorker(() => globalThis.shown);
+  const protocol = await context.newCDPSession(page);
+  const registered = new Promise((resolve) => protocol.on('ServiceWorker.workerRegistrationUpdated', ({ registrations: [first] }) => first && resolve(first)));
+  await protocol.send('ServiceWorker.enable');
+
+  return {
+    worker,
+    startWorker: async () => protocol.send('ServiceWorker.startWorker', { scopeURL: (await registered).scopeURL }),
+    deliver: async (data) => protocol.send('ServiceWorker.deliverPushMessage', { origin: site, registrationId: (await registered).registrationId, data }),
+  };
+}
+
+/** Call it before the first page is opened. The server needs the settings of `trustProvider`. */
+export async function pushService({ page, server }) {
+  const push = await startPushService(page, server.origin);
+  page.on('close', push.close);
+  return push;
+}
+
+/** Like `pushService`, but it outlives the browser of `page`, until `close` is called. `site` is the origin of the app. */
+export async function startPushService(page, site) {
+  let browser;
   let taken = 0;
+  const inWorker = async (run, value) => (await browser.worker).evaluate(run, value);
+  const shown = () => inWorker(() => globalThis.shown);
+
+  const received = [];
+  const delivered = [];
+  let failsNext = false;
+  const listener = createServer({ cert: readFileSync(CERTIFICATE), key: readFileSync(KEY) }, async (request, response) => {
+    const data = (await request.toArray()).join('');
+    const { urgency, ttl, topic } = request.headers;
+    const type = JSON.parse(data)['@type'];
+    received.push({ type, urgency, ttl, topic });
+    if (failsNext) {
+      failsNext = false;
+      return response.writeHead(503).end();
+    }
+
+    const current = await inWorker(async () => (await globalThis.registration.pushManager.getSubscription())?.endpoint);
+    if (current !== origin + request.url) return response.writeHead(410).end();
+
+    await browser.deliver(data);
+    delivered.push(type);
+    response.writeHead(201).end();
+  });
+  await once(listener.unref().listen(0, '127.0.0.1'), 'listening');
+  const origin = `https://127.0.0.1:${listener.address().port}`;
+  browser = await prepareBrowser(page, site, origin);
 
   return {
     inWorker,
+    /** The notifications since the browser has started. */
+    shown,
+    close: () => listener.close().closeAllConnections(),
+    /** Goes on with a page of the restarted browser, without opening the app. */
+    async reconnect(newPage) {
+      browser = await prepareBrowser(newPage, site, origin);
+      taken = 0;
+      await browser.startWorker();
+      await browser.worker;
+    },
     /** The type and the header fields of each message that the server has posted. */
     received,
+    /** The types of those that have reached the browser. One for an earlier subscription does not. */
+    delivered,
     failOnce: () => (failsNext = true),
     /** Waits for a notification whose title and text match. */
     shows: (pattern) => until(async () => (await shown()).some(({ title, body }) => pattern.test(`${title}: ${body}`))),

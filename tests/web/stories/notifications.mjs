@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { PHONE } from '../browser.mjs';
 import { trustProvider } from '../provider.mjs';
 import { pushService, verified } from '../push-service.mjs';
+import { addEvent } from '../reminder.mjs';
 import { DAY, HOUR, MINUTE, PASSWORD, until } from '../server.mjs';
 import { jmapClient, mailStory, USER } from '../webmail.mjs';
 
@@ -27,14 +28,6 @@ async function restartBrowser({ page }) {
   const kept = (await page.context().cookies()).filter(({ expires }) => expires > 0);
   await page.context().clearCookies();
   await page.context().addCookies(kept);
-}
-
-/** Its reminder goes off ten minutes before the start. */
-async function addEvent(client, title, start) {
-  const [{ id }] = (await client.call('Calendar/get')).list;
-  const alerts = { soon: { trigger: { '@type': 'OffsetTrigger', offset: '-PT10M' } } };
-  const event = { calendarIds: { [id]: true }, title, start: new Date(start).toISOString().slice(0, 19), timeZone: 'Etc/UTC', duration: 'PT1H', alerts };
-  await client.call('CalendarEvent/set', { create: { event } });
 }
 
 const actionsOf = ({ actions }) => actions.map(({ action }) => action);
