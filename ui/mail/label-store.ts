@@ -20,6 +20,9 @@ export const COLOURS: Record<string, string> = {
 /** In the address of the page, before the keyword. */
 const PLACE_PREFIX = 'label-';
 
+/** Keywords that mail programs act on: Thunderbird takes a message with `junk` for spam. The import has the same list. */
+const RESERVED_KEYWORDS = ['junk', 'nonjunk', 'notjunk', 'forwarded', 'redirected', 'old'];
+
 export interface KnownLabel extends Label {
   keyword: string;
   /** The account whose users all see the label. None for a private label. */
@@ -100,7 +103,8 @@ export async function addLabel(label: KnownLabel): Promise<KnownLabel> {
 /** A keyword is ASCII without spaces. It is the name where that can be, because other programs show it. */
 function newKeyword(name: string, of: Account): string {
   const plain = name.toLowerCase().replaceAll(' ', '_');
-  const isUsable = /^[a-z\d][\w-]{0,40}$/.test(plain) && !labels(of).some(({ keyword }) => keyword === plain);
+  const isTaken = RESERVED_KEYWORDS.includes(plain) || labels(of).some(({ keyword }) => keyword === plain);
+  const isUsable = /^[a-z\d][\w-]{0,40}$/.test(plain) && !isTaken;
   return isUsable ? plain : `label-${randomId().slice(0, 8).toLowerCase()}`;
 }
 

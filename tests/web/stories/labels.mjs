@@ -234,3 +234,13 @@ mailStory('the import from Gmail makes labels', async (mail) => {
   assert.equal(await countOf(mail, {}), 1);
   assert(!(await mail.jmap('Mailbox/get')).list.some(({ name }) => name === 'Büro'));
 }, { settings: trustProvider });
+
+mailStory('a label named Junk does not get the keyword by which mail programs know spam', async (mail) => {
+  await mail.add([{ subject: 'Old chairs' }]);
+  await mail.start();
+  await mail.read('Old chairs');
+  await typeLabel(mail, 'Junk');
+
+  const keywordsNow = async () => Object.keys((await mail.jmap('Email/get', { ids: null, properties: ['keywords'] })).list[0].keywords);
+  assert.match(await until(async () => (await keywordsNow()).find((keyword) => !keyword.startsWith('$'))), /^label-/);
+});
