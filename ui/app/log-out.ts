@@ -1,5 +1,6 @@
 // Logging out removes all that the browser has stored for the account, in every tab.
 import { flush, waiting } from '../mail/changes';
+import { hasUnsavedMessages } from '../mail/compose/unsaved';
 import { closeDrafts } from '../mail/write';
 import { ask } from '../shared/dialog';
 import { t } from '../shared/language';
@@ -40,7 +41,7 @@ export async function askToLogOutOfAll(): Promise<void> {
 export async function logOut(): Promise<void> {
   await closeDrafts();
   await flush();
-  if (!waiting().length) return endThis();
+  if (!waiting().length && !hasUnsavedMessages()) return endThis();
 
   ask({
     title: t('Log out?'),

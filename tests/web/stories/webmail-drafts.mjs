@@ -148,6 +148,70 @@ writingStory('an open draft follows another device and a mail client, and a conf
   assert.deepEqual([await submissions(mail), other.errors], [1, []]);
 });
 
+/** As Thunderbird saves an outline again: without the app's header fields, and with the note as an attachment. */
+const savedByClient = (messageId) => `From: ${USER}\r\nTo: ${BOB}\r\nSubject: Holiday\r\n${messageId}\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n`
+  + `--b\r\n\r\nfrom a client\r\n--b\r\nContent-Disposition: attachment; filename="${NOTE}"\r\n\r\nphotos.pdf\r\n--b--\r\n`;
+
+writingStory('a draft gets its files back when a mail client has saved it with the note', async (mail) => {
+  const saveInClient = async (position) => {
+    await mail.see(/^Saved$/, mail.form);
+    const text = savedByClient((await messagesOf(mail, 'Drafts'))[0].match(/^Message-ID: .*/m)[0]);
+    await mail.imap(`APPEND Drafts (\\Draft) {${text.length}+}\r\n${text}`, 'SELECT Drafts', `STORE ${position} +FLAGS (\\Deleted)`, 'EXPUNGE');
+    await mail.see('from a client', mail.editor);
+    await draftsAre(mail, ['from a client', START_OF_PHOTOS]);
+  };
+  await mail.start('/mail/drafts');
+  await mail.write('Holiday', 'one');
+  await attach(mail, PHOTOS);
+  await draftsAre(mail, ['one', NOTE]);
+  await saveInClient(1);
+
+  // Now the files are in a complete copy beside the outline.
+  await mail.editor.fill('two');
+  await draftsAre(mail, ['from a client', START_OF_PHOTOS], ['two', NOTE]);
+  await saveInClient(2);
+
+  await mail.click('Send');
+  const [message] = await mail.received('Holiday');
+  has(message, 'from a client', START_OF_PHOTOS);
+  assert(!message.includes(NOTE));
+});
+
+writingStory('a draft that has only the note in place of its files is not sent', async (mail) => {
+  await mail.add([{ folder: 'drafts', keywords: ['$draft'], raw: savedByClient('Message-ID: <1@localhost>') }]);
+  await mail.start('/mail/drafts');
+  await openDraft(mail, 'Holiday', 'from a client');
+
+  await mail.click('Send');
+  await mail.see('has saved this draft without its attachments', mail.form);
+  await mail.click(`Remove ${NOTE}`);
+  await mail.click('Send');
+  assert(!(await mail.received('Holiday'))[0].includes(NOTE));
+});
+
+writingStory('the logout and the login warn of a message that only this browser has', async (mail) => {
+  const { page } = mail;
+  await mail.start();
+  await mail.set({ cut: /"draft":/ });
+  await mail.write('Waiting', 'one');
+  await mail.click('Send');
+  await mail.see('The message waits in the outbox');
+
+  const [second] = await Promise.all([page.waitForEvent('popup'), page.evaluate(() => void open('/mail'))]);
+  await second.locator('.app').waitFor();
+  await second.keyboard.press('Control+k');
+  await second.getByRole('dialog').getByRole('combobox').fill('Log out');
+  await second.keyboard.press('Enter');
+  await second.getByText('have not reached the server, and would be lost').waitFor();
+  await second.close();
+
+  await page.context().clearCookies();
+  await page.reload();
+  await mail.see('Log in to the same account to keep it.');
+  await mail.submit({ 'Email address': USER, Password: PASSWORD });
+  await mail.received('Waiting');
+});
+
 writingStory('new files go into the stored draft when the tab is hidden, and a lost answer makes no second draft', async (mail) => {
   await mail.start();
   await mail.write('Holiday', 'one');
@@ -317,6 +381,8 @@ writingStory('a discarded draft takes its large file with it, unless other mail 
   await writeWithLink('b-closed.pdf');
   await mail.click('Save and close');
   await mail.see('Draft saved.');
+  // A mail client that removes the link keeps this field, so it must not have the whole secret.
+  has((await messagesOf(mail, 'Drafts'))[0], /^X-Draft-Links: [\da-f]{8}$/m);
   await mail.imap('SELECT Drafts', 'MOVE 1:* Trash');
   await writeWithLink('c-open.pdf');
   await mail.click('Discard draft');

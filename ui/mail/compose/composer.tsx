@@ -19,7 +19,7 @@ import type { Draft } from './draft';
 import { Envelope } from './envelope';
 import { asPlainText, withQuoteShown } from './fields';
 import { offerLinks } from './large-files';
-import { MissingLinks, secretIn } from './links';
+import { MissingLinks, nameOfLink } from './links';
 import { toText } from './markup';
 import { chooseTemplate, saveAsTemplate } from './open';
 import { fieldId, isSendable, maxDelay, send } from './sending';
@@ -43,7 +43,7 @@ function insert({ draft, editing }: Writing, html: string): void {
 
 function insertLinks(writing: Writing, html: string, links: string[]): void {
   const { draft } = writing;
-  draft.change({ linkSecrets: [...(draft.fields.linkSecrets ?? []), ...links.flatMap(secretIn)] });
+  draft.change({ linkNames: [...(draft.fields.linkNames ?? []), ...links.flatMap(nameOfLink)] });
   insert(writing, html);
 }
 

@@ -200,7 +200,7 @@ export class Draft {
     this.state.isDiscarded = true;
     // Undo replaces the copy in Trash.
     this.state.needsFiles = true;
-    releaseLinks(this.fields.linkSecrets ?? []);
+    releaseLinks(this.fields.linkNames ?? []);
     void this.hide();
 
     if (hasContent)

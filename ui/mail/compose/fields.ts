@@ -38,8 +38,8 @@ export interface Fields extends Record<Recipient, Address[]> {
   isTemplate: boolean;
   wantsReceipt?: boolean;
   attachments: Attachment[];
-  /** The secrets of the links to the files that were too large to attach. */
-  linkSecrets?: string[];
+  /** The names of the links to the files that were too large to attach. */
+  linkNames?: string[];
   inReplyTo: string[] | null;
   references: string[] | null;
   /** The conversation under which it is shown. */

@@ -3,9 +3,10 @@
 import { isRefusal, isTemporary, type Options } from '../../jmap/client';
 import { t } from '../../shared/language';
 import { toast } from '../../shared/toast';
-import { type Copy, serverBusy } from './copies';
+import { type Copy, type Known, serverBusy } from './copies';
 import type { Draft } from './draft';
-import { newMessageId } from './fields';
+import { type Attachment, newMessageId } from './fields';
+import { isNote } from './marks';
 import { readStored } from './stored';
 
 export const twoVersions = (): string =>
@@ -18,6 +19,16 @@ function standAlone(draft: Draft): void {
   draft.change();
 }
 
+/** A mail client has saved an outline again, with its note. The draft takes that text, and puts its own files back. */
+function restoreFiles(draft: Draft, files: Attachment[], earlier: Known['older']): void {
+  const added = draft.fields.attachments.filter(
+    (it) => !isNote(it) && !files.some(({ name, size }) => name === it.name && size === it.size),
+  );
+  draft.copies.known.older.push(...earlier);
+  draft.state.needsFiles = true;
+  draft.change({ attachments: [...files, ...added] });
+}
+
 /** Takes the fields of the other copy, unless the user types meanwhile or that copy cannot be edited here. */
 async function adopt(draft: Draft, other: Copy, options?: Options): Promise<boolean> {
   const stored = await readStored(other, options).catch((error: unknown) => {
@@ -27,9 +38,13 @@ async function adopt(draft: Draft, other: Copy, options?: Options): Promise<bool
   });
   if (!stored || draft.state.isDirty) return false;
 
-  const { original, answered, threadId } = draft.fields;
+  const { original, answered, threadId, attachments } = draft.fields;
+  const files = attachments.filter((attachment) => !isNote(attachment));
+  const { older } = draft.copies.known;
+
   draft.fields = { ...stored.fields, original, answered, threadId: threadId && stored.fields.threadId };
   draft.copies.adopt(stored.copy);
+  if (files.length && draft.fields.attachments.some(isNote)) restoreFiles(draft, files, older);
   draft.uploads.resume();
   return true;
 }

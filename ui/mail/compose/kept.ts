@@ -6,6 +6,7 @@ import { isMask } from '../masks';
 import { own } from '../state';
 import { type Known, knownFrom } from './copies';
 import type { Fields } from './fields';
+import { DRAFT_KEY } from './unsaved';
 
 export interface State {
   isOpen: boolean;
@@ -60,7 +61,7 @@ interface Released {
 
 export type Release = () => void;
 
-const prefix = (): string => `draft ${own.id} `;
+const prefix = (): string => `${DRAFT_KEY}${own.id} `;
 
 export const newKey = (): string => prefix() + randomId();
 

@@ -12,7 +12,7 @@ import { byRole } from '../mailboxes';
 import { own } from '../state';
 import type { Fields } from './fields';
 import { keptKeys, readKept } from './kept';
-import { LINKS, linkSecretsOf } from './marks';
+import { linkName, linkNamesOf, LINKS } from './marks';
 
 /** Longer than Undo is offered, also in another tab. */
 const WAIT_MS = 12_000;
@@ -28,14 +28,14 @@ let timer = 0;
 
 const loadFiles = () => import('../../files/mail');
 
-/** The secret in a public link. */
-export const secretIn = (link: string): string[] => link.match(/(?<=\/)[\da-f]{32}(?=\/)/) ?? [];
+/** Empty unless it is a public link. */
+export const nameOfLink = (link: string): string[] => link.match(/(?<=\/)[\da-f]{32}(?=\/)/)?.map(linkName) ?? [];
 
-/** The secrets whose files wait to be removed. They outlast the page. */
+/** The names of the links whose files wait to be removed. They outlast the page. */
 const released = (): string[] => JSON.parse(local.getItem(KEY) ?? '[]') as string[];
 
-function setReleased(secrets: string[]): void {
-  if (secrets.length) local.setItem(KEY, JSON.stringify([...new Set(secrets)]));
+function setReleased(names: string[]): void {
+  if (names.length) local.setItem(KEY, JSON.stringify([...new Set(names)]));
   else local.removeItem(KEY);
 }
 
@@ -55,12 +55,12 @@ async function isInUse(secret: string): Promise<boolean> {
 async function removeReleased(): Promise<void> {
   if (offersUndo() || !isLoggedIn()) return removeLater();
 
-  const secrets = released();
+  const names = released();
   const { removeSentFile, sentFiles } = await loadFiles();
   for (const file of await sentFiles()) {
-    if (secrets.includes(file.secret) && !(await isInUse(file.secret))) await removeSentFile(file);
+    if (names.includes(linkName(file.secret)) && !(await isInUse(file.secret))) await removeSentFile(file);
   }
-  setReleased(released().filter((secret) => !secrets.includes(secret)));
+  setReleased(released().filter((name) => !names.includes(name)));
 }
 
 function removeLater(): void {
@@ -74,8 +74,8 @@ function removeLater(): void {
 }
 
 /** The draft that had these links is discarded. */
-export function releaseLinks(secrets: string[]): void {
-  setReleased([...released(), ...secrets]);
+export function releaseLinks(names: string[]): void {
+  setReleased([...released(), ...names]);
   removeLater();
 }
 
@@ -93,7 +93,7 @@ export const releaseDiscardedLinks = serial(async () => {
 
     const fresh = list.filter(({ id }) => !handled.has(id));
     for (const { id } of fresh) handled.add(id);
-    if (fresh.length) releaseLinks(fresh.flatMap(linkSecretsOf));
+    if (fresh.length) releaseLinks(fresh.flatMap(linkNamesOf));
   }
 
   trashCount = count;
@@ -102,15 +102,15 @@ export const releaseDiscardedLinks = serial(async () => {
 
 /** Warns of a link whose file is gone, as in a draft that was taken out of Trash again. */
 export function MissingLinks({ fields }: { fields: Fields }) {
-  const secrets = (fields.linkSecrets ?? []).filter((secret) => fields.html.includes(secret));
+  const names = (fields.linkNames ?? []).filter((name) => fields.html.includes(name));
 
   async function isAnyMissing(): Promise<boolean> {
-    if (!secrets.length) return false;
+    if (!names.length) return false;
     const files = await (await loadFiles()).sentFiles();
-    return secrets.some((secret) => !files.some((file) => file.secret === secret));
+    return names.some((name) => !files.some((file) => linkName(file.secret) === name));
   }
 
-  if (!useCurrent(secrets.join(), null, isAnyMissing).data) return null;
+  if (!useCurrent(names.join(), null, isAnyMissing).data) return null;
   return (
     <Notice level="warning">{t('A linked file is no longer in “Sent files”. Check the links in your text.')}</Notice>
   );

@@ -12,6 +12,9 @@ const VERSION = 'X-Draft-Version';
 export const OUTLINE = 'X-Draft-Files';
 export const LINKS = 'X-Draft-Links';
 
+/** So many characters of its secret name a link. A mail client that removes the link may still send the header. */
+const LINK_NAME_LENGTH = 8;
+
 /** The server folds a header field only at spaces. */
 const PIECE = /.{1,60}/g;
 
@@ -37,8 +40,17 @@ const valueOf = ({ headers }: Headed, field: string): string =>
 /** A random name for what a save has written. Null if another program has written the copy. */
 export const versionOf = (email: Headed): string | null => valueOf(email, VERSION) || null;
 
-/** The secrets of the links to the large files that were stored for this draft. */
-export const linkSecretsOf = (email: Headed): string[] => valueOf(email, LINKS).match(/[\da-f]{32}/g) ?? [];
+/** Tells a link from the user's others, but does not open it. */
+export const linkName = (secret: string): string => secret.slice(0, LINK_NAME_LENGTH);
+
+/** The names of the links to the large files that were stored for this draft. */
+export const linkNamesOf = (email: Headed): string[] => valueOf(email, LINKS).match(/[\da-f]+/g) ?? [];
+
+const fileNameOfNote = (): string => `${t('Attachments not included yet')}.txt`;
+
+/** Most mail clients drop the list when they save an outline again, and keep its note as an ordinary attachment. */
+export const isNote = ({ name }: Attachment): boolean =>
+  name === fileNameOfNote() || name === 'Attachments not included yet.txt';
 
 /** Null for a complete copy, and for a list that a mail client has damaged: then the note shows as an attachment. */
 export function outlineOf(email: Headed): Outline | null {
@@ -53,8 +65,8 @@ export function outlineOf(email: Headed): Outline | null {
   }
 }
 
-function marks({ linkSecrets = [], html }: Fields, version: string): object {
-  const inUse = linkSecrets.filter((secret) => html.includes(secret));
+function marks({ linkNames = [], html }: Fields, version: string): object {
+  const inUse = linkNames.filter((name) => html.includes(name));
   return {
     [`header:${VERSION}:asText`]: version,
     ...(inUse.length > 0 && { [`header:${LINKS}:asText`]: inUse.join(' ') }),
@@ -69,7 +81,7 @@ export const completeEmail = (fields: Fields, attachments: Attachment[], version
 
 /** The message without the bytes of its files, for Email/set. */
 export function outlineEmail(fields: Fields, attachments: Attachment[], version: string, holders: CopyName[]): object {
-  const noteName = `${t('Attachments not included yet')}.txt`;
+  const noteName = fileNameOfNote();
   const outline: Outline = { attachments, holders, noteName };
   const note = [
     t('These files are added to the draft when you close it in the web app. Do not send it from here before that.'),

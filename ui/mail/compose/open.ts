@@ -127,7 +127,7 @@ export async function saveAsTemplate({ fields, uploads }: Draft): Promise<void> 
     attachments,
     messageId: newMessageId(fields.identity),
     isTemplate: true,
-    linkSecrets: [],
+    linkNames: [],
     quote: '',
     inReplyTo: null,
     references: null,

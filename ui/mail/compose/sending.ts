@@ -15,6 +15,7 @@ import {
   recipients,
   typedAddress,
 } from './fields';
+import { isNote } from './marks';
 
 /** The id of an input of a draft's form. */
 export const fieldId = ({ key }: Draft, name: Recipient | 'from' | 'subject'): string =>
@@ -36,6 +37,15 @@ function obstacleOf(fields: Fields): { text: string; field?: Recipient | 'from' 
   }
 
   if (!RECIPIENTS.some((name) => recipients(fields, name).length)) return { text: t('Add a recipient.'), field: 'to' };
+
+  const note = fields.attachments.find(isNote);
+  if (note)
+    return {
+      text: t(
+        'A mail program has saved this draft without its attachments. Remove “{name}”, and attach the files again.',
+        { name: note.name },
+      ),
+    };
   return null;
 }
 

@@ -11,7 +11,7 @@ import { type Copy, copyOf, templates } from './copies';
 import { type Fields, newMessageId } from './fields';
 import { fromStored, type Whole } from './first-fields';
 import { identities, loadIdentities } from './identities';
-import { linkSecretsOf, type Outline, outlineOf } from './marks';
+import { linkNamesOf, type Outline, outlineOf } from './marks';
 import { identityFor } from './reply-to';
 import { chosenSender, typedSender } from './senders';
 
@@ -92,7 +92,7 @@ export async function readStored(
   const fields: Fields = {
     ...fromStored(whole, sender, ownOutline(whole, own)),
     messageId: messageIdOf(whole, sender),
-    linkSecrets: whole.keywords.$draft ? linkSecretsOf(whole) : [],
+    linkNames: whole.keywords.$draft ? linkNamesOf(whole) : [],
     inReplyTo: whole.inReplyTo,
     references: whole.references,
     threadId: whole.threadId,
