@@ -74,8 +74,8 @@ const RELAY_FIELDS: [&str; 5] = [
 /// The same for discussion lists that have no List-Post.
 const DISCUSSION_FIELDS: [&str; 3] = ["mailing-list", "x-mailing-list", "x-beenthere"];
 
-/// Parts of User-Agent, X-Mailer or Message-ID that name a program in which people write.
-const MAIL_PROGRAMS: [&str; 12] = [
+/// Parts of User-Agent, X-Mailer, Message-ID or Feedback-ID that name a program in which people write.
+const MAIL_PROGRAMS: [&str; 14] = [
     "thunderbird",
     "mozilla",
     "apple mail",
@@ -87,6 +87,8 @@ const MAIL_PROGRAMS: [&str; 12] = [
     "roundcube",
     "k-9 mail",
     "git-send-email",
+    "ymail",
+    ":user:proton",
     "@mail.gmail.com",
 ];
 /// What mail programs put before the subject of a reply or a forward.
@@ -265,12 +267,17 @@ impl Header {
         // In-Reply-To is no sign: some newsletters have it, to keep their issues apart.
         let subject = self.value("subject");
         let is_reply = SUBJECT_PREFIXES.iter().any(|prefix| subject.starts_with(prefix));
-        let programs = ["user-agent", "x-mailer", "message-id"].map(|name| self.value(name));
+        let programs = ["user-agent", "x-mailer", "message-id", "feedback-id"].map(|name| self.value(name));
         let names_program = |value: &&str| MAIL_PROGRAMS.iter().any(|program| value.contains(program));
+        // Outlook with Exchange names no program.
+        let is_of_outlook = self.has_any(&["x-ms-has-attach"]);
         // Calendars send a person's invitations so, and older lists their posts.
         let is_passed_on = self.has_other_sender() && !self.has_any(&CAMPAIGN_FIELDS);
 
-        (is_reply && self.has("in-reply-to")) || programs.iter().any(names_program) || is_passed_on
+        (is_reply && self.has("in-reply-to"))
+            || programs.iter().any(names_program)
+            || is_of_outlook
+            || is_passed_on
     }
 
     fn is_bulk(&self) -> bool {
@@ -309,6 +316,9 @@ mod tests {
             &[
                 ("ann", &["Feedback-ID: i1:provider"]),
                 ("billing", &["Subject: Your question"]),
+                ("billing", &["X-Pm-Message-ID: 1", "Feedback-ID: 1:user:proton"]),
+                ("ann", &[LEAVE, "X-MS-Has-Attach:"]),
+                ("ann", &[LEAVE, "X-Mailer: WebService/1.1 YMailNorrin"]),
                 ("ann", &[POST, LEAVE, ONE_CLICK, "Precedence: bulk"]),
                 ("ann", &["Sender: owner-talk@x.example", LEAVE]),
                 ("ann", &[LEAVE, ONE_CLICK, "User-Agent: Mozilla Thunderbird"]),
