@@ -118,7 +118,7 @@ pub(crate) fn for_preview(html: &str, hidden_text: HiddenText) -> String {
 #[derive(Default)]
 struct HiddenElement {
     name: String,
-    /// Open elements with that name, itself included; 0 outside of it.
+    /// Open elements that must end before the text is visible again, itself included; 0 outside of it.
     depth: usize,
 }
 
@@ -127,15 +127,39 @@ impl HiddenElement {
         let element = name(tag.trim_start_matches('/'));
         let is_end = tag.starts_with('/');
 
-        if self.depth == 0 {
-            // `read` skips the end tag of a style sheet, which Outlook hides with a style.
-            let has_end = !is_one_of(&VOID, element) && !is_one_of(&HIDDEN, element);
-            if !is_end && has_end && is_hidden(tag) {
-                element.clone_into(&mut self.name);
-                self.depth = 1;
-            }
-        } else if element.eq_ignore_ascii_case(&self.name) {
-            self.depth = if is_end { self.depth - 1 } else { self.depth + 1 };
+        if self.depth > 0 {
+            self.depth = self.depth_after(element, is_end);
+        }
+
+        // `read` skips the end tag of a style sheet, which Outlook hides with a style.
+        let has_end = !is_one_of(&VOID, element) && !is_one_of(&HIDDEN, element);
+        if self.depth == 0 && !is_end && has_end && is_hidden(tag) {
+            element.clone_into(&mut self.name);
+            self.depth = 1;
+        }
+    }
+
+    /// Paragraphs, cells, rows and items need no end tag: the next one ends them, and so does the end of their table or list.
+    fn depth_after(&self, element: &str, is_end: bool) -> usize {
+        if self.name.eq_ignore_ascii_case("p") {
+            return usize::from(!is_one_of(&BLOCKS, element));
+        }
+
+        let is_namesake = element.eq_ignore_ascii_case(&self.name);
+        let is_item = is_one_of(&["li", "td", "th", "tr"], &self.name);
+        if is_item && is_namesake && self.depth == 1 {
+            return 0;
+        }
+
+        let is_counted = if is_item {
+            is_one_of(&["ol", "table", "ul"], element)
+        } else {
+            is_namesake
+        };
+        match (is_counted, is_end) {
+            (true, true) => self.depth - 1,
+            (true, false) => self.depth + 1,
+            (false, _) => self.depth,
         }
     }
 }
@@ -143,7 +167,12 @@ impl HiddenElement {
 fn is_hidden(tag: &str) -> bool {
     let mut attributes = tag.to_ascii_lowercase();
     attributes.retain(|character| !character.is_ascii_whitespace());
-    HIDING_STYLES.iter().any(|style| attributes.contains(style))
+    let Some((_, style)) = attributes.split_once("style=") else {
+        return false;
+    };
+
+    let is_collapsed = style.contains("max-height:0") && style.contains("overflow:hidden");
+    is_collapsed || HIDING_STYLES.iter().any(|hiding| style.contains(hiding))
 }
 
 #[derive(Default)]

@@ -14,6 +14,8 @@ use crate::{
 pub const PREVIEW_SOURCE_OCTETS: u64 = 128 << 10;
 /// RFC 8970 §3.3
 const PREVIEW_CHARACTERS: usize = 200;
+/// Newsletters fill their previews with it, because it looks like a space and is none.
+const BRAILLE_BLANK: char = '\u{2800}';
 
 /// Words by which the line above a quote is known if it has no address.
 const WROTE: [&str; 12] = [
@@ -79,7 +81,7 @@ fn own_words(part: &MimePart, text: &str, hidden_text: HiddenText, addresses: Ad
         let line = boilerplate::cleaned(line, next, addresses);
 
         for word in line.split(is_space) {
-            let word = word.trim_matches(is_invisible);
+            let word = word.trim_matches(|it: char| is_invisible(it) || it == BRAILLE_BLANK);
             // Some senders fill the rest of a preview with one sign, such as "- - - -".
             let is_filling = word == previous && word.len() == 1 && !word.contains(char::is_alphanumeric);
             if !word.is_empty() && !is_filling && !boilerplate::is_ornament(word) {
@@ -277,6 +279,10 @@ mod tests {
     fn newsletters_lose_their_boilerplate() {
         for html in [
             "<div style='DISPLAY: none'>Hidden<div>&zwnj;&nbsp;</div>too</div><img style=display:none>Oak.",
+            "<div style='max-height:0;overflow:hidden'>Hidden</div>Oak.&#10240; &#10240;",
+            "<p style=display:none>Hidden<p><a href='/?display:none'>Oak.</a>",
+            "<table><tr><td style=display:none><table><tr><td>Hidden</td></table>too<td>Oak.</table>",
+            "<ul><li style=display:none>Hidden</ul>Oak.",
             "<p><a href=x>View in <b>browser</b></a><p>Oak.",
             "<p>Wird diese E-Mail nicht richtig\n dargestellt, klicken Sie <a href=x>hier</a>.<p>Oak.",
             "<p>Si ce message ne s&rsquo;affiche pas correctement, <a href=x>cliquez ici</a><p>Oak.",
