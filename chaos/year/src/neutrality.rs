@@ -93,6 +93,15 @@ impl Snapshot {
         Ok(snapshot)
     }
 
+    /// A snapshot to compare with one after the next start. A start begins a round of the sweeper, so mail whose retention has
+    /// ended since the last round is deleted first.
+    pub(crate) async fn take_before_start(world: &mut World) -> Result<Self> {
+        if world.model.shortest_retention.is_some() {
+            world.run("actor restart /store/sweeper").await?;
+        }
+        Self::take(world).await
+    }
+
     /// Takes another snapshot, and compares the two.
     pub(crate) async fn verify_unchanged(self, world: &mut World, rule: &'static str) -> Result<()> {
         let after = Self::take(world).await?;

@@ -139,7 +139,7 @@ impl Event for Restart {
     }
 
     async fn apply(self, world: &mut World) -> Result<Outcome> {
-        let before = Snapshot::take(world).await?;
+        let before = Snapshot::take_before_start(world).await?;
         if self.is_killed {
             world.server.kill().await?;
         } else {

@@ -177,7 +177,7 @@ impl Event for MoveServer {
             return Ok(Outcome::Skipped);
         }
 
-        let before = Snapshot::take(world).await?;
+        let before = Snapshot::take_before_start(world).await?;
         back_up(world).await?;
         let backup = world.operator.last_backup.clone().context("no backup")?;
         restore(world, &backup, false).await?;
