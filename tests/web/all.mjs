@@ -36,6 +36,7 @@ import './stories/app-week.mjs';
 import './stories/app-accounts.mjs';
 import './stories/webmail-team.mjs';
 import './stories/labels.mjs';
+import './stories/reminders.mjs';
 import './stories/webmail-day.mjs';
 import './stories/webmail-list.mjs';
 import './stories/webmail-habits.mjs';

@@ -28,7 +28,7 @@ export interface OpenReminder {
   source?: ReminderId;
 }
 
-const openReminders = (): OpenReminder[] => JSON.parse(local.getItem(KEY) ?? '[]') as OpenReminder[];
+export const openReminders = (): OpenReminder[] => JSON.parse(local.getItem(KEY) ?? '[]') as OpenReminder[];
 
 const otherThan = (id: string): OpenReminder[] => openReminders().filter((other) => other.id !== id);
 
@@ -39,7 +39,7 @@ function keep(reminders: OpenReminder[]): void {
 
 export const openReminder = (reminder: OpenReminder): void => keep([reminder, ...otherThan(reminder.id)]);
 
-async function dismiss({ id, source }: OpenReminder): Promise<void> {
+export async function dismiss({ id, source }: OpenReminder): Promise<void> {
   keep(otherThan(id));
   if (source) await closeNotifications(tagOf(source));
 }

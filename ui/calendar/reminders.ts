@@ -20,7 +20,7 @@ import {
   snoozeExpires,
   tagOf,
 } from './open-reminder';
-import { closeSettled, openReminder, startName } from './reminder-bar';
+import { closeSettled, dismiss, type OpenReminder, openReminder, openReminders, startName } from './reminder-bar';
 
 const READ_MS = 5 * 60_000;
 const CHECK_MS = 10_000;
@@ -28,6 +28,7 @@ const CHECK_MS = 10_000;
 const DAYS_AHEAD = 8;
 /** A reminder that was missed is still shown until so long after the start. */
 const GRACE_MS = 5 * 60_000;
+const DAY_MS = 86_400_000;
 const KEY = 'reminded';
 const NOTES = storageName('notes');
 
@@ -59,11 +60,15 @@ function timeOf({ trigger: { when, offset = '', relativeTo } }: Alert, event: In
     : Date.parse(relativeTo === 'end' ? event.utcEnd : event.utcStart) + signedDuration(offset);
 }
 
-function remindersOf(event: Instance): Reminder[] {
+function isCalledOff(event: Instance): boolean {
   const own = Object.values(event.participants ?? {}).find(
     ({ calendarAddress }) => calendarAddress?.toLowerCase() === `mailto:${session.username}`.toLowerCase(),
   );
-  if (event.status === 'cancelled' || own?.participationStatus === 'declined') return [];
+  return event.status === 'cancelled' || own?.participationStatus === 'declined';
+}
+
+function remindersOf(event: Instance): Reminder[] {
+  if (isCalledOff(event)) return [];
 
   return Object.values(event.alerts ?? {}).flatMap((alert) => {
     const at = timeOf(alert, event);
@@ -81,9 +86,12 @@ function snoozedOf(event: Instance): Reminder[] {
 
 const mayNotify = (): boolean => 'Notification' in window && Notification.permission === 'granted' && !getsPushes();
 
+/** When each reminder that a tab has shown expires, by its key. */
+const shownReminders = () => JSON.parse(local.getItem(KEY) ?? '{}') as Record<string, number>;
+
 /** Those that no tab has shown, which from now on count as shown. */
 function claim(due: Reminder[]): Reminder[] {
-  const shown = JSON.parse(local.getItem(KEY) ?? '{}') as Record<string, number>;
+  const shown = shownReminders();
   const fresh = due.filter(({ key }) => !shown[key]);
 
   const kept = Object.entries(shown).filter(([, expires]) => expires > Date.now());
@@ -167,6 +175,26 @@ async function keepTitles(): Promise<void> {
   await (await caches.open(NOTES)).put('/calendar/titles', Response.json(titles));
 }
 
+/**
+ * Closes the reminders of events that have been deleted, moved, cancelled or declined. `open` has those that were open before the
+ * server was asked for `found`, all events from a day ago on. Nothing is known about earlier ones, so their reminders stay.
+ */
+async function closeOutdated(open: OpenReminder[], found: Instance[]): Promise<void> {
+  for (const reminder of open) {
+    if (Date.parse(reminder.utcStart) <= Date.now() - DAY_MS) continue;
+
+    // The start of a whole day changes with the time zone of the browser.
+    const event = found.find(({ id }) => id === reminder.id);
+    const hasSameStart = event?.showWithoutTime || event?.utcStart === reminder.utcStart;
+    if (event && hasSameStart && !isCalledOff(event)) continue;
+
+    // The reminder comes again if the change is undone.
+    const others = Object.entries(shownReminders()).filter(([key]) => !key.startsWith(`${reminder.id} `));
+    local.setItem(KEY, JSON.stringify(Object.fromEntries(others)));
+    await dismiss(reminder);
+  }
+}
+
 async function read(): Promise<void> {
   const query = {
     // A reminder can be snoozed beyond the end of its event.
@@ -176,7 +204,11 @@ async function read(): Promise<void> {
     limit: limit('maxObjectsInGet'),
   };
   try {
-    events = (await queryEvents(query, { isBackground: true })).filter((event) => remindersOf(event).length > 0);
+    const open = openReminders();
+    const found = await queryEvents(query, { isBackground: true });
+    events = found.filter((event) => remindersOf(event).length > 0);
+
+    if (found.length < query.limit) await closeOutdated(open, found);
     if (isNotifying()) await keepTitles();
   } catch (error) {
     // Offline, those that are known still come.
