@@ -1,8 +1,10 @@
 // What the operators of a search mean, as conditions of RFC 8621 §4.4.1. They are Gmail's, and a few more.
 import { hasConversations } from '../app/preferences';
+import { inCategory } from '../jmap/categories';
 import type { Filter } from '../jmap/types';
 import { utcDate } from '../shared/days';
 import { t } from '../shared/language';
+import { CATEGORIES, hasCategories } from './categories';
 import { labels } from './label-store';
 import { byRole, folders } from './mailboxes';
 import type { Account, Folder } from './state';
@@ -129,6 +131,14 @@ function labelCondition(word: string, context: Context): Filter | undefined {
   return { hasKeyword: word };
 }
 
+/** An import from Gmail may have made a folder of a category. A tab of the inbox is also found by its English name. */
+function categoryCondition(word: string, context: Context): Filter | undefined {
+  const place = placeCondition(`category ${word}`, context) ?? placeCondition(word, context);
+  const tab = hasCategories() && CATEGORIES.find(({ id, label }) => [id, label.toLowerCase()].includes(word));
+  if (!tab) return place;
+  return place ? anyOf([place, inCategory(tab.id)]) : inCategory(tab.id);
+}
+
 function contentCondition(word: string, { account }: Context): Filter | undefined {
   const labelled = anyOf(labels(account).map(({ keyword }) => labelFilter(keyword)));
   if (word === 'userlabels') return labelled;
@@ -211,10 +221,7 @@ export const OPERATORS = new Map<string, Operator>(
     list: { condition: (word) => anyOf([inField('List-Id', word.replace('@', '.')), inField('List-Post', word)]) },
     in: { condition: placeCondition, help: NO_FOLDER },
     label: { condition: labelCondition, help: NO_FOLDER },
-    category: {
-      condition: (word, context) => placeCondition(`category ${word}`, context) ?? placeCondition(word, context),
-      help: NO_FOLDER,
-    },
+    category: { condition: categoryCondition, help: NO_FOLDER },
     is: { condition: (word, context) => STATES.get(word) ?? placeCondition(word, context), help: oneOf(VALUES.is) },
     has: { condition: contentCondition, help: oneOf(VALUES.has) },
     before: time('before'),

@@ -121,3 +121,15 @@ mailStory('a row does not repeat a headline that is the subject', async (mail) =
   assert.equal(await mail.item('Oak').locator('.text').textContent(), 'Come and see.');
   assert.equal(await mail.item('drawings').locator('.text').textContent(), 'The drawings of the stairs are ready.');
 });
+
+mailStory('a category can be searched', async (mail) => {
+  await turnOn(mail);
+  await mail.deliver({ subject: 'Lunch' });
+  await newsletter(mail, 'January');
+  await mail.start();
+
+  for (const [query, subject] of [['category:Newsletters', 'January'], ['category:people', 'Lunch'], ['-category:people', 'January']]) {
+    await mail.page.getByRole('combobox', { name: 'Search mail' }).fill(query);
+    await lists(mail, [subject]);
+  }
+});
