@@ -57,10 +57,11 @@ impl PushDevice {
     /// # Errors
     /// When the store fails.
     pub async fn push(&self, message: &Value) -> Result<bool> {
-        self.push_as(message, Delivery::new(Urgency::High)).await
+        let outcome = self.push_as(message, Delivery::new(Urgency::High)).await?;
+        Ok(outcome == PushOutcome::Accepted)
     }
 
-    pub(super) async fn push_as(&self, message: &Value, delivery: Delivery<'_>) -> Result<bool> {
+    pub(super) async fn push_as(&self, message: &Value, delivery: Delivery<'_>) -> Result<PushOutcome> {
         let outcome = send(&self.call, &self.subscription, message, delivery).await?;
         if outcome == PushOutcome::Refused {
             let mut subscriptions = UserSubscriptions::read(&self.call).await?;
@@ -68,7 +69,7 @@ impl PushDevice {
             // Saving fails if a client has changed its subscriptions meanwhile. Then the next push removes this one.
             drop(subscriptions.save(&self.call).await);
         }
-        Ok(outcome == PushOutcome::Accepted)
+        Ok(outcome)
     }
 }
 

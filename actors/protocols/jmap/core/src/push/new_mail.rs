@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures_util::future::join_all;
-use http_listener::push::{Delivery, Urgency};
+use http_listener::push::{Delivery, PushOutcome, Urgency};
 use serde_json::json;
 use spam_signals::Category;
 use store::{
@@ -85,8 +85,9 @@ impl NewMailWatch {
 
         self.missed.clear();
         self.failures += 1;
-        for (device, is_taken) in devices.iter().zip(answers) {
-            if !is_taken? && self.failures < MAX_FAILURES {
+        for (device, outcome) in devices.iter().zip(answers) {
+            // A refused subscription is gone. A repetition would reach the newer subscription of the same device.
+            if outcome? == PushOutcome::Failed && self.failures < MAX_FAILURES {
                 self.missed.insert(device.id().to_owned());
             }
         }
