@@ -71,6 +71,27 @@ for (const [button, copies] of [['Save and close', 2], ['Send', 3]]) {
   });
 }
 
+writingStory('a forward keeps its large file when the original is deleted meanwhile', async (mail) => {
+  const lines = `${'x'.repeat(70)}\n`.repeat(9000);
+  const text = `--b\n\nHello\n--b\nContent-Type: application/pdf\nContent-Disposition: attachment; filename=plan.pdf\n\n${lines}--b--`;
+  await mail.add([{ subject: 'Plan', headers: 'Content-Type: multipart/mixed; boundary=b\r\n', text }]);
+  await mail.start();
+  await mail.read('Plan');
+  await mail.click('Forward');
+  await mail.field('To').fill(BOB);
+  await save(mail);
+
+  await mail.imap('SELECT INBOX', 'STORE 1 +FLAGS (\\Deleted)', 'EXPUNGE');
+  await mail.editor.fill('Here it is');
+  await mail.click('Send');
+  await mail.see('Message sent.');
+
+  await until(async () => (await mail.bob.jmap('Email/query')).ids.length);
+  const { ids } = await mail.bob.jmap('Email/query');
+  const { list } = await mail.bob.jmap('Email/get', { ids, properties: ['attachments'] });
+  assert.deepEqual(list[0].attachments.map(({ name }) => name), ['plan.pdf']);
+});
+
 writingStory('another device finishes the draft with large files that a closed tab has left', async (mail) => {
   await mail.start();
   await mail.write('Holiday', 'one');

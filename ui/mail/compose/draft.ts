@@ -71,7 +71,10 @@ export class Draft {
   ) {
     this.state = { ...NEW, ...state };
     this.copies = new Copies(this, known);
+
+    // The files of a forward or a template are parts of another message, which may be deleted while the user writes.
     this.#hasNewFiles = !known.current && fields.attachments.length > 0;
+    this.state.needsFiles ||= this.#hasNewFiles;
     drafts.add(this);
   }
 
