@@ -78,11 +78,12 @@ async fn a_version_with_a_new_message_id_replaces_only_the_draft_that_it_continu
 async fn another_text_does_not_replace_a_draft() -> Result<()> {
     let node = Node::new(&[]).await?;
     let mut imap = node.imap("alice").await?;
-    let speech = draft("one", "bob@example.org", "Wedding").replace("Hello", "My whole speech");
-    imap.append("Drafts", speech).await?;
+    let signature = "Alice Smith, Head of Sales, Example Limited";
+    let refusal = draft("one", "bob@example.org", "Wedding").replace("Hello", &format!("No. {signature}"));
+    imap.append("Drafts", refusal).await?;
     delete_first_draft(&mut imap).await?;
-    imap.append("Sent", draft("two", "bob@example.org", "Wedding"))
-        .await?;
+    let other = draft("two", "bob@example.org", "Wedding").replace("Hello", &format!("Yes. {signature}"));
+    imap.append("Sent", other).await?;
 
     assert_eq!(deleted_subjects(&node).await?, ["Wedding"]);
     node.stop().await
@@ -93,14 +94,19 @@ async fn a_version_without_the_files_does_not_replace_the_one_that_has_them() ->
     let node = Node::new(&[]).await?;
     let mut imap = node.imap("alice").await?;
     let complete = draft("one", "bob@example.org", "Photos");
-    imap.append("Drafts", format!("Content-Disposition: attachment\r\n{complete}"))
-        .await?;
+    let with_file = format!("Content-Disposition: attachment\r\n{complete}");
+    imap.append("Drafts", &with_file).await?;
     imap.append("Drafts", format!("X-Draft-Files: list\r\n{complete}"))
         .await?;
     delete_first_draft(&mut imap).await?;
     assert_eq!(deleted_subjects(&node).await?, ["Photos"]);
 
+    // Mail clients save the text alone without that field too, or with another file.
     imap.append("Drafts", complete).await?;
+    imap.append("Drafts", with_file.replace("Hello", "Other")).await?;
+    assert_eq!(deleted_subjects(&node).await?, ["Photos"]);
+
+    imap.append("Drafts", with_file).await?;
     assert!(deleted_subjects(&node).await?.is_empty());
     node.stop().await
 }

@@ -7,8 +7,8 @@
 //! - was saved at the moment of the deletion, and continues its sender, recipients, subject and text. Some clients give each
 //!   version a new Message-ID.
 //!
-//! The last version of a draft has no such successor, so it can come back like other mail. So can a draft that cannot be read now,
-//! one whose successor was saved without its files, and every draft under a legal hold.
+//! The last version of a draft has no such successor, so it can come back like other mail. In doubt a draft is kept: if it cannot be
+//! read now, if its successor lacks one of its files, and under a legal hold.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -20,10 +20,13 @@ use message::{
     field::named_fields,
     id::{AccountId, BlobId, MessageId, TenantId},
     mailbox::{SpecialUse, Uid},
-    structure::ImapAddress,
+    structure::{ImapAddress, MimePart, PartKind},
     time::Timestamp,
 };
-use search::{decode::header_value, first_words};
+use search::{
+    decode::{file_name, header_value},
+    first_words,
+};
 use store::{
     engine::StoreError,
     key::{expunged::EXPUNGED, mailbox::MailboxKey},
@@ -44,8 +47,14 @@ pub(crate) const SAME_SAVE: Duration = Duration::from_secs(30);
 /// Successors are looked for among so many of the newest UIDs of a folder.
 const NEWEST_UIDS: u32 = 200;
 
-/// So many characters at the beginning of two texts are compared.
-const COMPARED_CHARACTERS: usize = 2000;
+/// So many characters at the beginning of a text are read.
+const READ_CHARACTERS: usize = 8000;
+/// So many of a draft's words are looked for in its successor, where new words may have pushed them back.
+const COMPARED_WORDS: usize = 400;
+/// So many bytes at the beginning of a file tell it from others.
+const COMPARED_FILE_BYTES: usize = 4096;
+/// A long draft may become so much shorter, in percent, without having lost a file that lies beyond its first chunk.
+const MAX_SHRINKING_PERCENT: u64 = 2;
 
 /// Marks a copy that the web app has saved without its files (ui/mail/compose/marks.ts).
 const OUTLINE_FIELD: &[u8] = b"x-draft-files";
@@ -61,7 +70,11 @@ struct Version {
     text: String,
     /// Whether the files are in an earlier version or in uploads, instead of in this message.
     is_outline: bool,
-    has_files: bool,
+    /// The beginnings of the files in the first chunk, in their transfer encoding.
+    files: BTreeSet<Vec<u8>>,
+    bytes: u64,
+    /// Whether the message goes on after its first chunk, where it may have further files.
+    is_long: bool,
 }
 
 impl Version {
@@ -70,7 +83,8 @@ impl Version {
         let blob = read::blob(view, tenant, blob).ok()?;
         let beginning = store.blob_reader(tenant, &blob).chunk(0).ok()?;
         let structure = Structure::of(&beginning);
-        let has_files = structure.parts.iter().any(|part| part.disposition.is_some());
+        let files = structure.parts.iter().filter(|part| is_file(part));
+        let files = files.map(|part| beginning_of_file(part, &beginning)).collect();
         let is_outline = named_fields(&beginning).any(|(name, _)| name.eq_ignore_ascii_case(OUTLINE_FIELD));
 
         let envelope = structure.envelope;
@@ -82,9 +96,11 @@ impl Version {
             from: addresses(&envelope.from),
             recipients: addresses(&[envelope.to, envelope.cc, envelope.bcc].concat()),
             subject: subject.unwrap_or_default().trim().to_owned(),
-            text: first_words(&beginning, COMPARED_CHARACTERS),
+            text: first_words(&beginning, READ_CHARACTERS),
             is_outline,
-            has_files,
+            files,
+            bytes: blob.octets,
+            is_long: blob.chunks > 1,
         })
     }
 
@@ -94,8 +110,13 @@ impl Version {
 
     /// Whether this version is the later one, and does not need the files of the other.
     fn can_replace(&self, earlier: &Self) -> bool {
-        let needs_its_files = self.is_outline && earlier.has_files && !earlier.is_outline;
-        self.id > earlier.id && !needs_its_files
+        // The only file of an outline is the note that stands for the others.
+        self.id > earlier.id && (earlier.is_outline || self.has_files_of(earlier))
+    }
+
+    fn has_files_of(&self, earlier: &Self) -> bool {
+        let has_shrunk = self.bytes * 100 < earlier.bytes * (100 - MAX_SHRINKING_PERCENT);
+        self.files.is_superset(&earlier.files) && !(earlier.is_long && has_shrunk)
     }
 
     /// Whether this version can be what became of an earlier one while somebody wrote on.
@@ -106,12 +127,33 @@ impl Version {
             && self.keeps_words_of(earlier)
     }
 
-    /// Whether three quarters of the earlier words are still there. The last one may have been only begun.
+    /// Whether all the earlier words are still there; one may have been only begun. A share of them would not do, because a
+    /// signature or a quote can be most of two different letters.
     fn keeps_words_of(&self, earlier: &Self) -> bool {
-        let words = earlier.text.split_whitespace();
-        let lost = words.clone().filter(|word| !self.text.contains(*word)).count();
-        lost * 4 <= words.count()
+        let mut words = earlier.text.split_whitespace().take(COMPARED_WORDS);
+        words.all(|word| self.text.contains(word))
     }
+}
+
+/// Whether a part is neither a container nor the text of the message. Encrypted text counts as a file.
+fn is_file(part: &MimePart) -> bool {
+    let is_text = matches!(part.media.as_str(), "text/plain" | "text/html");
+    let is_attached = part
+        .disposition
+        .as_ref()
+        .is_some_and(|it| it.kind == "attachment");
+    part.kind != PartKind::Multipart && (!is_text || is_attached || file_name(part).is_some())
+}
+
+/// Without white space, because mail clients break the lines of base64 differently.
+fn beginning_of_file(part: &MimePart, message: &[u8]) -> Vec<u8> {
+    let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX).min(message.len());
+    let body = message.get(offset(part.body_start)..offset(part.body_end));
+    let bytes = body
+        .into_iter()
+        .flatten()
+        .filter(|byte| !byte.is_ascii_whitespace());
+    bytes.take(COMPARED_FILE_BYTES).copied().collect()
 }
 
 /// The names of an account's replaced drafts among the messages that were deleted since a time. Blocks.
