@@ -67,7 +67,7 @@ story('the links to the app and to the API load their own pages', async (tab, se
 story('single sign-on is offered, and its failure is explained', async (tab) => {
   await tab.page.goto('/');
   await tab.page.getByRole('link', { name: 'Log in with single sign-on' }).click();
-  await tab.see('The log-in through your identity provider failed');
+  await tab.see('The login through your identity provider failed');
 }, { settings: async () => [`oidc.issuer=https://127.0.0.1:${await brokenServer()}/`, 'oidc.client_id=mail', 'oidc.roles=["admins=operator"]'] });
 
 const PAGES = {

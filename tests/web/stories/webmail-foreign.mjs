@@ -83,7 +83,7 @@ mailStory('files are found by name, winmail.dat is unpacked, and a ticket goes i
   await mail.press('Escape');
   await mail.see('plan.pdf', mail.pane);
   await mail.read('Damaged');
-  await mail.see('files may be missing here');
+  await mail.see('may be missing: they are damaged or too large');
   await mail.check();
 
   await mail.read('Ticket');
