@@ -91,7 +91,9 @@ fn only_times_with_a_zone_are_converted() {
 #[test]
 fn each_language_of_the_app_has_the_words_of_its_catalogue() {
     let catalogues = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../ui/languages")).unwrap();
-    let paths = Vec::from_iter(catalogues.map(|entry| entry.unwrap().path()));
+    let paths = catalogues.map(|entry| entry.unwrap().path());
+    // The catalogues of the console are in a directory beside those of the app.
+    let paths = Vec::from_iter(paths.filter(|path| path.is_file()));
     assert!(!paths.is_empty());
 
     for path in paths {
