@@ -13,7 +13,9 @@ import zipfile
 from jmap import Jmap
 from server import PASSWORD, Server, run_checks
 
-TAKEOUT, COPIES, MANY, REMOTE, HIDDEN, MEMBER = ACCOUNTS = [f"{name}@localhost" for name in ("takeout", "copies", "many", "remote", "hidden", "member")]
+TAKEOUT, COPIES, MANY, REMOTE, HIDDEN, MEMBER = ACCOUNTS = [
+    f"{name}@localhost" for name in ("takeout", "copies", "many", "remote", "hidden", "member")
+]
 
 # By subject, as IMAP writes them.
 GMAIL_LABELS = {"Offer": ["\\Inbox", "Work/Clients", "B&APw-ro"], "Bill": ["B&APw-ro", "To do"], "Answer": ["\\Sent", "To do"], "Plain": []}
@@ -78,7 +80,9 @@ def takeout(server, labels_by_subject):
     path = pathlib.Path(server.data).parent / "All mail.mbox"
     with path.open("w", encoding="utf-8") as file:
         for number, (subject, labels) in enumerate(labels_by_subject.items()):
-            file.write(f"From {number}@xxx Thu Jan 01 10:00:00 +0000 2026\nX-GM-THRID: {number}\nX-Gmail-Labels: {labels}\n{text_of(subject)}\n")
+            file.write(
+                f"From {number}@xxx Thu Jan 01 10:00:00 +0000 2026\nX-GM-THRID: {number}\nX-Gmail-Labels: {labels}\n{text_of(subject)}\n"
+            )
     return path
 
 
@@ -94,7 +98,11 @@ def contents(server, account):
     names = labels_of(server, account)
     emails = jmap.call("Email/get", ids=jmap.call("Email/query")["ids"], properties=["subject", "mailboxIds", "keywords"])["list"]
     return sorted(
-        (email["subject"], sorted(folders[id] for id in email["mailboxIds"]), sorted(names[word] for word in email["keywords"] if word[0] != "$"))
+        (
+            email["subject"],
+            sorted(folders[id] for id in email["mailboxIds"]),
+            sorted(names[word] for word in email["keywords"] if word[0] != "$"),
+        )
         for email in emails
     )
 
@@ -182,7 +190,12 @@ def the_labels_of_a_group_are_for_its_members(server):
     server.shell("import", "desk@localhost", takeout(server, TAKEOUT_LABELS), "--labels")
     jmap = Jmap(server.ports["web"], MEMBER)
     [desk] = set(jmap.session["accounts"]) - {jmap.account}
-    assert sorted(label["name"] for label in jmap.call("SharedLabel/get", accountId=desk)["list"]) == ["Büro", "To do", "Work", "Work/Clients"]
+    assert sorted(label["name"] for label in jmap.call("SharedLabel/get", accountId=desk)["list"]) == [
+        "Büro",
+        "To do",
+        "Work",
+        "Work/Clients",
+    ]
 
 
 CHECKS = [
