@@ -61,7 +61,7 @@ mailStory('hostile HTML runs nothing, loads nothing and reads nothing', async (m
   for (const { name, examples } of classes.filter(({ name }) => /requests|styles/.test(name))) {
     await mail.read(name);
     await mail.page.getByRole('heading', { name }).waitFor();
-    await mail.see('Loading them tells 127.0.0.1 that you opened');
+    await mail.see('Loading them tells the sender that you opened');
     await mail.click('Load images');
     await shown(mail, examples.length);
   }
