@@ -23,7 +23,7 @@ const ROBOT_NAMES: [&str; 9] = [
     "naoresponda",
     "keineantwort",
 ];
-/// Parts of an address, without its punctuation, that say that it sends notifications.
+/// Substrings that mark a sender of notifications. They are matched against the address without its punctuation.
 const NOTIFYING_NAMES: [&str; 9] = [
     "notifica",
     "benachrichtigung",
@@ -269,7 +269,7 @@ impl Header {
         let is_reply = SUBJECT_PREFIXES.iter().any(|prefix| subject.starts_with(prefix));
         let programs = ["user-agent", "x-mailer", "message-id", "feedback-id"].map(|name| self.value(name));
         let names_program = |value: &&str| MAIL_PROGRAMS.iter().any(|program| value.contains(program));
-        // Outlook with Exchange names no program.
+        // Mail that Outlook sends through Exchange has no X-Mailer field.
         let is_of_outlook = self.has_any(&["x-ms-has-attach"]);
         // Calendars send a person's invitations so, and older lists their posts.
         let is_passed_on = self.has_other_sender() && !self.has_any(&CAMPAIGN_FIELDS);

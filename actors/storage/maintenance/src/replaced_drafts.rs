@@ -49,7 +49,7 @@ const NEWEST_UIDS: u32 = 200;
 
 /// So many characters at the beginning of a text are read.
 const READ_CHARACTERS: usize = 8000;
-/// So many of a draft's words are looked for in its successor, where new words may have pushed them back.
+/// How many of a deleted draft's first words must also be in the version that replaces it.
 const COMPARED_WORDS: usize = 400;
 /// So many bytes at the beginning of a file tell it from others.
 const COMPARED_FILE_BYTES: usize = 4096;

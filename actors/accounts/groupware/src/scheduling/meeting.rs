@@ -126,8 +126,8 @@ impl Meeting {
 
     /// Whether a sender has organized this meeting, or was confirmed by the user.
     ///
-    /// A colleague counts with each address of the account. After two renames, the organizer's copy may have an address that was
-    /// kept as an alias, and that this copy has never seen.
+    /// An organizer in the same tenant is recognised by any address of their account. After two renames, they may write from an
+    /// alias that this attendee's copy has never seen.
     pub(crate) fn has_organizer(&self, sender: &EmailAddress) -> bool {
         let is_proven = self.organizers.iter().any(|organizer| {
             let is_same_address =

@@ -1,4 +1,4 @@
-//! What a push service is asked to do with a message. RFC 8030 §5.2 to §5.4
+//! The Urgency, TTL and Topic of a Web Push message. RFC 8030 §5.2 to §5.4
 
 use std::time::Duration;
 

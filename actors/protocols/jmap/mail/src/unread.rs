@@ -34,7 +34,7 @@ type CountedState = (EmailState, Vec<MailboxId>);
 struct KeywordCount {
     /// Unread emails that have the keyword themselves.
     emails: usize,
-    /// Threads that have an unread email, and the keyword on any email.
+    /// Unread threads in which at least one email, read or not, has the keyword.
     threads: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Gives a message the keyword of its category in the inbox. Whatever fails here, the message is delivered at once, without one.
+//! Gives a message the keyword of its category in the inbox. If that fails, the message is delivered without a category.
 
 use message::{
     AccountId,
@@ -12,7 +12,8 @@ use store::{command::Command, key::filter::ModelKey, store::Store};
 use super::{DeliveryAttempt, MAX_CRASHES_SCANNING, State};
 
 impl State {
-    /// The keyword for a message, or no flags. `private_fields` stand before its header.
+    /// The flags that mark a message's category: one keyword, or none for mail from people and while categories are off.
+    /// `private_fields` are the header fields that this delivery adds, which the rule reads with the message's own.
     pub(super) async fn category_flags(
         &self,
         attempt: &DeliveryAttempt,
