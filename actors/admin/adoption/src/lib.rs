@@ -21,6 +21,7 @@ mod journal;
 mod known;
 mod logins;
 mod mail;
+mod mta;
 mod opendkim;
 mod plan;
 mod postfix;

@@ -1,6 +1,6 @@
 //! Postfix, through `postconf`, `postmap` and `postqueue`.
 //!
-//! `addresses`, `senders`, `routes`, `listeners` and `settings` add to the plan. `routing` works out where Postfix sends the mail
+//! `addresses`, `senders`, `routes`, `listeners` and `settings` add to the plan. `routing` asks Postfix where it sends the mail
 //! for an address, and `trial` asks its SMTP server. `control` stops Postfix, and `queue` takes over what waits there.
 
 mod addresses;
@@ -11,6 +11,7 @@ mod homes;
 mod listeners;
 mod maps;
 mod pattern;
+mod probe_instance;
 mod queue;
 mod routes;
 mod routing;
@@ -27,14 +28,18 @@ use std::{
 use anyhow::ensure;
 
 use self::maps::words;
-pub(crate) use self::{
-    queue::import_saved,
-    trial::{Envelope, OUTSIDER, STRANGER, TrialServer},
+pub(crate) use self::queue::import_saved;
+use crate::{
+    Containers,
+    dovecot::User,
+    host::Host,
+    mta::{KnownAddresses, Mta, Probe, Routed, TrialServers},
+    opendkim::OpenDkim,
+    plan::Plan,
+    program,
+    routing::{domain_of, local_of},
+    server::Server,
 };
-use crate::{Containers, dovecot::User, host::Host, opendkim::OpenDkim, plan::Plan, program};
-
-/// The addresses of a site, as far as its maps show them.
-pub(crate) type KnownAddresses = BTreeSet<String>;
 
 pub(crate) struct Postfix {
     directory: PathBuf,
@@ -45,7 +50,7 @@ pub(crate) struct Postfix {
     /// Maps that are read in place of others, such as an export of an SQL table.
     replacements: BTreeMap<String, String>,
     /// The domain of logins that have none.
-    pub(crate) default_domain: String,
+    default_domain: String,
     /// Those of `mydestination`.
     local_domains: Vec<String>,
     /// The domain that has the aliases and users of the machine. The other local domains stand for it.
@@ -139,10 +144,6 @@ impl Postfix {
         self.values.get(name).map_or("", String::as_str)
     }
 
-    pub(crate) fn hostname(&self) -> &str {
-        self.get("myhostname")
-    }
-
     fn read_text(&self, path: &str) -> Result<String, String> {
         self.host.text(path).map_err(|error| format!("{error:#}"))
     }
@@ -181,9 +182,30 @@ impl Postfix {
             .filter(|address| seen.insert(address.clone()))
             .collect()
     }
+}
 
-    /// Adds everything to a plan. Returns the addresses whose routing is to be compared, and the domains.
-    pub(crate) fn plan(
+impl Mta for Postfix {
+    fn name(&self) -> &'static str {
+        "Postfix"
+    }
+
+    fn service(&self) -> &'static str {
+        "postfix"
+    }
+
+    fn hostname(&self) -> &str {
+        self.get("myhostname")
+    }
+
+    fn default_domain(&self) -> &str {
+        &self.default_domain
+    }
+
+    fn as_postfix(&self) -> Option<&Self> {
+        Some(self)
+    }
+
+    fn plan(
         &self,
         plan: &mut Plan,
         users: &[User],
@@ -216,16 +238,52 @@ impl Postfix {
         self.plan_queue(plan);
         Ok((site.known, site.domains.into_iter().collect()))
     }
+
+    fn route(&self, probes: &[Probe]) -> anyhow::Result<Vec<Routed>> {
+        self.route_probes(probes)
+    }
+
+    fn qualify(&self, name: &str) -> String {
+        self.address(name)
+    }
+
+    fn local_names(&self, users: &[User]) -> anyhow::Result<BTreeMap<String, String>> {
+        Ok(self.other_names(users, &self.homes()?))
+    }
+
+    fn trial_servers(&self) -> anyhow::Result<TrialServers<'_>> {
+        self.smtp_servers()
+    }
+
+    fn delete_trials(&self) -> anyhow::Result<()> {
+        self.delete_held_trials()
+    }
+
+    fn is_running(&self) -> bool {
+        self.master().is_some()
+    }
+
+    fn is_of_system(&self) -> bool {
+        !self.host.is_container() && self.directory == Path::new(crate::USUAL_POSTFIX)
+    }
+
+    fn pause(&self) -> anyhow::Result<()> {
+        self.suspend_deliveries()
+    }
+
+    fn stop(&self) -> anyhow::Result<()> {
+        self.end_processes()
+    }
+
+    fn reopen(&self) -> anyhow::Result<()> {
+        self.start_or_resume()
+    }
+
+    fn hand_over_queue(&self, server: &Server, plan: &mut Plan) -> anyhow::Result<usize> {
+        self.move_queue(server, plan)
+    }
 }
 
 fn is_localhost(domain: &str) -> bool {
     domain == "localhost" || domain.starts_with("localhost.")
-}
-
-fn domain_of(address: &str) -> &str {
-    address.rsplit('@').next().unwrap_or_default()
-}
-
-fn local_of(address: &str) -> &str {
-    address.rsplit_once('@').map_or(address, |(local, _)| local)
 }

@@ -6,7 +6,7 @@
 //! | who can log in (`logins`) | `doveadm auth lookup` | `account show` |
 //! | what a port accepts, who may send as whom (`envelopes`), who may relay (`networks`) | its `smtpd` | `whatif` on the twin |
 //! | whether mail is signed and filtered (`messages`) | a held message | `whatif` on the twin |
-//! | where an address leads (`crate::routing`) | its `smtpd`, and `postmap` | `whatif` |
+//! | where an address leads (`crate::routing`) | its SMTP server, and `sendmail -bv` or `exim -bt` | `whatif` |
 //!
 //! The old answers are kept, so the switch can ask the new server again when the old site has closed.
 
@@ -24,9 +24,9 @@ use serde_json::json;
 pub(crate) use self::ports::answers;
 use self::{envelopes::Envelopes, logins::Logins, messages::Messages, networks::Networks, ports::Ports};
 use crate::{
+    mta::{Envelope, STRANGER, TrialServer},
     plan::Plan,
-    postfix::{Envelope, STRANGER, TrialServer},
-    routing::{self, Fates},
+    routing::OldRouting,
     server::{Failure, Server},
     settings::{Place, Twin},
     site::{Site, Survey},
@@ -37,7 +37,7 @@ use crate::{
 
 /// Questions of one kind that are repeated while the ports are closed.
 const MAX_REPEATED: usize = 100;
-const THREADS: usize = 4;
+pub(crate) const THREADS: usize = 4;
 
 /// What the old site has answered.
 pub(crate) struct OldAnswers {
@@ -46,18 +46,18 @@ pub(crate) struct OldAnswers {
     envelopes: Envelopes,
     messages: Messages,
     networks: Networks,
-    routing: BTreeMap<String, Fates>,
+    routing: OldRouting,
 }
 
-/// A port of Postfix.
-struct OldPort<'p> {
+/// An SMTP port of the old site.
+pub(crate) struct OldPort<'p> {
     port: u16,
-    is_for_users: bool,
-    server: TrialServer<'p>,
+    pub(crate) is_for_users: bool,
+    pub(crate) server: Box<dyn TrialServer + 'p>,
 }
 
-struct NewServer<'s> {
-    server: &'s Server,
+pub(crate) struct NewServer<'s> {
+    pub(crate) server: &'s Server,
     twins: &'s [Twin],
     place: Place,
 }
@@ -66,7 +66,7 @@ impl OldAnswers {
     /// What cannot be asked becomes an item of the plan.
     pub(crate) fn ask(site: &Site, survey: &mut Survey) -> anyhow::Result<Self> {
         let mut smtp = Vec::new();
-        for (port, server) in site.postfix.trial_servers()? {
+        for (port, server) in site.mta.trial_servers()? {
             let is_for_users = survey
                 .plan
                 .listeners
@@ -79,17 +79,17 @@ impl OldAnswers {
             });
         }
 
-        let routing = ask_routing(site, survey, &smtp)?;
+        let routing = OldRouting::ask(site, survey, &smtp)?;
         let answers = Self {
             ports: Ports::ask(site, &mut survey.plan),
             logins: Logins::ask(&site.dovecot, survey)?,
-            envelopes: Envelopes::ask(&smtp, survey, &routing),
+            envelopes: Envelopes::ask(&smtp, survey, &routing.of_strangers),
             messages: Messages::ask(&smtp, survey),
             networks: Networks::ask(&smtp, survey),
             routing,
         };
         if !smtp.is_empty() {
-            site.postfix.delete_trials()?;
+            site.mta.delete_trials()?;
         }
 
         answers.correct(&mut survey.plan);
@@ -98,6 +98,7 @@ impl OldAnswers {
 
     /// Adds to a plan what the old site does, although its settings do not show it.
     pub(crate) fn correct(&self, plan: &mut Plan) {
+        self.routing.correct(plan);
         self.envelopes.correct(plan);
         self.networks.correct(plan);
     }
@@ -115,44 +116,12 @@ impl OldAnswers {
             self.envelopes.compare(&new, plan)?;
             self.messages.compare(&new, plan)?;
             self.networks.compare(&new, plan)?;
-            routing::compare(plan, new.server, new.due(self.routing.iter()))
+            self.routing.compare(&new, plan)
         })?;
 
         observe_items(plan);
         Ok(())
     }
-}
-
-/// The maps tell where mail goes, and the SMTP server whether it is taken at all.
-fn ask_routing(
-    site: &Site,
-    survey: &mut Survey,
-    smtp: &[OldPort<'_>],
-) -> anyhow::Result<BTreeMap<String, Fates>> {
-    let mut routing = site.postfix.routing(&survey.addresses, &survey.users)?;
-    let Some(old) = smtp.iter().find(|old| !old.is_for_users) else {
-        return Ok(routing);
-    };
-
-    let envelopes = Vec::from_iter(routing.keys().map(|to| Envelope {
-        to: to.clone(),
-        ..Envelope::default()
-    }));
-    match old.server.replies(&envelopes, true) {
-        // A port that takes nothing from strangers has its own item.
-        Ok(replies) if replies.iter().all(|reply| reply.starts_with('5')) => {}
-        Ok(replies) => {
-            for (fates, _) in routing
-                .values_mut()
-                .zip(replies)
-                .filter(|(_, reply)| reply.starts_with('5'))
-            {
-                fates.clear();
-            }
-        }
-        Err(error) => survey.plan.not_checked("recipients", format!("{error:#}")),
-    }
-    Ok(routing)
 }
 
 impl NewServer<'_> {
@@ -161,7 +130,7 @@ impl NewServer<'_> {
     }
 
     /// All questions, or an even sample of them while the ports are closed.
-    fn due<T>(&self, questions: impl ExactSizeIterator<Item = T>) -> Vec<T> {
+    pub(crate) fn due<T>(&self, questions: impl ExactSizeIterator<Item = T>) -> Vec<T> {
         let step = match self.place {
             Place::Beside => 1,
             Place::RealPorts => questions.len().div_ceil(MAX_REPEATED).max(1),

@@ -13,9 +13,10 @@ use crate::{
     host::Host,
     journal, logins,
     mail::{self, MailCopy},
+    mta::{KnownAddresses, Mta},
     opendkim::OpenDkim,
     plan::Plan,
-    postfix::{KnownAddresses, Postfix},
+    postfix::Postfix,
     rehearsal::OldAnswers,
     settings::Place,
     step::Step,
@@ -24,7 +25,7 @@ use crate::{
 };
 
 pub(crate) struct Site {
-    pub(crate) postfix: Postfix,
+    pub(crate) mta: Box<dyn Mta>,
     pub(crate) dovecot: Dovecot,
     dkim: Option<OpenDkim>,
     pub(crate) options: SiteOptions,
@@ -181,7 +182,7 @@ impl Site {
             .map(|file| OpenDkim::read(&of_postfix, &file))
             .transpose()?;
         Ok(Self {
-            postfix,
+            mta: Box::new(postfix),
             dovecot,
             dkim,
             options: options.clone(),
@@ -195,8 +196,7 @@ impl Site {
             .map(logins::read)
             .transpose()?
             .unwrap_or_default();
-        self.dovecot
-            .plan_users(plan, &given, &self.postfix.default_domain)
+        self.dovecot.plan_users(plan, &given, self.mta.default_domain())
     }
 
     pub(crate) fn survey(&self, adoption: &Adoption) -> anyhow::Result<Survey> {
@@ -205,7 +205,7 @@ impl Site {
         let scripts = self.dovecot.plan_scripts(&mut plan, &users)?;
         self.dovecot.plan_settings(&mut plan)?;
 
-        let (addresses, domains) = self.postfix.plan(&mut plan, &users, self.dkim.as_ref())?;
+        let (addresses, domains) = self.mta.plan(&mut plan, &users, self.dkim.as_ref())?;
         if let Some(dkim) = &self.dkim {
             dkim.plan(&mut plan, &domains);
         }
@@ -213,7 +213,7 @@ impl Site {
             plan.changed("dkim", "no keys were found, so mail is not signed; use --opendkim FILE, domain key import or domain key add");
         }
         if self.dovecot.strips_domains() {
-            plan_other_domains(&mut plan, &users, self.postfix.hostname());
+            plan_other_domains(&mut plan, &users, self.mta.hostname());
         }
         for port in self
             .options

@@ -157,8 +157,11 @@ impl Switch<'_> {
         target: &mut Target<'_>,
         machine: &dyn Machine,
     ) -> anyhow::Result<Option<Instant>> {
-        machine.say("waiting for the deliveries of Postfix to end");
-        self.site.postfix.pause()?;
+        machine.say(&format!(
+            "waiting for the deliveries of {} to end",
+            self.site.mta.name()
+        ));
+        self.site.mta.pause()?;
         self.catch_up()?;
 
         machine.say("closing the old ports");
@@ -215,11 +218,16 @@ impl Switch<'_> {
         let readers = self.readers();
         Sessions::new(&self.site.dovecot, &self.survey.users).copy(&mut self.copy, &readers)?;
 
-        let queue = self.site.postfix.queue_directory()?;
+        let postfix = self
+            .site
+            .mta
+            .as_postfix()
+            .context("only Postfix can be adopted from containers")?;
+        let queue = postfix.queue_directory()?;
         let saved = queue.messages()?;
-        self.site.postfix.save_queue(&self.adoption.data)?;
+        postfix.save_queue(&self.adoption.data)?;
         ensure!(
-            self.site.postfix.is_running() && self.site.dovecot.is_closed()?,
+            self.site.mta.is_running() && self.site.dovecot.is_closed()?,
             "a container was restarted meanwhile; stop its watchdog, and run this command again"
         );
 
@@ -227,7 +235,7 @@ impl Switch<'_> {
         target.journal.save()?;
         containers.stop()?;
         ensure!(
-            !self.site.postfix.is_running() && !self.site.dovecot.is_running(),
+            !self.site.mta.is_running() && !self.site.dovecot.is_running(),
             "--stop has not stopped Postfix and Dovecot"
         );
         ensure!(
@@ -263,7 +271,7 @@ pub(crate) const fn refusal(plan: Plan, summary: Vec<String>) -> Outcome {
 }
 
 fn close(site: &Site) -> anyhow::Result<()> {
-    site.postfix.stop()?;
+    site.mta.stop()?;
     if site.dovecot.is_running() {
         site.dovecot.close()?;
     }
@@ -301,8 +309,7 @@ pub(crate) fn reopen(
         };
         let is_up = wait_until(limit, || {
             thread::sleep(Duration::from_secs(1));
-            Site::find(adoption, options)
-                .is_ok_and(|site| site.postfix.is_running() && site.dovecot.is_running())
+            Site::find(adoption, options).is_ok_and(|site| site.mta.is_running() && site.dovecot.is_running())
         });
         if !is_up {
             started?;
@@ -313,7 +320,7 @@ pub(crate) fn reopen(
     // A container that has not stopped is still closed.
     let site = Site::find(adoption, options)?;
     site.dovecot.reopen()?;
-    site.postfix.reopen()?;
+    site.mta.reopen()?;
     target.journal.has_stopped_containers = false;
     target.journal.is_closing = false;
     target.journal.save()
@@ -342,7 +349,7 @@ pub(crate) fn complete(
     }
 
     let site = Site::find(adoption, options)?;
-    site.postfix.pause()?;
+    site.mta.pause()?;
     close(&site)?;
     open_ports(source, target)?;
     finish(&site, adoption, target, machine, None, outcome)
@@ -404,16 +411,17 @@ fn finish(
     mut outcome: Outcome,
 ) -> anyhow::Result<Outcome> {
     let plan = &mut outcome.plan;
-    let is_of_system = site.postfix.is_of_system();
-    system::disable(plan, "postfix", is_of_system);
+    let is_of_system = site.mta.is_of_system();
+    system::disable(plan, site.mta.service(), is_of_system);
     system::take_sendmail(
         plan,
         is_of_system && target.config_file()?.has(&["server", "sendmail"]),
     );
-    let taken = site.postfix.hand_over_queue(&target.server, plan)?;
-    outcome
-        .summary
-        .push(format!("took over {taken} messages from the queue of Postfix"));
+    let taken = site.mta.hand_over_queue(&target.server, plan)?;
+    outcome.summary.push(format!(
+        "took over {taken} messages from the queue of {}",
+        site.mta.name()
+    ));
 
     if site.dovecot.is_running() {
         let users = site.users(adoption, &mut Plan::default())?;

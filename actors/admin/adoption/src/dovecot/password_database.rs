@@ -7,7 +7,7 @@ use anyhow::{Context as _, bail, ensure};
 use super::{Dovecot, User, configuration::unquoted, passwords::with_scheme};
 use crate::{
     database::{Answers, Database, identifiers, is_database},
-    postfix::OUTSIDER,
+    mta::OUTSIDER,
 };
 
 /// Fields that restrict a login.

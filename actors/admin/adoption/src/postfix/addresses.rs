@@ -1,4 +1,6 @@
 //! Domains, virtual aliases, catch-alls, `/etc/aliases` and copies by `recipient_bcc_maps`.
+//!
+//! What the tables show is only a proposal. `crate::routing` asks Postfix about each address, and corrects the plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +13,7 @@ use super::{
 };
 use crate::{
     plan::{ItemId, Plan, Verdict},
+    routing::{plan_alias, plan_catch_all},
     step::Step,
 };
 
@@ -22,11 +25,10 @@ type Aliases = BTreeMap<String, (ItemId, Vec<String>)>;
 
 /// What a value of `/etc/aliases` names.
 #[derive(Default)]
-pub(super) struct LocalTargets {
-    pub(super) addresses: Vec<String>,
+struct LocalTargets {
+    addresses: Vec<String>,
     /// Commands and files.
-    pub(super) others: Vec<String>,
-    pub(super) has_discard: bool,
+    others: Vec<String>,
     has_include: bool,
 }
 
@@ -38,12 +40,6 @@ impl Postfix {
         let mut catch_alls = Aliases::new();
         for entry in self.entries(plan, "virtual_alias_maps") {
             self.plan_virtual(plan, site, &entry, &mut aliases, &mut catch_alls);
-        }
-        // Postfix looks for a catch-all before it looks for a mailbox.
-        for account in &site.accounts {
-            if let Some(found) = catch_alls.get(domain_of(account)) {
-                aliases.entry(account.clone()).or_insert_with(|| found.clone());
-            }
         }
         let is_internal =
             self.host.is_container() && self.local_domains.iter().all(|domain| is_localhost(domain));
@@ -102,11 +98,10 @@ impl Postfix {
         site.known
             .extend(aliases.keys().filter(|address| !address.contains('*')).cloned());
         for (address, (item, targets)) in aliases {
-            plan_alias(plan, site, item, address, targets);
+            plan_alias(plan, &site.accounts, item, address, targets);
         }
         for (domain, (item, targets)) in catch_alls {
-            let address = one_target(plan, item, format!("catch-all@{domain}"), targets);
-            plan.step(item, Step::CatchAll { domain, address });
+            plan_catch_all(plan, item, domain, targets);
         }
 
         // An unknown address in each domain, and a tagged one.
@@ -299,7 +294,7 @@ impl Postfix {
         }
     }
 
-    pub(super) fn local_targets(&self, value: &str) -> Result<LocalTargets, String> {
+    fn local_targets(&self, value: &str) -> Result<LocalTargets, String> {
         let mut found = LocalTargets::default();
         let mut waiting = Vec::from_iter(words(value).into_iter().rev().map(|word| (word, 0)));
         while let Some((word, depth)) = waiting.pop() {
@@ -311,10 +306,10 @@ impl Postfix {
                 found.has_include = true;
                 let listed = logical_lines(&self.read_text(file)?).join(",");
                 waiting.extend(words(&listed).into_iter().rev().map(|word| (word, depth + 1)));
-            } else if word == "/dev/null" {
-                found.has_discard = true;
             } else if word.starts_with(['|', '/']) {
-                found.others.push(word.to_owned());
+                if word != "/dev/null" {
+                    found.others.push(word.to_owned());
+                }
             } else {
                 // A backslash means the mailbox, whatever aliases there are.
                 let address = self.address(word.trim_start_matches('\\'));
@@ -391,58 +386,4 @@ fn leave_out_forwarded(site: &Site<'_>, aliases: &mut Aliases) {
         );
         targets.retain(|target| site.accounts.contains(target) || !forwarded.contains(&target));
     }
-}
-
-/// An alias with the address of an account becomes the forwarding of that account.
-fn plan_alias(plan: &mut Plan, site: &Site<'_>, item: ItemId, address: String, mut targets: Vec<String>) {
-    let names_itself = targets.contains(&address);
-    let mut seen = BTreeSet::from([address.clone()]);
-    targets.retain(|target| seen.insert(target.clone()));
-
-    match (site.accounts.contains(&address), targets.is_empty()) {
-        (_, true) if names_itself => {}
-        (true, true) => plan.amend(
-            item,
-            Verdict::NotPossible,
-            "an account cannot discard its mail; give it a Sieve script with discard",
-        ),
-        (true, false) => {
-            let to = one_target(
-                plan,
-                item,
-                format!("{}-forwarding@{}", local_of(&address), domain_of(&address)),
-                targets,
-            );
-            plan.amend(item, Verdict::Changed, &format!("it is the forwarding of the account {address}, which leaves out junk, and which its user can change"));
-            plan.step(
-                item,
-                Step::Forwarding {
-                    address,
-                    to,
-                    keeps_copy: names_itself,
-                },
-            );
-        }
-        (false, _) => plan.step(item, Step::Alias { address, targets }),
-    }
-}
-
-/// A forwarding and a catch-all have one target. Several get an alias with this address.
-fn one_target(plan: &mut Plan, item: ItemId, address: String, targets: Vec<String>) -> String {
-    if let [only] = targets.as_slice() {
-        return only.clone();
-    }
-    plan.amend(
-        item,
-        Verdict::Changed,
-        &format!("the new alias {address} has its targets"),
-    );
-    plan.step(
-        item,
-        Step::Alias {
-            address: address.clone(),
-            targets,
-        },
-    );
-    address
 }

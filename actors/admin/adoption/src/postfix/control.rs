@@ -20,6 +20,7 @@ use rustix::{fs::OFlags, process::Signal};
 use super::Postfix;
 use crate::{
     host::path_of,
+    mta::Mta as _,
     processes::{self, Process, wait_until},
     program,
 };
@@ -70,18 +71,9 @@ impl Postfix {
         ))
     }
 
-    pub(crate) fn is_running(&self) -> bool {
-        self.master().is_some()
-    }
-
-    fn master(&self) -> Option<Process> {
+    pub(super) fn master(&self) -> Option<Process> {
         self.host
             .process_of_file(&self.in_queue("pid/master.pid"), "master")
-    }
-
-    /// Whether it is the one that the system starts.
-    pub(crate) fn is_of_system(&self) -> bool {
-        !self.host.is_container() && self.directory == Path::new(crate::USUAL_POSTFIX)
     }
 
     /// Its queue manager and its other processes.
@@ -124,7 +116,7 @@ impl Postfix {
     }
 
     /// Ends all deliveries and lets no more begin. Mail is still accepted.
-    pub(crate) fn pause(&self) -> anyhow::Result<()> {
+    pub(super) fn suspend_deliveries(&self) -> anyhow::Result<()> {
         let is_idle = || self.running_deliveries().is_ok_and(|running| running == 0);
         let stays_idle = || {
             is_idle() && {
@@ -167,7 +159,7 @@ impl Postfix {
     }
 
     /// It does what `postfix stop` does, without that script's second of sleep. The suspended manager must not wake up on its way out.
-    pub(crate) fn stop(&self) -> anyhow::Result<()> {
+    pub(super) fn end_processes(&self) -> anyhow::Result<()> {
         let Some(master) = self.master() else {
             return Ok(());
         };
@@ -189,7 +181,7 @@ impl Postfix {
     }
 
     /// Starts it, or lets it go on.
-    pub(crate) fn reopen(&self) -> anyhow::Result<()> {
+    pub(super) fn start_or_resume(&self) -> anyhow::Result<()> {
         let Some(master) = self.master() else {
             let has_unit = self.is_of_system() && crate::system::has_systemd();
             let start = if has_unit {

@@ -8,7 +8,7 @@ use super::{
     Postfix, domain_of, local_of,
     maps::{MapEntry, logical_lines},
 };
-use crate::database::{Database, identifiers};
+use crate::database::{self, Database, identifiers};
 
 /// A local part that only a catch-all knows.
 const NOBODY: &str = "no-such-address";
@@ -49,7 +49,11 @@ impl Postfix {
             ]);
         }
         keys.extend(stored.iter().cloned());
-        let answers = self.query(&format!("{kind}:{path}"), &Vec::from_iter(&keys), false)?;
+        let answers = database::look_up(
+            self.command("postmap", &[]),
+            &format!("{kind}:{path}"),
+            &Vec::from_iter(keys.iter().map(String::as_str)),
+        )?;
 
         let mut entries = BTreeMap::new();
         for (key, value) in &answers {

@@ -74,15 +74,19 @@ impl Postfix {
         plan.impossible(name, format!("mail no longer passes through {program}. There is a spam filter; add ClamAV or SpamAssassin as [scanners.NAME]"));
     }
 
+    /// If no program answers at the next hop now, its name decides.
+    pub(super) fn is_dovecot_at(&self, next_hop: &str) -> bool {
+        self.program_at(next_hop)
+            .map_or(next_hop.contains("dovecot"), |program| program == "dovecot")
+    }
+
     /// A filter may stand between Postfix and Dovecot.
     pub(super) fn plan_delivery_transport(&self, plan: &mut Plan, name: String, transport: &str) {
         let (service, next_hop) = transport.split_once(':').unwrap_or((transport, ""));
         let is_direct = match self.spawned(&format!("private/{service}")) {
             Some(command) => command.contains("dovecot"),
             None if matches!(service, "virtual" | "local" | "error") => true,
-            None => self
-                .program_at(next_hop)
-                .map_or(next_hop.contains("dovecot"), |program| program == "dovecot"),
+            None => self.is_dovecot_at(next_hop),
         };
         if is_direct {
             plan.not_needed(name, "one server receives and delivers");

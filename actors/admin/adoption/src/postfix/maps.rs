@@ -3,11 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Postfix;
-use crate::{
-    database::{self, is_database},
-    plan::Plan,
-    program,
-};
+use crate::{database::is_database, plan::Plan, program};
 
 /// The types whose keys are patterns, which only their files show.
 const PATTERN_TYPES: [&str; 3] = ["regexp", "pcre", "cidr"];
@@ -71,14 +67,6 @@ impl Postfix {
         words(self.get(parameter))
             .iter()
             .map(|map| self.readable(map))
-            .collect()
-    }
-
-    /// Those that Postfix itself asks, whatever exports there are.
-    pub(super) fn live_maps(&self, parameter: &str) -> Vec<String> {
-        words(self.get(parameter))
-            .iter()
-            .map(|map| map.trim_start_matches("proxy:").to_owned())
             .collect()
     }
 
@@ -216,37 +204,6 @@ impl Postfix {
             }
         }
         Ok(names.iter().map(|name| name.to_lowercase()).collect())
-    }
-
-    /// The values that a map has for some keys.
-    pub(super) fn query(
-        &self,
-        map: &str,
-        keys: &[&String],
-        has_aliases: bool,
-    ) -> anyhow::Result<BTreeMap<String, String>> {
-        if is_database(map) {
-            return database::look_up(
-                self.command("postmap", &[]),
-                map,
-                &Vec::from_iter(keys.iter().map(|key| key.as_str())),
-            );
-        }
-
-        let program = if has_aliases && !map.starts_with("texthash:") {
-            "postalias"
-        } else {
-            "postmap"
-        };
-        let input = String::from_iter(keys.iter().flat_map(|key| [key, "\n"]));
-        // It fails if it finds none. A map that cannot be read has its own item.
-        let output = program::ask(self.command(program, &["-q", "-", map]), input.into_bytes())?;
-
-        let text = String::from_utf8_lossy(&output.stdout);
-        let lines = text.lines().filter_map(|line| line.split_once('\t'));
-        Ok(lines
-            .map(|(key, value)| (key.trim_end_matches(':').to_owned(), value.trim().to_owned()))
-            .collect())
     }
 }
 

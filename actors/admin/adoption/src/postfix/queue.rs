@@ -11,9 +11,10 @@ use anyhow::{Context as _, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{OUTSIDER, Postfix};
+use super::Postfix;
 use crate::{
     journal::replace_file,
+    mta::{Mta as _, OUTSIDER},
     plan::Plan,
     program,
     server::{Failure, Server, request},
@@ -137,7 +138,7 @@ impl Postfix {
     }
 
     /// Moves the messages of a stopped Postfix to the server, and returns how many they were.
-    pub(crate) fn hand_over_queue(&self, server: &Server, plan: &mut Plan) -> anyhow::Result<usize> {
+    pub(super) fn move_queue(&self, server: &Server, plan: &mut Plan) -> anyhow::Result<usize> {
         ensure!(
             !self.is_running(),
             "Postfix is running again; run this command again"
@@ -196,7 +197,7 @@ impl Postfix {
     }
 
     /// Deletes the test messages from the hold queue, including those of an interrupted run.
-    pub(crate) fn delete_trials(&self) -> anyhow::Result<()> {
+    pub(super) fn delete_held_trials(&self) -> anyhow::Result<()> {
         let ids = String::from_iter(
             self.queued()?
                 .iter()

@@ -1,285 +1,418 @@
-//! Where Postfix sends the mail for an address. It follows the order of lookups that virtual(5), aliases(5) and transport(5) describe,
-//! and asks `postmap` for each. It shares nothing with the plan, so that the comparison can find that plan's mistakes.
+//! Asks Postfix where mail goes: submits probes with `sendmail -bv` to a [`ProbeInstance`], and reads its log.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use super::{
-    KnownAddresses, Postfix,
-    addresses::LocalTargets,
-    domain_of, local_of,
-    maps::{has_patterns, words},
-    routes::NextHop,
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{BufRead as _, BufReader},
+    time::Duration,
 };
+
+use anyhow::ensure;
+
+use super::{Postfix, domain_of, local_of, probe_instance::ProbeInstance, routes::NextHop};
 use crate::{
-    dovecot::User,
-    routing::{Fate, Fates},
+    mta::{Destination, Probe, Routed},
+    processes::wait_until,
+    program::in_parallel,
 };
 
-/// Aliases that may follow each other.
-const MAX_DEPTH: usize = 20;
+/// Recipients of one message. Each message costs several processes and syncs of the disk.
+const RECIPIENTS_AT_ONCE: usize = 100;
+const THREADS: usize = 4;
+/// How long the log may stay silent. A database behind a table may be frozen.
+const SILENCE_LIMIT: Duration = Duration::from_secs(60);
+/// Each message has a further recipient `NUMBER` + this, which tells the message's queue id in the log.
+const MARKER: &str = "@probe.angarium.invalid";
 
-/// Answers from what was asked so far, and notes what was not. One process then answers all new questions to a map.
-struct Tracer<'p> {
-    postfix: &'p Postfix,
-    accounts: BTreeSet<String>,
-    other_names: BTreeMap<String, String>,
-    mailbox_domains: Vec<String>,
-    alias_domains: Vec<String>,
-    relay_domains: Vec<String>,
-    /// The text of `.forward`, by user.
-    forwards: BTreeMap<String, String>,
-    /// By map and key.
-    answers: BTreeMap<(String, String), Option<String>>,
-    /// The keys, by map and whether that is one of `alias_maps`.
-    questions: BTreeMap<(String, bool), BTreeSet<String>>,
+/// A line of the log about one final recipient.
+#[derive(Debug, PartialEq, Eq)]
+struct Delivery {
+    /// The name of the service in `master.cf`.
+    transport: String,
+    queue_id: String,
+    to: String,
+    /// The recipient that was asked about, if Postfix has changed it and still knows it.
+    original: Option<String>,
+    /// The first digit of the status code.
+    class: char,
+    /// What would be done, or why not. For a transport that `discard` stands in for, it is the next hop.
+    reason: String,
 }
 
-impl Postfix {
-    /// The fates of mail from another server.
-    pub(crate) fn routing(
-        &self,
-        addresses: &KnownAddresses,
-        users: &[User],
-    ) -> anyhow::Result<BTreeMap<String, Fates>> {
-        let domains = |parameter| self.list(parameter).unwrap_or_default();
-        let homes = self.homes()?;
-        let mut tracer = Tracer {
-            postfix: self,
-            accounts: users.iter().map(|user| user.address.clone()).collect(),
-            other_names: self.other_names(users, &homes),
-            mailbox_domains: domains("virtual_mailbox_domains"),
-            alias_domains: domains("virtual_alias_domains"),
-            relay_domains: domains("relay_domains"),
-            forwards: homes
-                .into_iter()
-                .filter_map(|home| Some((home.user.clone(), home.forward(&self.host).ok()??)))
-                .collect(),
-            answers: BTreeMap::new(),
-            questions: BTreeMap::new(),
-        };
+/// The probes of one sender that share a message.
+type Message<'p> = Vec<&'p Probe>;
 
-        loop {
-            let routing = addresses
+impl Postfix {
+    pub(super) fn route_probes(&self, probes: &[Probe]) -> anyhow::Result<Vec<Routed>> {
+        let instance = ProbeInstance::start(self)?;
+        let mut deliveries = BTreeMap::new();
+
+        // `local` posts a new message for a target that is not local, so each such target is a probe of the next round.
+        let mut waiting = BTreeSet::from_iter(probes.iter().cloned());
+        while !waiting.is_empty() {
+            let answered = self.ask_all(&instance, &waiting)?;
+            let onward = answered
                 .iter()
-                .map(|address| (address.clone(), tracer.receive(address)))
-                .collect();
-            if tracer.questions.is_empty() {
-                return Ok(routing);
-            }
-            for ((map, has_aliases), keys) in std::mem::take(&mut tracer.questions) {
-                let mut found = self.query(&map, &Vec::from_iter(&keys), has_aliases)?;
-                tracer.answers.extend(keys.into_iter().map(|key| {
-                    let value = found.remove(&key);
-                    ((map.clone(), key), value)
-                }));
+                .flat_map(|(probe, lines)| lines.iter().filter_map(|line| line.onward_probe(probe)));
+            waiting = onward.collect();
+            deliveries.extend(answered);
+            waiting.retain(|probe| !deliveries.contains_key(probe));
+        }
+
+        let mut reader = DeliveryReader {
+            postfix: self,
+            instance: &instance,
+            is_dovecot: BTreeMap::new(),
+        };
+        Ok(probes
+            .iter()
+            .map(|probe| reader.destinations(probe, &deliveries))
+            .collect())
+    }
+
+    /// The lines of the log for each probe.
+    fn ask_all(
+        &self,
+        instance: &ProbeInstance<'_>,
+        probes: &BTreeSet<Probe>,
+    ) -> anyhow::Result<BTreeMap<Probe, Vec<Delivery>>> {
+        // The log does not say for which recipient a copy is made, or how it spells an unusual address.
+        let makes_copies = !self.get("recipient_bcc_maps").is_empty();
+        let (shared, mut single): (Vec<_>, Vec<_>) = probes
+            .iter()
+            .partition(|probe| !makes_copies && is_plain(&probe.to));
+        let messages = shared
+            .chunk_by(|one, other| one.from == other.from)
+            .flat_map(|of_sender| of_sender.chunks(RECIPIENTS_AT_ONCE));
+        let messages = Vec::from_iter(messages.map(<[_]>::to_vec));
+
+        let mut answered = BTreeMap::new();
+        for (message, lines) in messages.iter().zip(send(instance, &messages)?) {
+            match by_probe(message, lines) {
+                Some(of_probes) => answered.extend(of_probes),
+                None => single.extend(message),
             }
         }
+
+        let messages = Vec::from_iter(single.iter().map(|probe| vec![*probe]));
+        answered.extend(single.into_iter().cloned().zip(send(instance, &messages)?));
+        Ok(answered)
     }
 }
 
-impl Tracer<'_> {
-    /// The value of the first key that a map of the parameter has. Patterns are only tried with the first.
-    fn find(&mut self, parameter: &str, keys: &[String]) -> Option<String> {
-        let maps = self.postfix.live_maps(parameter);
-        for (index, key) in keys.iter().enumerate() {
-            for map in maps.iter().filter(|map| index == 0 || !has_patterns(map)) {
-                match self.answers.get(&(map.clone(), key.clone())) {
-                    Some(Some(value)) => return Some(value.clone()),
-                    Some(None) => {}
-                    None => drop(
-                        self.questions
-                            .entry((map.clone(), parameter == "alias_maps"))
-                            .or_default()
-                            .insert(key.clone()),
-                    ),
+/// Whether the log spells an address as it was given.
+fn is_plain(address: &str) -> bool {
+    address.contains('@')
+        && address
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || "@._+=-".contains(it))
+}
+
+/// An address as one argument of `sendmail`, which reads its arguments like a header field.
+fn quoted(address: &str) -> String {
+    let address = address.replace(char::is_control, "?");
+    match address.rsplit_once('@') {
+        Some((local, domain))
+            if !local.starts_with('"') && local.contains(|it| " ,;:<>()[]\"\\".contains(it)) =>
+        {
+            format!(
+                "\"{}\"@{domain}",
+                local.replace('\\', "\\\\").replace('"', "\\\"")
+            )
+        }
+        _ => address,
+    }
+}
+
+/// Submits the messages, and returns the lines of each when all have left the queue.
+fn send(instance: &ProbeInstance<'_>, messages: &[Message<'_>]) -> anyhow::Result<Vec<Vec<Delivery>>> {
+    let mut log = BufReader::new(instance.log()?);
+    std::io::Seek::seek(&mut log, std::io::SeekFrom::End(0))?;
+
+    let numbered = Vec::from_iter(messages.iter().enumerate());
+    let submitted = in_parallel(&numbered, THREADS, |(number, message)| {
+        let mut recipients = Vec::from_iter(message.iter().map(|probe| quoted(&probe.to)));
+        recipients.push(format!("{number}{MARKER}"));
+        let sender = message.first().map(|probe| quoted(&probe.from));
+        instance.submit(&sender.unwrap_or_default(), &recipients)
+    });
+    submitted.into_iter().collect::<anyhow::Result<()>>()?;
+
+    let mut by_queue_id = BTreeMap::<String, Vec<Delivery>>::new();
+    let mut finished = Vec::from_iter(messages.iter().map(|_| Vec::new()));
+    let mut unfinished = messages.len();
+    let mut last_warning = "it has logged no reason".to_owned();
+    while unfinished > 0 {
+        let mut bytes = Vec::new();
+        let mut line = String::new();
+        // Postfix repeats its warning about a table that cannot be read, so warnings are no sign of progress.
+        let has_progressed = wait_until(SILENCE_LIMIT, || {
+            while log.read_until(b'\n', &mut bytes).is_ok() && bytes.ends_with(b"\n") {
+                String::from_utf8_lossy(&std::mem::take(&mut bytes))
+                    .trim_end()
+                    .clone_into(&mut line);
+                match line
+                    .split_once("]: warning: ")
+                    .or_else(|| line.split_once("]: fatal: "))
+                {
+                    Some((_, warning)) => warning.clone_into(&mut last_warning),
+                    None if line.contains(": to=<") || line.ends_with(": removed") => return true,
+                    None => {}
+                }
+            }
+            false
+        });
+        ensure!(has_progressed, "a probe has got no answer: {last_warning}");
+
+        if let Some(delivery) = Delivery::parse(&line) {
+            by_queue_id
+                .entry(delivery.queue_id.clone())
+                .or_default()
+                .push(delivery);
+        } else if let Some(queue_id) = line
+            .strip_suffix(": removed")
+            .and_then(|rest| rest.rsplit(' ').next())
+        {
+            let mut lines = by_queue_id.remove(queue_id).unwrap_or_default();
+            let number = lines.iter().find_map(Delivery::marker);
+            lines.retain(|line| line.marker().is_none());
+            if let Some(of_message) = number.and_then(|number| finished.get_mut(number)) {
+                *of_message = lines;
+                unfinished -= 1;
+            }
+        }
+    }
+    Ok(finished)
+}
+
+/// Sorts the lines of one message by its probes. `None` if a line does not show its probe, as after an alias that has an owner.
+fn by_probe(message: &[&Probe], lines: Vec<Delivery>) -> Option<BTreeMap<Probe, Vec<Delivery>>> {
+    let mut sorted = BTreeMap::<Probe, Vec<Delivery>>::new();
+    for line in lines {
+        if line.original.is_none() && line.is_forwarded() {
+            return None;
+        }
+        let asked = line.original.as_ref().unwrap_or(&line.to);
+        let probe = message
+            .iter()
+            .find(|probe| probe.to.eq_ignore_ascii_case(asked))?;
+        sorted.entry((*probe).clone()).or_default().push(line);
+    }
+    (sorted.len() == message.len()).then_some(sorted)
+}
+
+impl Delivery {
+    /// Reads `DATE HOST lmtp/discard[7]: ID: to=<a>, orig_to=<b>, relay=none, …, dsn=2.0.0, status=deliverable (REASON)`.
+    fn parse(line: &str) -> Option<Self> {
+        let (head, rest) = line.split_once("]: ")?;
+        let (transport, _) = head.rsplit(' ').next()?.rsplit_once('/')?;
+        let (queue_id, rest) = rest.split_once(": to=<")?;
+        let (addresses, rest) = rest.split_once(">, relay=")?;
+        let (_, status) = rest.split_once(", dsn=")?;
+        let (_, reason) = status.split_once(" (")?;
+
+        let (to, original) = match addresses.split_once(">, orig_to=<") {
+            Some((to, original)) => (to, Some(original.to_lowercase())),
+            None => (addresses, None),
+        };
+        Some(Self {
+            transport: transport.to_owned(),
+            queue_id: queue_id.to_owned(),
+            to: to.to_lowercase(),
+            original,
+            class: status.chars().next()?,
+            reason: reason.strip_suffix(')').unwrap_or(reason).to_owned(),
+        })
+    }
+
+    /// The number of the message, if this line is about its [`MARKER`].
+    fn marker(&self) -> Option<usize> {
+        let asked = self.original.as_ref().unwrap_or(&self.to);
+        asked.strip_suffix(MARKER)?.parse().ok()
+    }
+
+    fn is_forwarded(&self) -> bool {
+        self.class == '2' && self.reason.starts_with("forwards to ")
+    }
+
+    fn onward_probe(&self, probe: &Probe) -> Option<Probe> {
+        self.is_forwarded().then(|| Probe {
+            from: probe.from.clone(),
+            to: self.to.clone(),
+        })
+    }
+}
+
+/// Turns lines of the log into destinations.
+struct DeliveryReader<'r> {
+    postfix: &'r Postfix,
+    instance: &'r ProbeInstance<'r>,
+    /// Whether Dovecot answers at a next hop. Finding that out reads the descriptors of all processes.
+    is_dovecot: BTreeMap<String, bool>,
+}
+
+impl DeliveryReader<'_> {
+    fn destinations(&mut self, probe: &Probe, deliveries: &BTreeMap<Probe, Vec<Delivery>>) -> Routed {
+        let mut destinations = BTreeSet::new();
+        // Postfix bounces mail that comes back to an address that has forwarded it.
+        let mut visited = BTreeSet::from([probe.clone()]);
+        let mut waiting = vec![probe.clone()];
+
+        while let Some(current) = waiting.pop() {
+            for line in deliveries.get(&current).into_iter().flatten() {
+                if line.class == '4' {
+                    return Err(format!("mail for {} waits: {}", line.to, line.reason));
+                }
+                match line.onward_probe(&current) {
+                    Some(onward) if visited.insert(onward.clone()) => waiting.push(onward),
+                    None if line.class == '2' => {
+                        destinations.insert(self.destination(probe, line));
+                    }
+                    _ => {}
                 }
             }
         }
-        None
+        Ok(destinations.into_iter().collect())
     }
 
-    fn untagged(&self, address: &str) -> String {
-        let separators = self.postfix.get("recipient_delimiter");
-        let local = local_of(address)
-            .split(|it| separators.contains(it))
-            .next()
-            .unwrap_or_default();
-        format!("{local}@{}", domain_of(address))
+    fn destination(&mut self, probe: &Probe, line: &Delivery) -> Destination {
+        let instance = self.instance;
+        let Some(transport) = instance.transports.get(&line.transport) else {
+            return Destination::Command(format!("the transport {}", line.transport));
+        };
+
+        match transport.program.as_str() {
+            "discard" => Destination::Discarded,
+            "local" => self.local_destination(line),
+            "virtual" => Destination::Mailbox(line.to.clone()),
+            _ if self.is_mailbox_transport(line) || transport.command.contains("dovecot") => {
+                Destination::Mailbox(line.to.clone())
+            }
+            "pipe" => Destination::Command(transport.command.clone()),
+            "lmtp" if self.leads_to_dovecot(&line.reason) => Destination::Mailbox(line.to.clone()),
+            program => {
+                let is_by_mx =
+                    line.reason.starts_with("unix:") || line.reason.eq_ignore_ascii_case(domain_of(&line.to));
+                let usual_port = if program == "lmtp" { 24 } else { 25 };
+                let hop = NextHop::parse(line.reason.trim_start_matches("inet:"), usual_port);
+                Destination::Sent {
+                    to: self.without_passed_tag(probe, &line.to),
+                    by: hop.filter(|_| !is_by_mx).map(|hop| (hop.host, hop.port)),
+                }
+            }
+        }
     }
 
-    fn account(&self, address: &str) -> Option<Fate> {
-        self.accounts
-            .get(address)
-            .or(self.other_names.get(address))
-            .cloned()
-            .map(Fate::Account)
+    fn local_destination(&self, line: &Delivery) -> Destination {
+        let command = line.reason.strip_prefix("delivers to command: ");
+        let file = line.reason.strip_prefix("delivers to file: ");
+        match command.or(file) {
+            Some("/dev/null") => Destination::Discarded,
+            Some(target) if target != self.postfix.get("mailbox_command") => {
+                Destination::Command(target.to_owned())
+            }
+            _ => Destination::SystemMailbox(self.untagged(local_of(&line.to)).to_owned()),
+        }
     }
 
-    fn is_local(&self, address: &str) -> bool {
-        self.postfix
-            .local_domains
+    /// Whether the site's settings name this transport and next hop as the way to its mailboxes.
+    fn is_mailbox_transport(&self, line: &Delivery) -> bool {
+        ["virtual_transport", "mailbox_transport", "local_transport"]
             .iter()
-            .any(|domain| domain == domain_of(address))
+            .any(|parameter| {
+                let value = self.postfix.get(parameter);
+                let (transport, next_hop) = value.split_once(':').unwrap_or((value, ""));
+                transport == line.transport && (next_hop.is_empty() || next_hop == line.reason)
+            })
     }
 
-    fn find_address(&mut self, parameter: &str, address: &str) -> Option<String> {
-        let mut keys = vec![address.to_owned(), self.untagged(address)];
-        if self.is_local(address) || domain_of(address) == self.postfix.origin() {
-            keys.extend(keys.clone().iter().map(|key| local_of(key).to_owned()));
-        }
-        keys.push(format!("@{}", domain_of(address)));
-        keys.dedup();
-        self.find(parameter, &keys)
+    fn leads_to_dovecot(&mut self, next_hop: &str) -> bool {
+        let postfix = self.postfix;
+        *self
+            .is_dovecot
+            .entry(next_hop.to_owned())
+            .or_insert_with(|| postfix.is_dovecot_at(next_hop))
     }
 
-    fn receive(&mut self, address: &str) -> Fates {
-        let domain = domain_of(address).to_owned();
-        let is_relayed = self.relay_domains.contains(&domain);
-        let is_ours = self.is_local(address)
-            || self.mailbox_domains.contains(&domain)
-            || self.alias_domains.contains(&domain);
-        let has_list = !self.postfix.get("relay_recipient_maps").is_empty();
-        let is_listed = !has_list
-            || ["relay_recipient_maps", "virtual_alias_maps"]
-                .iter()
-                .any(|it| self.find_address(it, address).is_some());
-        if !(is_ours || is_relayed && is_listed) {
-            return Fates::new();
-        }
-
-        let mut finals = BTreeSet::new();
-        self.expand(address, 0, &mut finals);
-        if let Some(copy) = self.find_address("recipient_bcc_maps", address) {
-            self.expand(&self.qualified(&copy), 0, &mut finals);
-        }
-
-        let mut fates = BTreeSet::new();
-        for address in finals {
-            self.deliver(&address, 0, &mut fates);
-        }
-        fates.into_iter().collect()
+    fn untagged<'l>(&self, local: &'l str) -> &'l str {
+        let separators = self.postfix.get("recipient_delimiter");
+        local.split(|it| separators.contains(it)).next().unwrap_or(local)
     }
 
-    fn qualified(&self, word: &str) -> String {
-        if word.contains('@') {
-            word.to_lowercase()
-        } else {
-            format!("{word}@{}", self.postfix.origin()).to_lowercase()
+    /// Postfix passes the tag of an alias on to its targets. The tag does not change who gets the mail.
+    fn without_passed_tag(&self, probe: &Probe, target: &str) -> String {
+        let asked = local_of(&probe.to);
+        let tag = asked.strip_prefix(self.untagged(asked)).unwrap_or_default();
+        match local_of(target).strip_suffix(tag) {
+            Some(local) if target != probe.to => format!("{local}@{}", domain_of(target)),
+            _ => target.to_owned(),
         }
     }
+}
 
-    /// Follows virtual aliases. One that names itself ends there.
-    fn expand(&mut self, address: &str, depth: usize, finals: &mut BTreeSet<String>) {
-        let Some(value) = self
-            .find_address("virtual_alias_maps", address)
-            .filter(|_| depth < MAX_DEPTH)
-        else {
-            finals.insert(address.to_owned());
-            return;
-        };
-        for word in words(&value) {
-            let target = if word.starts_with('@') {
-                format!("{}{word}", local_of(address)).to_lowercase()
-            } else {
-                self.qualified(&word)
-            };
-            if target == address || target == self.untagged(address) {
-                finals.insert(target);
-            } else {
-                self.expand(&target, depth + 1, finals);
-            }
-        }
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    fn deliver(&mut self, address: &str, depth: usize, fates: &mut BTreeSet<Fate>) {
-        let domain = domain_of(address).to_owned();
-        let untagged = self.untagged(address);
-        let transport = self.find(
-            "transport_maps",
-            &[address.to_owned(), untagged.clone(), domain.clone()],
+    fn line(addresses: &str, reason: &str) -> Delivery {
+        let text = format!(
+            "Jan 08 21:06:27 mail local/local[41]: D331A: to=<{addresses}>, relay=local, delay=1, dsn=2.0.0, status=deliverable ({reason})"
         );
-        let transport = transport.filter(|value| {
-            !value.contains("dovecot")
-                && !value.starts_with("virtual")
-                && !value.starts_with("local")
-                && value != ":"
-        });
-
-        if transport.is_none() && self.is_local(address) {
-            self.deliver_locally(address, depth, fates);
-        } else if transport.is_none() && self.mailbox_domains.contains(&domain) {
-            fates.extend(
-                [address.to_owned(), untagged]
-                    .iter()
-                    .find_map(|address| self.account(address)),
-            );
-        } else if transport.is_some() || !self.alias_domains.contains(&domain) {
-            let transport = transport.or_else(|| self.find("transport_maps", &["*".to_owned()]));
-            let (name, next_hop) = transport
-                .as_deref()
-                .map_or(("", self.postfix.get("relayhost")), |value| {
-                    value.split_once(':').unwrap_or((value, ""))
-                });
-            let hop = NextHop::parse(
-                next_hop.trim_start_matches("inet:"),
-                if name == "lmtp" { 24 } else { 25 },
-            );
-            match name {
-                "error" => {}
-                "discard" => drop(fates.insert(Fate::Discarded)),
-                _ => drop(fates.insert(Fate::Sent {
-                    to: untagged,
-                    by: hop.map(|hop| (hop.host, hop.port)),
-                })),
-            }
-        }
+        Delivery::parse(&text).unwrap()
     }
 
-    fn deliver_locally(&mut self, address: &str, depth: usize, fates: &mut BTreeSet<Fate>) {
-        let user = self.postfix.address(&self.untagged(address));
-        let keys = [local_of(address).to_owned(), local_of(&user).to_owned()];
-        let found = self.find("alias_maps", &keys).filter(|_| depth < MAX_DEPTH);
-        let Some(targets) = found.and_then(|value| self.postfix.local_targets(&value).ok()) else {
-            return self.deliver_to_user(user, depth, fates);
+    #[test]
+    fn a_line_of_the_log_has_its_transport_and_both_recipients() {
+        let expected = Delivery {
+            transport: "local".into(),
+            queue_id: "D331A".into(),
+            to: "root@x.example".into(),
+            original: Some("team@x.example".into()),
+            class: '2',
+            reason: "delivers to command: f (x)".into(),
         };
-        if self.follow(targets, &user, depth, fates) {
-            self.deliver_to_user(user, depth, fates);
-        }
+        let found = line(
+            "Root@x.example>, orig_to=<team@x.example",
+            "delivers to command: f (x)",
+        );
+        assert_eq!(found, expected);
     }
 
-    fn deliver_to_user(&mut self, user: String, depth: usize, fates: &mut BTreeSet<Fate>) {
-        let forward = self.forwards.get(local_of(&user)).filter(|_| depth < MAX_DEPTH);
-        let targets = forward.and_then(|value| self.postfix.local_targets(value).ok());
-        if targets.is_none_or(|targets| self.follow(targets, &user, depth, fates)) {
-            fates.extend(self.account(&user));
-        }
+    #[test]
+    fn a_line_that_has_lost_its_probe_is_given_to_no_other() {
+        let probes = ["list@x.example", "bob@x.example"].map(|to| Probe {
+            from: String::new(),
+            to: to.into(),
+        });
+        let message = Vec::from_iter(&probes);
+        let lines = |last| {
+            vec![
+                line("bob@x.example", "delivers to mailbox"),
+                line("ann@x.example>, orig_to=<list@x.example", "delivers to mailbox"),
+                last,
+            ]
+        };
+
+        let attributed = line(
+            "bob@x.example>, orig_to=<list@x.example",
+            "forwards to bob@x.example",
+        );
+        assert_eq!(
+            by_probe(&message, lines(attributed)).unwrap()[&probes[0]].len(),
+            2
+        );
+        assert_eq!(
+            by_probe(
+                &message,
+                lines(line("bob@x.example", "forwards to bob@x.example"))
+            ),
+            None
+        );
     }
 
-    /// Delivers to all targets but the user itself, and returns whether that is among them.
-    fn follow(
-        &mut self,
-        targets: LocalTargets,
-        user: &str,
-        depth: usize,
-        fates: &mut BTreeSet<Fate>,
-    ) -> bool {
-        let mut names_user = false;
-
-        fates.extend(targets.has_discard.then_some(Fate::Discarded));
-        fates.extend(targets.others.into_iter().map(Fate::Command));
-        for target in targets.addresses {
-            if target == user {
-                names_user = true;
-            } else if domain_of(&target) == self.postfix.home {
-                self.deliver_locally(&target, depth + 1, fates);
-            } else {
-                let mut finals = BTreeSet::new();
-                self.expand(&target, 0, &mut finals);
-                finals
-                    .iter()
-                    .for_each(|address| self.deliver(address, depth + 1, fates));
-            }
-        }
-        names_user
+    #[test]
+    fn an_address_stays_one_argument() {
+        assert_eq!(quoted("a b,c@x.example"), "\"a b,c\"@x.example");
+        assert_eq!(quoted("\"a b\"@x.example"), "\"a b\"@x.example");
+        assert_eq!(quoted("root"), "root");
     }
 }

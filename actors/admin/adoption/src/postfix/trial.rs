@@ -3,17 +3,14 @@
 //! `smtpd` is run on a pipe, with the options of one port. It uses the maps, milters and queue of the running site. XCLIENT gives it
 //! any client and login, so no password is needed. Nothing is delivered: an envelope is reset, and a message is put on hold.
 
-use std::{collections::BTreeMap, net::Ipv4Addr};
-
 use anyhow::{Context as _, ensure};
 
 use super::{Postfix, listeners::Service, maps::words, senders::with_arguments};
-use crate::{plan::Plan, program};
-
-/// The client of all trials. RFC 5737
-pub(crate) const STRANGER: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 86);
-/// An address of no server. RFC 2606
-pub(crate) const OUTSIDER: &str = "rehearsal@angarium.invalid";
+use crate::{
+    mta::{Envelope, Mta as _, OUTSIDER, STRANGER, TrialServer, TrialServers},
+    plan::Plan,
+    program,
+};
 
 /// These let one client ask many questions at once, without TLS.
 const OPTIONS: [&str; 15] = [
@@ -55,17 +52,6 @@ const ASKED_AT_ONCE: usize = 500;
 /// The commands that [`Envelope::commands`] writes.
 const ENVELOPE_COMMANDS: usize = 4;
 
-#[derive(Clone, Default)]
-pub(crate) struct Envelope {
-    /// If it is not [`STRANGER`].
-    pub(crate) client: Option<Ipv4Addr>,
-    /// The name with which the client has logged in.
-    pub(crate) login: Option<String>,
-    /// Empty as in a report.
-    pub(crate) from: String,
-    pub(crate) to: String,
-}
-
 impl Envelope {
     fn commands(&self) -> String {
         let login = match &self.login {
@@ -101,24 +87,26 @@ impl Envelope {
 }
 
 /// The SMTP server of one port.
-pub(crate) struct TrialServer<'p> {
+struct Smtpd<'p> {
     postfix: &'p Postfix,
     service: Service,
 }
 
 impl Postfix {
     /// By the port that clients reach. None unless Postfix runs.
-    pub(crate) fn trial_servers(&self) -> anyhow::Result<BTreeMap<u16, TrialServer<'_>>> {
-        let mut servers = BTreeMap::new();
+    pub(super) fn smtp_servers(&self) -> anyhow::Result<TrialServers<'_>> {
+        let mut servers = TrialServers::new();
         if !self.is_running() {
             return Ok(servers);
         }
 
         for service in self.open_services(&mut Plan::default())? {
             if let Some(address) = self.addresses_of(&service).first() {
-                servers.entry(address.port()).or_insert(TrialServer {
-                    postfix: self,
-                    service,
+                servers.entry(address.port()).or_insert_with(|| {
+                    Box::new(Smtpd {
+                        postfix: self,
+                        service,
+                    })
                 });
             }
         }
@@ -126,10 +114,8 @@ impl Postfix {
     }
 }
 
-impl TrialServer<'_> {
-    /// For each envelope the first refusal, or else the reply to RCPT. Policy services may decide about senders and recipients, but
-    /// they also greylist.
-    pub(crate) fn replies(&self, envelopes: &[Envelope], asks_policy: bool) -> anyhow::Result<Vec<String>> {
+impl TrialServer for Smtpd<'_> {
+    fn replies(&self, envelopes: &[Envelope], asks_policy: bool) -> anyhow::Result<Vec<String>> {
         // With such a proxy, no message is begun before DATA. Each would count for `in_flow_delay`, and slow the real mail down.
         let mut options = vec![
             "smtpd_proxy_filter=unix:never-connected".to_owned(),
@@ -163,8 +149,7 @@ impl TrialServer<'_> {
         Ok(replies)
     }
 
-    /// The reply to a message for [`OUTSIDER`], which no restriction refuses. The caller must [delete](Postfix::delete_trials) it.
-    pub(crate) fn hold(&self, login: Option<String>, from: &str, text: &str) -> anyhow::Result<String> {
+    fn hold(&self, login: Option<String>, from: &str, text: &str) -> anyhow::Result<String> {
         let mut options = Vec::from(
             STAGES.map(|stage| format!("smtpd_{stage}_restrictions=check_client_access static:OK reject")),
         );
@@ -183,21 +168,21 @@ impl TrialServer<'_> {
         )?)
     }
 
-    /// The header of the message that has got this reply.
-    pub(crate) fn header(&self, reply: &str) -> anyhow::Result<String> {
+    fn header(&self, reply: &str) -> anyhow::Result<String> {
         let (_, id) = reply
             .split_once("queued as ")
             .with_context(|| format!("Postfix has answered {reply}"))?;
         program::text(self.postfix.command("postcat", &["-h", "-q", id]))
     }
 
-    /// Whether mail passes through a filter after the queue, or before it, which a held message does not show.
-    pub(crate) fn has_content_filter(&self) -> bool {
+    fn has_content_filter(&self) -> bool {
         ["content_filter", "smtpd_proxy_filter"]
             .iter()
             .any(|name| !self.service.get(self.postfix, name).is_empty())
     }
+}
 
+impl Smtpd<'_> {
     /// The last lines of so many replies after the greeting.
     fn talk(&self, options: &[String], input: String, expected: usize) -> anyhow::Result<Vec<String>> {
         let postfix = self.postfix;

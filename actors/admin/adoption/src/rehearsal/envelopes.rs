@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{NewServer, OldPort, THREADS};
 use crate::{
     dovecot::User,
+    mta::{Envelope, OUTSIDER},
     plan::{Plan, Verdict},
-    postfix::{Envelope, OUTSIDER},
     program::in_parallel,
     routing::{Fate, Fates},
     site::Survey,
@@ -61,8 +61,8 @@ impl Envelopes {
         }
     }
 
-    /// A policy service or a pattern may decide about senders. If Postfix refuses a user another's address, this server checks senders
-    /// too, and each one that Postfix has accepted becomes an identity.
+    /// A policy service or a pattern may decide about senders. If the old site refuses a user another's address, this server checks senders
+    /// too, and each one that the old site has accepted becomes an identity.
     pub(super) fn correct(&self, plan: &mut Plan) {
         let (own, foreign): (Vec<_>, Vec<_>) = self.of_senders.iter().partition(|question| question.is_own());
         // A user or an address that cannot send at all says nothing about a check.
@@ -87,7 +87,7 @@ impl Envelopes {
             .filter(|item| item.name == "sender_login:check")
         {
             item.verdict = Verdict::Changed;
-            item.detail = "Postfix has refused foreign senders, so users send from their own addresses, and from the aliases that it has accepted; see account identity add".to_owned();
+            item.detail = "the old site has refused foreign senders, so users send from their own addresses, and from the aliases that it has accepted; see account identity add".to_owned();
         }
 
         let known = BTreeSet::from_iter(plan.steps.iter().map(|(_, step)| step.key()));
@@ -175,7 +175,7 @@ fn own_aliases(routing: &BTreeMap<String, Fates>) -> BTreeMap<String, String> {
     aliases
 }
 
-/// Tries relaying, a local recipient and, for submission, an authenticated user. Empty unless Postfix gives a final reply to all.
+/// Tries relaying, a local recipient and, for submission, an authenticated user. Empty unless the old site gives a final reply to all.
 fn ask_port(
     old: &OldPort<'_>,
     recipient: Option<&str>,
@@ -291,7 +291,7 @@ fn senders_to_try(
     pairs
 }
 
-/// Returns the questions to which Postfix has given a final answer.
+/// Returns the questions to which the old site has given a final answer.
 fn ask(old: &OldPort<'_>, questions: Vec<Question>, name: &str, plan: &mut Plan) -> Vec<Question> {
     let envelopes = Vec::from_iter(questions.iter().map(|question| question.envelope.clone()));
     let asks_policy = envelopes.iter().all(|envelope| envelope.login.is_some());
@@ -307,7 +307,7 @@ fn ask(old: &OldPort<'_>, questions: Vec<Question>, name: &str, plan: &mut Plan)
     for (question, reply) in questions.into_iter().zip(replies) {
         // By default, Postfix refuses to relay with 454.
         if reply.starts_with('4') && !reply.starts_with("454") {
-            plan.not_checked(name, format!("Postfix has answered {reply}"));
+            plan.not_checked(name, format!("the old site has answered {reply}"));
         } else {
             answered.push(Question {
                 is_accepted: reply.starts_with('2'),
@@ -357,9 +357,11 @@ impl Question {
         // Only the replies to MAIL FROM and RCPT TO count: a milter may reject the empty test message after DATA.
         Ok(match answer.envelope_refusal() {
             Some(refusal) if self.is_accepted => Some(format!(
-                "Postfix accepts {mail}, and Angarium refuses it ({refusal})"
+                "the old site accepts {mail}, and Angarium refuses it ({refusal})"
             )),
-            None if !self.is_accepted => Some(format!("Postfix refuses {mail}, and Angarium accepts it")),
+            None if !self.is_accepted => {
+                Some(format!("the old site refuses {mail}, and Angarium accepts it"))
+            }
             _ => None,
         })
     }

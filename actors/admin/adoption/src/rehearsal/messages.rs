@@ -12,8 +12,8 @@ use message::Timestamp;
 
 use super::{NewServer, OldPort};
 use crate::{
+    mta::{Envelope, OUTSIDER},
     plan::{Plan, Verdict},
-    postfix::{Envelope, OUTSIDER},
     site::Survey,
     whatif::{Decisions, Refusal},
 };
@@ -28,7 +28,7 @@ pub(super) struct Messages {
     incoming: Vec<Incoming>,
 }
 
-/// A user's message that Postfix has accepted. There is one for each domain.
+/// A user's message that the old site has accepted. There is one for each domain.
 struct Outgoing {
     port: u16,
     domain: String,
@@ -37,7 +37,7 @@ struct Outgoing {
     keys: BTreeSet<String>,
 }
 
-/// Whether Postfix has accepted the test messages of an unauthenticated client.
+/// Whether the old site has accepted the test messages of an unauthenticated client.
 struct Incoming {
     port: u16,
     recipient: String,
@@ -129,7 +129,7 @@ impl Outgoing {
         let name = format!("signature:{}", self.domain);
         let answer = try_letter(new, self.port, Some(&self.account), OUTSIDER, ORDINARY)?;
         if let Some(refusal) = &answer.refusal {
-            plan.impossible(name, format!("Postfix accepts a message of {}, and Angarium refuses it ({refusal}); see the server's log", self.account));
+            plan.impossible(name, format!("the old site accepts a message of {}, and Angarium refuses it ({refusal}); see the server's log", self.account));
             return Ok(());
         }
 
@@ -184,7 +184,7 @@ impl Incoming {
         } else if self.refuses_spam {
             plan.impossible(
                 name,
-                format!("Postfix refuses the test pattern for spam, and Angarium does not; {REMEDY}"),
+                format!("the old site refuses the test pattern for spam, and Angarium does not; {REMEDY}"),
             );
         }
     }

@@ -2,15 +2,15 @@
 
 use super::{NewServer, OldPort};
 use crate::{
+    mta::{Envelope, OUTSIDER},
     plan::{Plan, Verdict},
-    postfix::{Envelope, OUTSIDER},
     settings::SettingValue,
     site::Survey,
 };
 
 const ITEM: &str = "postfix:mynetworks";
 
-/// What Postfix has done with the mail of the first address of the first network of IPv4.
+/// What the old site has done with the mail of the first address of the first network of IPv4.
 pub(super) enum Networks {
     Unknown,
     Relayed { port: u16, envelope: Envelope },
@@ -72,7 +72,7 @@ impl Networks {
         for item in plan.items.iter_mut().filter(|item| item.name == ITEM) {
             item.verdict = Verdict::Changed;
             item.detail =
-                "Postfix has not let them relay, so they become no relay; see [relays.NAME]".to_owned();
+                "the old site has not let them relay, so they become no relay; see [relays.NAME]".to_owned();
         }
     }
 
@@ -86,7 +86,7 @@ impl Networks {
             plan.impossible(
                 ITEM,
                 format!(
-                    "Postfix relays their mail, and Angarium refuses it ({refusal}); see [relays.mynetworks]"
+                    "the old site relays their mail, and Angarium refuses it ({refusal}); see [relays.mynetworks]"
                 ),
             );
         }

@@ -44,7 +44,7 @@ impl Ports {
                     _ => Protocol::Smtp,
                 },
                 has_implicit_tls: listener.tls == "implicit",
-                hostname: site.postfix.hostname().to_owned(),
+                hostname: site.mta.hostname().to_owned(),
                 login: site.options.trial_login.clone().filter(|_| !is_for_servers),
             };
             ports.push(Port {

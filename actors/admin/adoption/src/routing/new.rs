@@ -1,0 +1,145 @@
+//! Asks the new server where mail goes, with `whatif`.
+
+use serde_json::{Value, json};
+use shell::RouteCode;
+
+use super::{Fate, Fates};
+use crate::{
+    server::{Failure, Server},
+    whatif::{Decisions, Recipient},
+};
+
+/// Forwardings that may follow each other.
+const MAX_DEPTH: usize = 10;
+
+/// The fates of mail from a stranger, or from the account `sender`.
+pub(super) fn fates(server: &Server, address: &str, sender: Option<&str>) -> Result<Fates, Failure> {
+    let direct = what_if(server, address, sender)?;
+    let mut fates = Fates::new();
+    for fate in &direct {
+        follow_forwarding(server, fate.clone(), &direct, 0, &mut fates)?;
+    }
+    Ok(fates)
+}
+
+/// `whatif` ends at an account. Forwarding makes no second copy for one that gets the message directly.
+fn follow_forwarding(
+    server: &Server,
+    fate: Fate,
+    direct: &Fates,
+    depth: usize,
+    fates: &mut Fates,
+) -> Result<(), Failure> {
+    let Fate::Account(account) = &fate else {
+        fates.push(fate);
+        return Ok(());
+    };
+    let forwarding = server.ask("forwarding show", json!({"address": account}))?;
+    let target = forwarding
+        .get("to")
+        .and_then(Value::as_str)
+        .filter(|_| depth < MAX_DEPTH);
+
+    if let Some(target) = target.filter(|target| !direct.contains(&Fate::Account((*target).to_owned()))) {
+        // A target on another server takes no mail from a stranger.
+        let mut next = what_if(server, target, None)?;
+        if next.is_empty() {
+            next = what_if(server, target, Some(account))?;
+        }
+        for fate in &next {
+            follow_forwarding(server, fate.clone(), &next, depth + 1, fates)?;
+        }
+    }
+    if target.is_none() || forwarding.get("keep").is_some_and(|keep| keep == true) {
+        fates.push(fate);
+    }
+    Ok(())
+}
+
+fn what_if(server: &Server, address: &str, sender: Option<&str>) -> Result<Fates, Failure> {
+    let fields = json!({"from": sender, "login": sender, "to": [address], "no_servers": true});
+    let decisions = Decisions::read(server.ask("whatif", fields)?)?;
+    Ok(decisions.recipients.into_iter().filter_map(fate).collect())
+}
+
+/// `None` if a route refuses the mail.
+fn fate(recipient: Recipient) -> Option<Fate> {
+    let to = recipient.address.to_lowercase();
+    Some(match recipient.route {
+        RouteCode::Reject => return None,
+        RouteCode::Discard => Fate::Discarded,
+        RouteCode::Account { address } => Fate::Account(address.to_lowercase()),
+        RouteCode::SmartHost { host, port } | RouteCode::Lmtp { host, port } => Fate::Sent {
+            to,
+            by: Some((host, port)),
+        },
+        RouteCode::Mx | RouteCode::LmtpSocket { .. } => Fate::Sent { to, by: None },
+        _ => Fate::Other(format!("{to} ({})", recipient.route_text)),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fate_of(route: &str, code: Option<&Value>) -> Option<Fate> {
+        let mut row = json!({"recipient": "Bob@example.net", "route": route});
+        if let Some(code) = code {
+            row["route_code"] = code.clone();
+        }
+        let answer = json!({"refused": null, "signed_by": [], "recipients": [row]});
+        fate(Decisions::read(answer).unwrap().recipients.remove(0))
+    }
+
+    #[test]
+    fn a_code_with_any_text_has_the_fate_of_the_released_text() {
+        let sent = |by: Option<(&str, u16)>| {
+            Some(Fate::Sent {
+                to: "bob@example.net".to_owned(),
+                by: by.map(|(host, port)| (host.to_owned(), port)),
+            })
+        };
+        for (released, code, expected) in [
+            ("refused", json!({"code": "reject"}), None),
+            ("discarded", json!({"code": "discard"}), Some(Fate::Discarded)),
+            (
+                "account Ann@example.org",
+                json!({"code": "account", "address": "Ann@example.org"}),
+                Some(Fate::Account("ann@example.org".to_owned())),
+            ),
+            ("mail servers of the domain", json!({"code": "mx"}), sent(None)),
+            (
+                "smart host relay.example, port 587",
+                json!({"code": "smart-host", "host": "relay.example", "port": 587}),
+                sent(Some(("relay.example", 587))),
+            ),
+            (
+                "LMTP server store.example, port 24",
+                json!({"code": "lmtp", "host": "store.example", "port": 24}),
+                sent(Some(("store.example", 24))),
+            ),
+            (
+                "LMTP server at /run/lmtp",
+                json!({"code": "lmtp-socket", "path": "/run/lmtp"}),
+                sent(None),
+            ),
+        ] {
+            assert_eq!(fate_of(released, None), expected, "{released}");
+            for text in ["xyzzy", "refused", "discarded"] {
+                assert_eq!(fate_of(text, Some(&code)), expected, "{code}");
+            }
+        }
+    }
+
+    #[test]
+    fn other_routes_are_shown_by_their_text() {
+        let expected = Some(Fate::Other("bob@example.net (xyzzy)".to_owned()));
+        assert_eq!(fate_of("xyzzy", None), expected);
+        for code in [
+            json!({"code": "webhook"}),
+            json!({"code": "of-a-later-version", "number": 1}),
+        ] {
+            assert_eq!(fate_of("xyzzy", Some(&code)), expected);
+        }
+    }
+}

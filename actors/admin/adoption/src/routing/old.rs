@@ -1,0 +1,335 @@
+//! Asks the old site where mail goes: that of a stranger, that of its users, and that which programs send to root.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Fate, Fates, aliases::PlannedAliases, domain_of, is_made_up};
+use crate::{
+    mta::{Destination, Envelope, OUTSIDER, Probe, Routed},
+    plan::Plan,
+    rehearsal::OldPort,
+    site::{Site, Survey},
+};
+
+/// So many users, evenly chosen, are asked where their mail to the outside goes, besides one of each domain.
+const MAX_SENDERS: usize = 200;
+
+/// A message of a user who has logged in.
+pub(super) struct UserMail {
+    pub(super) account: String,
+    pub(super) to: String,
+    pub(super) fates: Fates,
+}
+
+/// What the old site has answered.
+#[derive(Default)]
+pub(crate) struct OldRouting {
+    /// The name of the old MTA.
+    pub(super) mta: &'static str,
+    /// By recipient. Empty fates mean that the mail is refused or bounces.
+    pub(crate) of_strangers: BTreeMap<String, Fates>,
+    /// Mail to the outside, and to the addresses that take no mail from strangers.
+    pub(super) of_users: Vec<UserMail>,
+    /// The address that the name `root` stands for, and the fates of its mail. `None` if the old site could not tell.
+    pub(super) of_root: Option<(String, Fates)>,
+    /// The address of root that the new server gives to mail from cron.
+    pub(super) root_of_host: String,
+    /// Where the old site's tables alone led each address when these answers were given.
+    pub(super) of_tables: BTreeMap<String, Option<BTreeSet<String>>>,
+}
+
+impl OldRouting {
+    /// What cannot be asked becomes an item of the plan.
+    pub(crate) fn ask(site: &Site, survey: &mut Survey, smtp: &[OldPort<'_>]) -> anyhow::Result<Self> {
+        let mut routing = Self {
+            mta: site.mta.name(),
+            root_of_host: format!("root@{}", site.mta.hostname().to_lowercase()),
+            ..Self::default()
+        };
+        let root = site.mta.qualify("root");
+        let senders = senders_to_ask(survey);
+
+        let mut recipients = survey.addresses.clone();
+        recipients.extend([root.clone(), format!("no-such-address@{}", domain_of(&root))]);
+        let root_probe = probe(&routing.root_of_host, "root");
+        let mut probes = vec![root_probe.clone()];
+        probes.extend(recipients.iter().map(|to| probe(OUTSIDER, to)));
+        probes.extend(senders.iter().map(|(account, _)| probe(account, OUTSIDER)));
+
+        let mut fates = match site.mta.route(&probes) {
+            Ok(answers) => fates_of_probes(site, survey, probes, answers)?,
+            Err(error) => {
+                let detail = format!(
+                    "{} cannot be asked where mail goes ({error:#}), so any alias or forward may be missing or wrong",
+                    routing.mta
+                );
+                survey.plan.impossible("routing", detail);
+                return Ok(routing);
+            }
+        };
+
+        routing.of_root = fates.remove(&root_probe).map(|fates| (root, fates));
+        for (account, _) in &senders {
+            routing
+                .of_users
+                .extend(fates.remove(&probe(account, OUTSIDER)).map(|fates| UserMail {
+                    account: account.clone(),
+                    to: OUTSIDER.to_owned(),
+                    fates,
+                }));
+        }
+        routing.of_strangers = fates
+            .into_iter()
+            .map(|(probe, fates)| (probe.to, fates))
+            .collect();
+
+        let tables = PlannedAliases::of(&survey.plan);
+        let refused = routing.clear_refused(smtp, &tables, &mut survey.plan);
+        if let Some(user) = senders.first() {
+            routing.ask_as_user(smtp, user, refused, &mut survey.plan);
+        }
+
+        let asked = routing.of_strangers.keys();
+        routing.of_tables = asked
+            .map(|address| (address.clone(), tables.receivers(address)))
+            .collect();
+        Ok(routing)
+    }
+
+    /// Asks the SMTP server which recipients it takes from a stranger. Returns the others, with the fates that they would have.
+    fn clear_refused(
+        &mut self,
+        smtp: &[OldPort<'_>],
+        tables: &PlannedAliases,
+        plan: &mut Plan,
+    ) -> Vec<(String, Fates)> {
+        let envelopes = Vec::from_iter(self.of_strangers.keys().map(|to| Envelope {
+            to: to.clone(),
+            ..Envelope::default()
+        }));
+        let port = smtp.iter().find(|port| !port.is_for_users);
+        let replies = match port.map(|port| port.server.replies(&envelopes, true)) {
+            // A port that takes nothing from strangers has its own item.
+            Some(Ok(replies)) if !replies.iter().all(|reply| is_refusal(reply)) => Some(replies),
+            Some(Err(error)) => {
+                plan.not_checked("recipients", format!("{error:#}"));
+                None
+            }
+            _ => None,
+        };
+
+        let is_refused: Vec<bool> = match replies {
+            Some(replies) => replies.iter().map(|reply| is_refusal(reply)).collect(),
+            None => {
+                // Whether a stranger may write to a domain that is not local is known only to the SMTP server.
+                self.of_strangers.retain(|address, _| tables.is_local(address));
+                return Vec::new();
+            }
+        };
+
+        let mut refused = Vec::new();
+        for ((address, fates), is_refused) in self.of_strangers.iter_mut().zip(is_refused) {
+            if is_refused && !fates.is_empty() {
+                refused.push((address.clone(), std::mem::take(fates)));
+            }
+        }
+        refused
+    }
+
+    /// Keeps the recipients that a user may write to, although a stranger may not.
+    fn ask_as_user(
+        &mut self,
+        smtp: &[OldPort<'_>],
+        user: &(String, String),
+        refused: Vec<(String, Fates)>,
+        plan: &mut Plan,
+    ) {
+        let (account, login) = user;
+        let Some(port) = smtp
+            .iter()
+            .find(|port| port.is_for_users)
+            .filter(|_| !refused.is_empty())
+        else {
+            return;
+        };
+        let envelopes = Vec::from_iter(refused.iter().map(|(to, _)| Envelope {
+            client: None,
+            login: Some(login.clone()),
+            from: account.clone(),
+            to: to.clone(),
+        }));
+
+        match port.server.replies(&envelopes, true) {
+            Ok(replies) => {
+                let accepted = refused
+                    .into_iter()
+                    .zip(replies)
+                    .filter(|(_, reply)| reply.starts_with('2'));
+                self.of_users.extend(accepted.map(|((to, fates), _)| UserMail {
+                    account: account.clone(),
+                    to,
+                    fates,
+                }));
+            }
+            Err(error) => plan.not_checked("recipients", format!("{error:#}")),
+        }
+    }
+
+    /// The fates of each address that takes mail from somebody: a stranger, a user, or a program of the machine.
+    pub(super) fn reachable(&self) -> BTreeMap<&str, &Fates> {
+        let of_root = self.of_root.iter().map(|(address, fates)| (address, fates));
+        let of_users = self.of_users.iter().map(|mail| (&mail.to, &mail.fates));
+        let all = of_root.chain(of_users).chain(&self.of_strangers);
+
+        all.filter(|(address, fates)| !fates.is_empty() && *address != OUTSIDER)
+            .map(|(address, fates)| (address.as_str(), fates))
+            .collect()
+    }
+}
+
+fn probe(from: &str, to: &str) -> Probe {
+    Probe {
+        from: from.to_owned(),
+        to: to.to_owned(),
+    }
+}
+
+/// By default, Postfix refuses to relay with 454.
+fn is_refusal(reply: &str) -> bool {
+    reply.starts_with('5') || reply.starts_with("454")
+}
+
+/// The addresses and logins of the users whose mail to the outside is probed. A smart host may depend on the sender.
+fn senders_to_ask(survey: &Survey) -> Vec<(String, String)> {
+    let active = Vec::from_iter(
+        survey
+            .users
+            .iter()
+            .filter(|user| user.has_password() && !user.is_locked()),
+    );
+    let step = active.len().div_ceil(MAX_SENDERS).max(1);
+
+    let mut domains = BTreeSet::new();
+    let mut senders = Vec::new();
+    for (index, user) in active.into_iter().enumerate() {
+        if domains.insert(domain_of(&user.address)) || index % step == 0 {
+            senders.push((user.address.clone(), user.login.clone()));
+        }
+    }
+    senders
+}
+
+/// Works out whose account each mailbox is. A probe without a final answer gets an item, and is left out.
+fn fates_of_probes(
+    site: &Site,
+    survey: &mut Survey,
+    probes: Vec<Probe>,
+    answers: Vec<Routed>,
+) -> anyhow::Result<BTreeMap<Probe, Fates>> {
+    let owners = MailboxOwners::ask(site, survey, answers.iter().flatten().flatten())?;
+
+    let mut all = BTreeMap::new();
+    for (probe, answer) in probes.into_iter().zip(answers) {
+        match answer {
+            Ok(destinations) => {
+                let is_real = !is_made_up(&probe.to);
+                let fates = destinations
+                    .into_iter()
+                    .filter_map(|destination| owners.fate(destination, is_real));
+                all.insert(probe, Vec::from_iter(BTreeSet::from_iter(fates)));
+            }
+            Err(reason) => {
+                let detail = format!(
+                    "{} cannot tell now where this mail goes: {reason}",
+                    site.mta.name()
+                );
+                survey.plan.not_checked(format!("routing:{}", probe.to), detail);
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Who gets the mail that the MTA puts into a mailbox.
+struct MailboxOwners<'s> {
+    site: &'s Site,
+    /// The address of each account, by that address, its login, and its other names on the machine.
+    accounts: BTreeMap<String, String>,
+    /// Dovecot's login for each mailbox that `accounts` lacks. Mail for any other mailbox bounces.
+    logins: BTreeMap<String, String>,
+    tables: PlannedAliases,
+}
+
+impl<'s> MailboxOwners<'s> {
+    fn ask<'d>(
+        site: &'s Site,
+        survey: &Survey,
+        destinations: impl Iterator<Item = &'d Destination>,
+    ) -> anyhow::Result<Self> {
+        let mut accounts = site.mta.local_names(&survey.users)?;
+        accounts.extend(
+            survey
+                .users
+                .iter()
+                .map(|user| (user.login.to_lowercase(), user.address.clone())),
+        );
+        accounts.extend(
+            survey
+                .users
+                .iter()
+                .map(|user| (user.address.clone(), user.address.clone())),
+        );
+        let mut owners = Self {
+            site,
+            accounts,
+            logins: BTreeMap::new(),
+            tables: PlannedAliases::of(&survey.plan),
+        };
+
+        let mut unknown = BTreeSet::new();
+        for destination in destinations {
+            if let Destination::Mailbox(name) = destination
+                && owners.account(name).is_none()
+            {
+                unknown.extend([name.clone(), owners.tables.untagged(name)]);
+            }
+        }
+        owners.logins = site
+            .dovecot
+            .owners(&Vec::from_iter(unknown.iter().map(String::as_str)))?;
+        Ok(owners)
+    }
+
+    fn account(&self, mailbox: &str) -> Option<Fate> {
+        let address = self
+            .accounts
+            .get(mailbox)
+            .or_else(|| self.accounts.get(&self.tables.untagged(mailbox)))?;
+        Some(Fate::Account(address.clone()))
+    }
+
+    /// `None` if the mail bounces. Only the mailbox of a real recipient is worth an account: Dovecot may call any name a user.
+    fn fate(&self, destination: Destination, is_real_recipient: bool) -> Option<Fate> {
+        let login = match destination {
+            Destination::Sent { to, by } => return Some(Fate::Sent { to, by }),
+            Destination::Discarded => return Some(Fate::Discarded),
+            Destination::Command(command) => return Some(Fate::Command(command)),
+            Destination::Mailbox(name) if let Some(account) = self.account(&name) => return Some(account),
+            Destination::Mailbox(name) => {
+                let login = self
+                    .logins
+                    .get(&name)
+                    .or_else(|| self.logins.get(&self.tables.untagged(&name)));
+                login?.to_lowercase()
+            }
+            Destination::SystemMailbox(user) => user,
+        };
+
+        let address = self.site.mta.qualify(&login);
+        let account = self.account(&login).or_else(|| self.account(&address));
+        account.or(Some(if is_real_recipient && !login.contains('@') {
+            Fate::SystemMailbox(address)
+        } else {
+            Fate::Other(format!("the mailbox {login}, which gets no account"))
+        }))
+    }
+}
