@@ -38,8 +38,8 @@ pub use self::{
     export::MailboxExport,
     files::{Import, ImportMaildir, ImportMbox, InputWriter, send_files},
     inspect::{MailboxCheck, MailboxList},
-    mirror::{MirrorCopy, MirrorFinish, MirrorList},
+    mirror::{MirrorContents, MirrorCopy, MirrorFinish, MirrorList, MirrorMessage},
     owner_import::MailImport,
-    remote::ImportImap,
+    remote::{ImportImap, response::ResponseItem},
     restore::AccountRestore,
 };

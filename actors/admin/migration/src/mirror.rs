@@ -2,12 +2,13 @@
 //!
 //! `angarium adopt` runs [`MirrorCopy`] for each account, as often as it likes, and then [`MirrorFinish`]. The other server is
 //! only read. `listing` asks it for its folders, `account` follows that list, and `folder` the messages of one. `sharing` copies
-//! rights and read marks, and `late` adds what has arrived there after the finish.
+//! rights and read marks, and `late` adds what has arrived there after the finish. `back` shows an account to `adopt --back`.
 //!
 //! Every run compares both sides, so the same command repairs a kill at any point. A mirrored message is known by its id, which
 //! has a hash of its mailbox and UID. **No other message is ever deleted**: it only makes way for the UIDs of the other server.
 
 mod account;
+mod back;
 mod fetch;
 mod folder;
 mod late;
@@ -35,6 +36,10 @@ use tokio::runtime::Handle;
 
 use self::{account::AccountMirror, tunnel::Tunnel};
 pub use self::{
+    back::{
+        AccountContents, CopiedFolder, CurrentMailbox, CurrentMessage, MessageText, MirrorContents,
+        MirrorMessage,
+    },
     report::{FolderReport, LeftOut, MirrorReport, SourceNaming},
     tunnel::{Relayed, SourceFacts},
 };

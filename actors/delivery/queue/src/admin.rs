@@ -2,6 +2,7 @@
 
 pub mod changes;
 pub mod domains;
+pub mod export;
 pub mod import;
 pub mod messages;
 pub mod other_nodes;

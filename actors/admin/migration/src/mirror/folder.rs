@@ -51,7 +51,7 @@ pub(super) struct StoredMessages {
 }
 
 /// The end of the id of a mirrored message. It must be the same in all versions of this program.
-fn tail(mailbox: MailboxId, uid: u32) -> u64 {
+pub(super) fn tail(mailbox: MailboxId, uid: u32) -> u64 {
     let mut hash = [0; 8];
     blake3::Hasher::new()
         .update(b"mirror")

@@ -9,9 +9,10 @@ const MAX_DEPTH: usize = 16;
 
 /// A response, or a part of it.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(crate) enum ResponseItem {
+pub enum ResponseItem {
     /// An atom or a string.
     Text(Vec<u8>),
+    /// Items in parentheses.
     List(Vec<Self>),
 }
 
@@ -19,7 +20,8 @@ static MISSING: ResponseItem = ResponseItem::List(Vec::new());
 
 impl ResponseItem {
     /// Parses a response that contains its literals, as far as that is possible.
-    pub(crate) fn parse(mut line: &[u8]) -> Self {
+    #[must_use]
+    pub fn parse(mut line: &[u8]) -> Self {
         Self::list(&mut line, 0)
     }
 
@@ -48,7 +50,9 @@ impl ResponseItem {
         Self::List(items)
     }
 
-    pub(crate) fn items(&self) -> &[Self] {
+    /// The items of a list; none for a text.
+    #[must_use]
+    pub fn items(&self) -> &[Self] {
         match self {
             Self::Text(_) => &[],
             Self::List(items) => items,
@@ -56,12 +60,14 @@ impl ResponseItem {
     }
 
     /// An item of a list; an empty list if it is missing.
-    pub(crate) fn at(&self, place: usize) -> &Self {
+    #[must_use]
+    pub fn at(&self, place: usize) -> &Self {
         self.items().get(place).unwrap_or(&MISSING)
     }
 
     /// The value of an item of `* 1 FETCH (…)` or `* 1 UIDFETCH (…)`; an empty list if it is missing.
-    pub(crate) fn fetched(&self, name: &str) -> &Self {
+    #[must_use]
+    pub fn fetched(&self, name: &str) -> &Self {
         // UIDFETCH begins with the UID, and need not repeat it. RFC 9586 §3.3
         let is_by_uid = self.at(2).is("UIDFETCH");
         if is_by_uid && name == "UID" {
@@ -76,32 +82,42 @@ impl ResponseItem {
         found.map_or(&MISSING, |[_, value]| value)
     }
 
-    pub(crate) fn octets(&self) -> &[u8] {
+    /// The bytes of a text; none for a list.
+    #[must_use]
+    pub fn octets(&self) -> &[u8] {
         match self {
             Self::Text(text) => text,
             Self::List(_) => &[],
         }
     }
 
-    pub(crate) fn text(&self) -> Cow<'_, str> {
+    /// The same bytes as UTF-8.
+    #[must_use]
+    pub fn text(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(self.octets())
     }
 
     /// A number, also at the end of a response code.
-    pub(crate) fn number(&self) -> Option<u32> {
+    #[must_use]
+    pub fn number(&self) -> Option<u32> {
         self.text().trim_end_matches(']').parse().ok()
     }
 
     /// The same for a MODSEQ.
-    pub(crate) fn large_number(&self) -> Option<u64> {
+    #[must_use]
+    pub fn large_number(&self) -> Option<u64> {
         self.text().trim_end_matches(']').parse().ok()
     }
 
-    pub(crate) fn is(&self, word: &str) -> bool {
+    /// Whether it is this word, in any case.
+    #[must_use]
+    pub fn is(&self, word: &str) -> bool {
         self.octets().eq_ignore_ascii_case(word.as_bytes())
     }
 
-    pub(crate) fn has(&self, word: &str) -> bool {
+    /// Whether it is a list with this word.
+    #[must_use]
+    pub fn has(&self, word: &str) -> bool {
         self.items().iter().any(|item| item.is(word))
     }
 }
