@@ -10,10 +10,12 @@ use message::{
     mailbox::Flags,
     submission::authors,
 };
+use search::decode::header_value;
 
-/// Parts of an address, without its punctuation, that no person writes from.
-const ROBOT_NAMES: [&str; 9] = [
+/// Names in an address that no person writes from. See [`Header::author_has_name`].
+const ROBOT_NAMES: &[&str] = &[
     "noreply",
+    "donotreply",
     "notreply",
     "dontreply",
     "autoreply",
@@ -23,16 +25,30 @@ const ROBOT_NAMES: [&str; 9] = [
     "naoresponda",
     "keineantwort",
 ];
-/// Substrings that mark a sender of notifications. They are matched against the address without its punctuation.
-const NOTIFYING_NAMES: [&str; 9] = [
+/// Names in an address that sends notifications. Clerks of courts and offices also write from such addresses.
+const NOTIFYING_NAMES: &[&str] = &[
+    "notification",
+    "notifications",
     "notifica",
+    "notifiche",
+    "notificacion",
+    "notificaciones",
+    "notificacao",
+    "notificacoes",
+    "notificatie",
+    "notificaties",
     "benachrichtigung",
-    "powiadomieni",
+    "benachrichtigungen",
+    "powiadomienie",
+    "powiadomienia",
     "alerts",
     "trackingupdate",
+    "trackingupdates",
     "shipmenttracking",
     "orderupdate",
+    "orderupdates",
     "orderconfirm",
+    "orderconfirmation",
     "versandbestaetigung",
 ];
 /// Words of an address that sends notifications, but from which the people of a firm also write.
@@ -54,7 +70,7 @@ const SERVICE_FIELDS: [&str; 10] = [
     "x-facebook-notify",
     "x-linkedin-class",
 ];
-/// The same for services that send one text to many subscribers.
+/// Beginnings of the names of fields from services that send one text to many subscribers.
 const CAMPAIGN_FIELDS: [&str; 6] = [
     "list-unsubscribe-post",
     "x-campaign",
@@ -63,7 +79,8 @@ const CAMPAIGN_FIELDS: [&str; 6] = [
     "x-msfbl",
     "x-csa-complaints",
 ];
-/// The same for services through which programs send any mail. Not Feedback-ID, which providers also add to the mail of people.
+/// Beginnings of the names of fields from services through which programs send any mail. Feedback-ID is not among them, because
+/// providers also add it to the mail of people.
 const RELAY_FIELDS: [&str; 5] = [
     "x-sg-eid",
     "x-ses-outgoing",
@@ -71,28 +88,55 @@ const RELAY_FIELDS: [&str; 5] = [
     "x-pm-message-id",
     "x-mandrill-user",
 ];
-/// The same for discussion lists that have no List-Post.
+/// Beginnings of the names of fields from discussion lists that have no List-Post.
 const DISCUSSION_FIELDS: [&str; 3] = ["mailing-list", "x-mailing-list", "x-beenthere"];
+/// Beginnings of the names of fields from services that forward the mail of an alias. They add List-Unsubscribe to every message.
+const ALIAS_FIELDS: [&str; 2] = ["x-simplelogin-", "x-anonaddy-"];
 
-/// Parts of User-Agent, X-Mailer, Message-ID or Feedback-ID that name a program in which people write.
-const MAIL_PROGRAMS: [&str; 14] = [
+/// How the names of programs in which people write begin, in User-Agent or X-Mailer.
+const MAIL_PROGRAMS: &[&str] = &[
     "thunderbird",
     "mozilla",
     "apple mail",
     "iphone mail",
     "ipad mail",
     "microsoft outlook",
+    "microsoft office outlook",
+    "microsoft-macoutlook",
     "evolution",
     "mutt",
+    "neomutt",
     "roundcube",
     "k-9 mail",
     "git-send-email",
     "ymail",
-    ":user:proton",
-    "@mail.gmail.com",
+    "yahoomail",
+    "sogo",
+    "em client",
+    "em_client",
+    "the bat!",
+    "claws mail",
+    "sylpheed",
+    "kmail",
+    "geary",
+    "mailmate",
+    "mailbird",
+    "mailspring",
+    "airmail",
+    "bluemail",
+    "fairemail",
+    "snappymail",
+    "rainloop",
+    "open-xchange mailer",
+    "zimbra",
+    "zoho mail",
+    "messagingengine.com webmail",
 ];
-/// What mail programs put before the subject of a reply or a forward.
-const SUBJECT_PREFIXES: [&str; 9] = ["re:", "aw:", "sv:", "antw:", "r:", "fwd:", "fw:", "wg:", "tr:"];
+/// Parts of the Message-ID of mail that a person has written. The rest of that field often has the name of any firm.
+const PERSONAL_MESSAGE_IDS: [&str; 3] = ["@mail.gmail.com>", "@mail.yahoo.com>", "-git-send-email-"];
+/// What mail programs put before a colon in the subject of a reply or a forward, in their languages.
+const SUBJECT_PREFIXES: &str = "re,fw,fwd,aw,wg,sv,vs,vb,vl,antw,doorst,r,i,rif,tr,rv,res,enc,odp,pd,vá,ynt,atb,απ,σχετ,πρθ,отв,ответ,\
+    відп,השב,رد,回复,回覆,答复,转发,轉寄,返信,転送,답장,회신,전달";
 
 /// A category of the inbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,18 +179,19 @@ impl Category {
         if header.is_answer_of_server() {
             return Self::People;
         }
-        if header.has_any(&SERVICE_FIELDS) || header.author_contains(&NOTIFYING_NAMES) {
+        let is_notifier = header.author_has_name(NOTIFYING_NAMES) && !header.names_mail_program();
+        if header.has_any(&SERVICE_FIELDS) || is_notifier {
             return Self::Notifications;
         }
 
-        let is_robot = header.author_contains(&ROBOT_NAMES);
+        let is_robot = header.author_has_name(ROBOT_NAMES);
         let is_discussion = header.is_of_discussion_list();
         if !is_robot && (is_discussion || header.is_written_by_hand()) {
             return Self::People;
         }
 
         let is_bulk = header.is_bulk();
-        let is_of_department = header.author_has_word(&DEPARTMENTS);
+        let is_of_department = header.author_has_name(&DEPARTMENTS);
         if header.is_automatic() || (is_of_department && (is_bulk || header.has_any(&RELAY_FIELDS))) {
             Self::Notifications
         } else if is_bulk && !is_discussion {
@@ -196,6 +241,8 @@ impl Category {
 struct Header {
     /// Names and values, in lower case.
     fields: Vec<(Vec<u8>, String)>,
+    /// Decoded, and in lower case.
+    subject: String,
     author: Option<EmailAddress>,
     /// The local part of `author` in lower case; empty without one.
     author_name: String,
@@ -205,12 +252,26 @@ impl Header {
     fn read(header: &[u8]) -> Self {
         let fields = split_header(header).filter_map(split_field);
         let fields = fields.map(|(name, value)| (name, String::from_utf8_lossy(value).trim().to_lowercase()));
+        let subject = split_header(header)
+            .filter_map(split_field)
+            .find(|(name, _)| name == b"subject");
         let author = PostHeader(header).author();
-        Self {
+        let mut header = Self {
             fields: fields.collect(),
+            subject: subject
+                .map(|(_, value)| header_value(value))
+                .unwrap_or_default()
+                .to_lowercase(),
             author_name: author.as_ref().map(|it| it.local().folded()).unwrap_or_default(),
             author,
+        };
+
+        if header.has_any(&ALIAS_FIELDS) {
+            header
+                .fields
+                .retain(|(name, _)| !name.starts_with(b"list-unsubscribe"));
         }
+        header
     }
 
     /// The value of the first field with this name; empty without one.
@@ -228,14 +289,14 @@ impl Header {
         names.any(|name| beginnings.iter().any(|it| name.starts_with(it.as_bytes())))
     }
 
-    fn author_contains(&self, parts: &[&str]) -> bool {
-        let letters = self.author_name.replace(['-', '_', '.'], "");
-        parts.iter().any(|part| letters.contains(part))
-    }
+    /// Whether one or several whole words of the author's local part spell one of the names: `no-reply` spells "noreply", and
+    /// `bruno.reply` does not.
+    fn author_has_name(&self, names: &[&str]) -> bool {
+        let words = self.author_name.split(|it: char| !it.is_alphabetic());
+        let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
 
-    fn author_has_word(&self, words: &[&str]) -> bool {
-        let mut own = self.author_name.split(|it: char| !it.is_alphabetic());
-        own.any(|word| words.contains(&word))
+        let mut endings = (0..words.len()).filter_map(|first| words.get(first..));
+        endings.any(|words| names.iter().any(|name| first_words_spell(words, name)))
     }
 
     /// RFC 3834 §5
@@ -264,20 +325,42 @@ impl Header {
 
     /// Whether a person has written the message, whatever a relay or a list has added to it.
     fn is_written_by_hand(&self) -> bool {
-        // In-Reply-To is no sign: some newsletters have it, to keep their issues apart.
-        let subject = self.value("subject");
-        let is_reply = SUBJECT_PREFIXES.iter().any(|prefix| subject.starts_with(prefix));
-        let programs = ["user-agent", "x-mailer", "message-id", "feedback-id"].map(|name| self.value(name));
-        let names_program = |value: &&str| MAIL_PROGRAMS.iter().any(|program| value.contains(program));
-        // Mail that Outlook sends through Exchange has no X-Mailer field.
-        let is_of_outlook = self.has_any(&["x-ms-has-attach"]);
         // Calendars send a person's invitations so, and older lists their posts.
         let is_passed_on = self.has_other_sender() && !self.has_any(&CAMPAIGN_FIELDS);
 
-        (is_reply && self.has("in-reply-to"))
-            || programs.iter().any(names_program)
-            || is_of_outlook
-            || is_passed_on
+        // Programs that send in bulk name themselves in X-Mailer, so User-Agent also marks a mail program that is not listed.
+        let has_user_agent = self.has("user-agent") && !self.has_any(&CAMPAIGN_FIELDS);
+
+        self.is_reply() || self.names_mail_program() || has_user_agent || is_passed_on
+    }
+
+    /// Whether the message is a reply or a forward. In-Reply-To alone is no sign: some newsletters have it, to keep their issues apart.
+    fn is_reply(&self) -> bool {
+        // Gateways put a tag such as "[External]" first.
+        let mut subject = self.subject.trim_start();
+        while let Some((_, rest)) = subject.strip_prefix('[').and_then(|it| it.split_once(']')) {
+            subject = rest.trim_start();
+        }
+        let Some((prefix, _)) = subject.split_once([':', '：']) else {
+            return false;
+        };
+
+        // Some programs write "Re[2]:" or "RE :".
+        let prefix = prefix.trim_end_matches(|it: char| !it.is_alphabetic());
+        self.has("in-reply-to") && SUBJECT_PREFIXES.split(',').any(|known| known == prefix)
+    }
+
+    /// Whether the header shows a known program in which people write.
+    fn names_mail_program(&self) -> bool {
+        let is_program = |value| MAIL_PROGRAMS.iter().any(|name| has_word_beginning(value, name));
+        let message_id = self.value("message-id");
+
+        is_program(self.value("user-agent"))
+            || is_program(self.value("x-mailer"))
+            || PERSONAL_MESSAGE_IDS.iter().any(|part| message_id.contains(part))
+            || self.value("feedback-id").contains(":user:proton")
+            // Mail that Outlook sends through Exchange has no X-Mailer field.
+            || self.has_any(&["x-ms-has-attach"])
     }
 
     fn is_bulk(&self) -> bool {
@@ -285,8 +368,29 @@ impl Header {
             || self.has("list-id")
             || self.value("precedence") == "bulk"
             || self.has_any(&CAMPAIGN_FIELDS)
-            || self.author_contains(&["newsletter"])
+            || self
+                .author_name
+                .replace(['-', '_', '.'], "")
+                .contains("newsletter")
     }
+}
+
+/// Whether `name` is the first of the words, or several of the first ones joined.
+fn first_words_spell(words: &[&str], mut name: &str) -> bool {
+    for word in words {
+        match name.strip_prefix(word) {
+            Some("") => return true,
+            Some(rest) => name = rest,
+            None => return false,
+        }
+    }
+    false
+}
+
+/// Whether `beginning` stands in the text at the start of a word: "evolution" does not in "revolution".
+fn has_word_beginning(text: &str, beginning: &str) -> bool {
+    let mut found = text.match_indices(beginning);
+    found.any(|(at, _)| !text.split_at(at).0.ends_with(char::is_alphabetic))
 }
 
 #[cfg(test)]
@@ -327,6 +431,75 @@ mod tests {
             ],
         );
         assert_eq!(Category::of(b"\xff", Relation::Stranger), Category::People);
+    }
+
+    #[test]
+    fn the_name_of_a_robot_is_made_of_whole_words() {
+        check(
+            Category::People,
+            &[("bruno.reply", &[]), ("al.ertsen", &[]), ("valerts", &[])],
+        );
+        check(
+            Category::Notifications,
+            &[
+                ("shop-no.reply+12", &[]),
+                ("donotreply", &[]),
+                ("order-updates", &[]),
+                ("notificaciones", &[]),
+            ],
+        );
+    }
+
+    #[test]
+    fn a_mail_program_counts_more_than_an_address_or_a_relay() {
+        check(
+            Category::People,
+            &[
+                ("notificaciones", &["X-Mailer: Microsoft Outlook 16.0"]),
+                ("ann", &[LEAVE, ONE_CLICK, "User-Agent: SOGoMail 5.10.0"]),
+                ("ann", &[LEAVE, ONE_CLICK, "User-Agent: eM_Client/9.2"]),
+                ("ann", &[LEAVE, "User-Agent: Unheard-of/1.0"]),
+                ("ann", &[LEAVE, "Message-ID: <1@mail.gmail.com>"]),
+            ],
+        );
+        check(
+            Category::Newsletters,
+            &[
+                ("ann", &[LEAVE, "Message-ID: <1@dailymail.example>"]),
+                ("ann", &[LEAVE, "Message-ID: <1@evolution.example>"]),
+                ("ann", &[LEAVE, "Feedback-ID: muttertag:shop"]),
+                ("ann", &[LEAVE, "X-Mailer: Revolution Mailer"]),
+            ],
+        );
+    }
+
+    #[test]
+    fn the_way_to_unsubscribe_that_an_alias_service_adds_is_no_mark_of_bulk_mail() {
+        const ALIAS: &str = "X-SimpleLogin-Type: Forward";
+        check(Category::People, &[("ann", &[ALIAS, LEAVE, ONE_CLICK])]);
+        check(
+            Category::Newsletters,
+            &[("ann", &[ALIAS, LEAVE, "List-Id: <news.x.example>"])],
+        );
+    }
+
+    #[test]
+    fn replies_are_known_in_any_language_and_encoding() {
+        let category = |subject: &str| {
+            let fields = [LEAVE, "In-Reply-To: <1@x>", &format!("Subject: {subject}")];
+            Category::of(&header("ann", &fields), Relation::Stranger)
+        };
+        for subject in [
+            "Odp: Oferta",
+            "=?UTF-8?Q?Re:_Gr=C3=BC=C3=9Fe?=",
+            "=?UTF-8?B?UmU6IE9haw==?=",
+            "[External] RE : Oak",
+            "Re[2]: Oak",
+            "回复：Oak",
+        ] {
+            assert_eq!(category(subject), Category::People, "{subject}");
+        }
+        assert_eq!(category("Recipe: Oak"), Category::Newsletters);
     }
 
     #[test]
