@@ -9,15 +9,20 @@ use crate::html::{CELL, LINK_END, LINK_START};
 const MAX_CHARACTERS: usize = 200;
 /// Words of the longest link in a menu.
 const MAX_MENU_WORDS: usize = 3;
+/// Words of the longest label, such as "Open this in your web browser". A longer text is a sentence.
+const MAX_LABEL_WORDS: usize = 6;
 
-/// Boilerplate if it is in the text of a link.
+/// Boilerplate if it is in the text of a link, and the line is a label or has one of [`ABOUT_THE_MESSAGE`].
 const LINK_TEXTS: &str = "in browser,in a browser,in your browser,web browser,view online,read online,web version,online version,\
     web view,read in app,unsubscribe,im browser,webversion,web-version,onlineversion,online-version,webansicht,seitenansicht,\
     browseransicht,online ansehen,online lesen,version en ligne,version web,voir en ligne,navigateur,navegador,versión web,\
     ver online,versão web,nel browser,versione web,versione online,webversie,online versie,bekijk online,ブラウザ,المتصفح";
+/// Parts of words by which a sentence about the message itself differs from a person's sentence about a web page.
+const ABOUT_THE_MESSAGE: &str = "mail,newsletter,message,images,click here,nachricht,darstellung,klicken sie,courriel,cliquez,correo,\
+    mensaje,boletín,mensagem,messaggio,bericht,nieuwsbrief,メール,رسالة";
 /// Boilerplate if the line has a link, or an address follows it.
-const PHRASES: &str = "view in browser,view it in your browser,view this email,view this e-mail,view this message,\
-    view this newsletter,view this post on,view the message online,view as a web,read this newsletter,read this email,\
+const PHRASES: &str = "view in browser,view it in your browser,\
+    view this newsletter,view this post on,view the message online,view as a web,read this newsletter,\
     trouble viewing,trouble reading this,not displaying correctly,not displaying properly,can't see this email,no images?,\
     forwarded this email?,cannot show html,cannot display html,not support html,\
     nicht richtig dargestellt,nicht korrekt dargestellt,nicht optimal dargestellt,nicht richtig angezeigt,nicht korrekt angezeigt,\
@@ -27,6 +32,9 @@ const PHRASES: &str = "view in browser,view it in your browser,view this email,v
     no puedes ver este,no puede ver este,no ves correctamente,ver en el navegador,não consegue visualizar,\
     non visualizzi correttamente,non vedi correttamente,niet goed weergegeven,niet goed leesbaar,\
     正しく表示されない,うまく表示されない,عرض في المتصفح";
+/// Boilerplate like [`PHRASES`], but only together with one of [`ELSEWHERE`]: people also ask each other to read a message.
+const REQUESTS: &str = "view this email,view this e-mail,view this message,read this email";
+const ELSEWHERE: &str = "browser,online,web,click,images,html,properly,correctly";
 
 /// What becomes of the addresses in a line.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -97,7 +105,15 @@ fn is_boilerplate(cell: &str) -> bool {
     };
     let mut worded_links = link_texts(cell).filter(|text| find_address(text).is_none());
 
-    contains_any(cell, PHRASES) || worded_links.any(|text| contains_any(text, LINK_TEXTS))
+    // A line can have several labels, as in "Our news | View in browser".
+    let is_label =
+        |text: &str| text.split_whitespace().filter(|word| has_words(word)).count() <= MAX_LABEL_WORDS;
+    let is_sentence = !cell.split(['|', '·', '•']).all(is_label);
+    let can_be_boilerplate = !is_sentence || contains_any(cell, ABOUT_THE_MESSAGE);
+
+    contains_any(cell, PHRASES)
+        || (contains_any(cell, REQUESTS) && contains_any(cell, ELSEWHERE))
+        || (can_be_boilerplate && worded_links.any(|text| contains_any(text, LINK_TEXTS)))
 }
 
 /// The text before the first web address, the address without its scheme, and the text after it.

@@ -1,7 +1,11 @@
 //! The text that an HTML document displays. (The converter of mail-parser joins the words of adjacent `div` and `td` elements,
 //! and shows style sheets whose tag has attributes.)
 
+mod hiding;
+
 use mail_parser::add_html_token;
+
+use self::hiding::StyleSheet;
 
 /// Elements whose content is not displayed.
 const HIDDEN: [&str; 4] = ["script", "style", "template", "title"];
@@ -41,8 +45,6 @@ const MAX_REFERENCE: usize = 33;
 
 /// Elements that have no end tag.
 const VOID: [&str; 8] = ["area", "br", "col", "hr", "img", "input", "link", "meta"];
-/// Declarations with which senders hide an element, without their spaces.
-const HIDING_STYLES: [&str; 2] = ["display:none", "visibility:hidden"];
 
 /// The marks of [`for_preview`]. They are control characters, which the text of a document never yields.
 pub(crate) const LINK_START: char = '\u{1}';
@@ -58,6 +60,8 @@ enum Piece<'a> {
     Start(&'a str),
     /// An end tag, by its name.
     End(&'a str),
+    /// The content of a `style` element.
+    Style(&'a str),
 }
 
 /// The text for searching, with a space for each tag between words. The search index holds this form.
@@ -66,7 +70,7 @@ pub(crate) fn displayed(html: &str) -> String {
     read(html, |piece| match piece {
         Piece::Text(piece) => text.push_str(piece),
         Piece::Start(_) | Piece::End(_) => text.push(' '),
-        Piece::Tag(_) => {}
+        Piece::Tag(_) | Piece::Style(_) => {}
     });
     text
 }
@@ -78,15 +82,35 @@ pub fn html_to_text(html: &str) -> String {
     lines.text.trim().to_owned()
 }
 
-/// What becomes of the elements that their style hides.
+/// What becomes of the elements that a style or the attribute `hidden` hides.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HiddenText {
     Removed,
     Kept,
 }
 
-/// The same with a line `>` in place of each quote, and with marks around the text of links and between the cells of a row.
-pub(crate) fn for_preview(html: &str, hidden_text: HiddenText) -> String {
+/// What becomes of the text that a message quotes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Quotes {
+    Removed,
+    Kept,
+}
+
+/// Whether a text that was sent as plain text is a whole HTML document.
+pub(crate) fn is_document(text: &str) -> bool {
+    let text = text.trim_start_matches(|it: char| it.is_whitespace() || it == '\u{feff}');
+    ["<!doctype html", "<html>", "<html "].iter().any(|start| {
+        text.get(..start.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(start))
+    })
+}
+
+/// Like [`html_to_text`], with a line `>` in place of each removed quote, and with marks around the text of links and between the
+/// cells of a row.
+pub(crate) fn for_preview(html: &str, hidden_text: HiddenText, quoted_text: Quotes) -> String {
+    let is_removed_quote =
+        |name: &str| quoted_text == Quotes::Removed && name.eq_ignore_ascii_case("blockquote");
+    let mut sheet = StyleSheet::default();
     let mut lines = Lines::default();
     let mut hidden = HiddenElement::default();
     let mut quotes = 0_usize;
@@ -95,17 +119,20 @@ pub(crate) fn for_preview(html: &str, hidden_text: HiddenText) -> String {
     read(html, |piece| match piece {
         Piece::Tag(tag) => {
             if hidden_text == HiddenText::Removed {
-                hidden.follow(tag);
+                hidden.follow(tag, &sheet);
             }
             if name(tag.trim_start_matches('/')).eq_ignore_ascii_case("a") {
-                is_in_link = tag.to_ascii_lowercase().contains("href");
+                // A link to a mail address is a person's name, as in the mentions of Outlook.
+                let tag = tag.to_ascii_lowercase();
+                is_in_link = tag.contains("href") && !tag.contains("mailto:");
             }
         }
-        Piece::Start(name) if name.eq_ignore_ascii_case("blockquote") => {
+        Piece::Style(rules) => sheet.add(rules),
+        Piece::Start(name) if is_removed_quote(name) => {
             quotes += 1;
             lines.text.push_str("\n>\n");
         }
-        Piece::End(name) if name.eq_ignore_ascii_case("blockquote") => quotes = quotes.saturating_sub(1),
+        Piece::End(name) if is_removed_quote(name) => quotes = quotes.saturating_sub(1),
         _ if quotes > 0 || hidden.depth > 0 => {}
         Piece::Text(text) if is_in_link && !text.trim().is_empty() => lines.add_link(text),
         Piece::Start(name) if name.eq_ignore_ascii_case("td") => lines.separate_cells(),
@@ -123,7 +150,7 @@ struct HiddenElement {
 }
 
 impl HiddenElement {
-    fn follow(&mut self, tag: &str) {
+    fn follow(&mut self, tag: &str, sheet: &StyleSheet) {
         let element = name(tag.trim_start_matches('/'));
         let is_end = tag.starts_with('/');
 
@@ -133,7 +160,7 @@ impl HiddenElement {
 
         // `read` skips the end tag of a style sheet, which Outlook hides with a style.
         let has_end = !is_one_of(&VOID, element) && !is_one_of(&HIDDEN, element);
-        if self.depth == 0 && !is_end && has_end && is_hidden(tag) {
+        if self.depth == 0 && !is_end && has_end && sheet.hides(tag) {
             element.clone_into(&mut self.name);
             self.depth = 1;
         }
@@ -164,17 +191,6 @@ impl HiddenElement {
     }
 }
 
-fn is_hidden(tag: &str) -> bool {
-    let mut attributes = tag.to_ascii_lowercase();
-    attributes.retain(|character| !character.is_ascii_whitespace());
-    let Some((_, style)) = attributes.split_once("style=") else {
-        return false;
-    };
-
-    let is_collapsed = style.contains("max-height:0") && style.contains("overflow:hidden");
-    is_collapsed || HIDING_STYLES.iter().any(|hiding| style.contains(hiding))
-}
-
 #[derive(Default)]
 struct Lines {
     text: String,
@@ -193,7 +209,7 @@ impl Lines {
                 }
             }
             Piece::Start(_) | Piece::End(_) => self.separate_words(),
-            Piece::Tag(_) => {}
+            Piece::Tag(_) | Piece::Style(_) => {}
         }
     }
 
@@ -294,9 +310,15 @@ fn read_tag<'a>(tag: &'a str, visit: &mut impl FnMut(Piece<'_>)) -> &'a str {
     visit(Piece::Start(element));
     if is_one_of(&HIDDEN, element) {
         let mut ends = tag.match_indices("</").filter_map(|(at, _)| tag.get(at + 2..));
-        return ends
-            .find(|end| name(end).eq_ignore_ascii_case(element))
-            .map_or("", after_attributes);
+        let Some(end) = ends.find(|end| name(end).eq_ignore_ascii_case(element)) else {
+            return "";
+        };
+        if element.eq_ignore_ascii_case("style")
+            && let Some(rules) = rest.get(..rest.len().saturating_sub(end.len() + "</".len()))
+        {
+            visit(Piece::Style(rules));
+        }
+        return after_attributes(end);
     }
     rest
 }

@@ -5,7 +5,8 @@ use message::{Structure, structure::MimePart};
 use crate::{
     boilerplate::{self, Addresses},
     decode, displayed,
-    html::{self, HiddenText},
+    html::{self, HiddenText, Quotes},
+    notices::{self, Wrapping},
     signed,
     text::{is_invisible, is_space},
 };
@@ -34,52 +35,82 @@ const WROTE: [&str; 12] = [
 ];
 /// The fields in the header of a message that Outlook and others quote without marks.
 const QUOTED_FIELDS: &str = "From,Sent,Date,To,Subject,Von,Gesendet,Datum,De,Envoyé,Enviado,Enviado el,Fecha,От,Отправлено,差出人,送信日時,من,تم الإرسال";
+/// Fields that a quoted header has, and the plan of a journey with its "From", "To" and "Date" lacks.
+const FIELDS_OF_MAIL: &str = "Sent,Subject,Cc,Gesendet,Betreff,Envoyé,Objet,Enviado,Enviado el,Asunto,Assunto,Отправлено,Тема,送信日時,件名,تم الإرسال,الموضوع";
+/// The lines of a quoted header among which one of [`FIELDS_OF_MAIL`] is looked for.
+const QUOTED_HEADER_LINES: usize = 6;
+
+/// What a preview shows besides the author's own visible words. Each is tried only if those before it leave the preview empty.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StandIn {
+    Nothing,
+    HiddenText,
+    Addresses,
+    QuotesAndNotices,
+}
 
 /// The first words that the reader of a message sees and its author has written; empty if its beginning has no text.
 ///
-/// A message that has only links shows these, and one that has only pictures the text that it hides for previews.
+/// A message that has only links shows these, one that has only a quote shows the quote, and one that has only pictures shows
+/// the text that it hides for previews.
 pub fn preview(beginning: &[u8]) -> String {
     of_first_text(beginning, shown_first, |part, body| {
         let text = decode::text(part, body);
         let attempts = [
-            (HiddenText::Removed, Addresses::Removed),
-            (HiddenText::Kept, Addresses::Removed),
-            (HiddenText::Removed, Addresses::Kept),
+            StandIn::Nothing,
+            StandIn::HiddenText,
+            StandIn::Addresses,
+            StandIn::QuotesAndNotices,
         ];
         let mut previews = attempts
             .into_iter()
-            .map(|(hidden_text, addresses)| own_words(part, &text, hidden_text, addresses));
+            .map(|stand_in| own_words(part, &text, stand_in));
         previews.find(|words| !words.is_empty()).unwrap_or_default()
     })
 }
 
-/// The same for a caller who can still read more of the message: neither links nor hidden text stand in for the words to come.
+/// Like [`preview`], for a caller who can still read more of the message: no links, quotes or hidden text stand in for the words to come.
 pub fn preview_of_incomplete(beginning: &[u8]) -> String {
     of_first_text(beginning, shown_first, |part, body| {
-        own_words(
-            part,
-            &decode::text(part, body),
-            HiddenText::Removed,
-            Addresses::Removed,
-        )
+        own_words(part, &decode::text(part, body), StandIn::Nothing)
     })
 }
 
-fn own_words(part: &MimePart, text: &str, hidden_text: HiddenText, addresses: Addresses) -> String {
-    let text = if part.media.sub() == "html" {
-        html::for_preview(text, hidden_text)
-    } else {
-        text.replace([html::LINK_START, html::LINK_END, html::CELL], " ")
+fn own_words(part: &MimePart, text: &str, stand_in: StandIn) -> String {
+    let (hidden_text, addresses, quotes) = match stand_in {
+        StandIn::Nothing => (HiddenText::Removed, Addresses::Removed, Quotes::Removed),
+        StandIn::HiddenText => (HiddenText::Kept, Addresses::Removed, Quotes::Removed),
+        StandIn::Addresses => (HiddenText::Removed, Addresses::Kept, Quotes::Removed),
+        StandIn::QuotesAndNotices => (HiddenText::Removed, Addresses::Kept, Quotes::Kept),
     };
-    let mut lines = own_lines(&text);
-    lines.retain(|line| !line.is_empty());
+    let (text, wrapping) = if part.media.sub() == "html" || html::is_document(text) {
+        (html::for_preview(text, hidden_text, quotes), Wrapping::None)
+    } else {
+        (
+            text.replace([html::LINK_START, html::LINK_END, html::CELL], " "),
+            Wrapping::BySender,
+        )
+    };
+    let lines = own_lines(&text, quotes);
 
     let mut preview = String::new();
     let mut previous = String::new();
-    for (number, line) in lines.iter().enumerate() {
-        let next = lines.get(number + 1).copied().unwrap_or_default();
-        let line = boilerplate::cleaned(line, next, addresses);
+    let mut rest = lines.as_slice();
+    while let Some((line, following)) = rest.split_first() {
+        if preview.is_empty()
+            && stand_in != StandIn::QuotesAndNotices
+            && let Some(after_notice) = notices::skip(rest, wrapping)
+        {
+            rest = after_notice;
+            continue;
+        }
+        rest = following;
+        if line.is_empty() {
+            continue;
+        }
 
+        let next = following.iter().copied().find(|line| !line.is_empty());
+        let line = boilerplate::cleaned(line, next.unwrap_or_default(), addresses);
         for word in line.split(is_space) {
             let word = word.trim_matches(|it: char| is_invisible(it) || it == BRAILLE_BLANK);
             // Some senders fill the rest of a preview with one sign, such as "- - - -".
@@ -177,9 +208,16 @@ fn words<'t>(lines: impl IntoIterator<Item = &'t str>, limit: usize) -> String {
     text.trim_end().to_owned()
 }
 
-fn own_lines(text: &str) -> Vec<&str> {
+fn own_lines(text: &str, quotes: Quotes) -> Vec<&str> {
     let mut own = Vec::new();
-    let all = Vec::from_iter(text.lines().map(str::trim));
+    let all = Vec::from_iter(text.lines().map(|line| {
+        match quotes {
+            Quotes::Removed => line.trim(),
+            Quotes::Kept => line
+                .trim_start_matches(|it: char| it == '>' || it.is_whitespace())
+                .trim_end(),
+        }
+    }));
     let mut lines = all.iter().copied().enumerate().peekable();
     let mut has_text = false;
     let mut is_in_quote = false;
@@ -210,17 +248,30 @@ fn own_lines(text: &str) -> Vec<&str> {
     own
 }
 
-/// Two such fields could be those of a ticket for a train, so a third line must be a field, too.
+/// Whether the lines begin with the header of a quoted message. A ticket also has "From", "To" and "Date", so the header needs an
+/// address as its sender, or one of [`FIELDS_OF_MAIL`].
 fn begins_quoted_header(lines: &[&str]) -> bool {
-    matches!(lines, [first, second, third, ..] if is_quoted_field(first) && is_quoted_field(second) && third.contains(':'))
+    let [first, second, third, ..] = lines else {
+        return false;
+    };
+    if !is_field(first, QUOTED_FIELDS) || !is_field(second, QUOTED_FIELDS) || !third.contains(':') {
+        return false;
+    }
+
+    let mut header = lines
+        .iter()
+        .take(QUOTED_HEADER_LINES)
+        .take_while(|line| !line.is_empty());
+    first.contains('@') || header.any(|line| is_field(line, FIELDS_OF_MAIL))
 }
 
-fn is_quoted_field(line: &str) -> bool {
+/// `names` are separated by commas.
+fn is_field(line: &str, names: &str) -> bool {
     line.split_once(':')
-        .is_some_and(|(name, _)| QUOTED_FIELDS.split(',').any(|known| known == name.trim_end()))
+        .is_some_and(|(name, _)| names.split(',').any(|known| known == name.trim_end()))
 }
 
-/// Also one with a title, such as `-----Original Message-----`.
+/// Whether a line is a horizontal rule, also one with a title, such as `-----Original Message-----`.
 fn is_rule(line: &str) -> bool {
     ["-----", "_____"]
         .iter()
@@ -300,6 +351,114 @@ mod tests {
         ] {
             assert_eq!(preview(format!("\n{text}").as_bytes()), "Oak.", "{text}");
         }
+    }
+
+    fn of_html(html: &str) -> String {
+        preview(format!("Content-Type: text/html\n\n{html}").as_bytes())
+    }
+
+    fn of_plain(text: &str) -> String {
+        preview(format!("\n{text}").as_bytes())
+    }
+
+    #[test]
+    fn notices_at_the_start_are_left_out() {
+        for html in [
+            "<table><tr><td>You don&rsquo;t often get email from a@x. <a href=x>Learn why this is important</a></table>Oak.",
+            "<p><b>CAUTION:</b> This e-mail originated from outside of the firm.<br>Do not click links.<p>Oak.",
+            "<p>CAUTION: external<p>Oak.",
+            "<p><a href=x>View in browser</a><p>You are receiving this because you have an account.<p>Oak.",
+            "<p>You are receiving this from us. We are good. If not, <a href=x>unsubscribe</a>.<p>Oak.",
+        ] {
+            assert_eq!(of_html(html), "Oak.", "{html}");
+        }
+        for text in [
+            "[You don't often get email from a@x. Learn why this is important at https://x.example/1 ]\nOak.",
+            "CAUTION: This email originated from outside of the organization. Do not\nclick links or open attachments.\nOak.",
+            "[EXTERNAL EMAIL]\nOak.",
+        ] {
+            assert_eq!(of_plain(text), "Oak.", "{text}");
+        }
+    }
+
+    #[test]
+    fn words_that_only_resemble_a_notice_stay() {
+        for text in [
+            "Caution: external stairs are icy.\nAnn",
+            "Warning: external email is down today.\nAnn",
+            "Do not click links today.\nAnn",
+            "You are receiving this as a member of the board. We meet on Friday.\nAnn",
+            "Hello!\nYou are receiving this email because you asked for a new password.",
+            "You are receiving this email because you asked for a new password.",
+        ] {
+            assert_eq!(of_plain(text), text.replace('\n', " "));
+        }
+    }
+
+    #[test]
+    fn style_sheets_and_attributes_hide_text() {
+        for html in [
+            "<style><!-- /* a { */ p, .x { color: red } .a, SPAN.Pre { DISPLAY: none !important } --></style><span class='b Pre'>Hidden</span>Oak.",
+            "<style>@import url(x); @media print { p { color: red } } #pre { max-height: 0px; overflow: hidden }</style><div id=pre>Hidden</div>Oak.",
+            "<div hidden>Hidden</div><p title='a b' HIDDEN=''>too<p>Oak.",
+            "<div style=\"font-family:&quot;A&quot;;display:none\">Hidden</div>Oak.",
+        ] {
+            assert_eq!(of_html(html), "Oak.", "{html}");
+        }
+        for html in [
+            "<div style='max-height:0.9in;overflow:hidden'>Oak.</div>",
+            "<div aria-hidden=true class=hidden title='is hidden'>Oak.</div>",
+            "<style>@media (max-width: 600px) { p { color: red } .wide { display: none } }</style><div class=wide>Oak.</div>",
+            "<style>.menu .a, p.a, .a:hover { display: none }</style><div class=a>Oak.</div>",
+            "<style>.a { display: none } .a { display: block }</style><div class=a>Oak.</div>",
+            "<style>.a { display: none }</style><div class=a style='display:block'>Oak.</div>",
+        ] {
+            assert_eq!(of_html(&format!("{html}Ash.")), "Oak. Ash.", "{html}");
+        }
+    }
+
+    #[test]
+    fn a_document_that_was_sent_as_plain_text_is_read_as_html() {
+        assert_eq!(
+            of_plain("<!DOCTYPE html><html><body><p>Oak.</p></body></html>"),
+            "Oak."
+        );
+        assert_eq!(of_plain("<p> begins a paragraph."), "<p> begins a paragraph.");
+    }
+
+    #[test]
+    fn the_plan_of_a_journey_is_no_quoted_header() {
+        let plan = "Your trip:\nFrom: Berlin\nTo: Paris\nDate: 3 May\nBring the ticket.";
+        assert_eq!(of_plain(plan), plan.replace('\n', " "));
+        assert_eq!(
+            of_plain("Yes.\nFrom: a@x\nTo: Bob\nDate: 3 May\n\nFriday?"),
+            "Yes."
+        );
+    }
+
+    #[test]
+    fn a_sentence_with_a_link_and_a_lone_quote_stay() {
+        assert_eq!(
+            of_html("<p><a href=x>Here is how you can unsubscribe from the gym</a><p>Ann"),
+            "Here is how you can unsubscribe from the gym Ann"
+        );
+        assert_eq!(
+            of_html("Please check <a href=x>the web version</a> before Friday."),
+            "Please check the web version before Friday."
+        );
+        assert_eq!(
+            of_html("Can you view this email from Bob at <a href=x>the portal</a>?"),
+            "Can you view this email from Bob at the portal?"
+        );
+        assert_eq!(
+            of_html("<a href=mailto:a@x>@Ann</a> <a href=mailto:b@x>@Bob</a>"),
+            "@Ann @Bob"
+        );
+        assert_eq!(
+            of_html("<blockquote type=cite><div>Oak.</div></blockquote>"),
+            "Oak."
+        );
+        assert_eq!(of_plain("> Oak.\n> > Ash."), "Oak. Ash.");
     }
 
     #[test]
