@@ -137,6 +137,18 @@ async fn a_version_without_the_files_cannot_be_sent() -> Result<()> {
     let reply = client.send_message(ALICE, &[ALICE], &outline).await?;
     assert!(reply.contains("lacks its attachments"), "{reply}");
 
+    let without_body = format!("From: {ALICE}\r\nX-Draft-Files: list\r\n");
+    let reply = client.send_message(ALICE, &[ALICE], &without_body).await?;
+    assert!(reply.contains("lacks its attachments"), "{reply}");
+
+    // A mail client has composed the draft anew: the field is gone, and the note is an ordinary attachment.
+    let with_note = format!(
+        "From: {ALICE}\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\nHello\r\n--b\r\n\
+         Content-Disposition: attachment; filename=\"Not yet.angarium-draft.txt\"\r\n\r\na.pdf\r\n--b--\r\n"
+    );
+    let reply = client.send_message(ALICE, &[ALICE], &with_note).await?;
+    assert!(reply.contains("lacks its attachments"), "{reply}");
+
     let mentioning = format!("{complete}X-Draft-Files: list\r\n");
     let reply = client.send_message(ALICE, &[ALICE], &mentioning).await?;
     assert!(reply.starts_with("250"), "{reply}");

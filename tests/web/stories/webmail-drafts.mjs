@@ -11,7 +11,7 @@ import { network, paste, USER, webmail } from '../webmail.mjs';
 import { BOB, file, has, messagesOf, writer, writingStory } from '../writer.mjs';
 
 const MB = 1_000_000;
-const NOTE = 'Attachments not included yet.txt';
+const NOTE = 'Attachments not included yet.angarium-draft.txt';
 const PHOTOS = file('photos.pdf', randomBytes(400_000));
 const START_OF_PHOTOS = PHOTOS.buffer.toString('base64').slice(0, 60);
 

@@ -46,11 +46,13 @@ export const linkName = (secret: string): string => secret.slice(0, LINK_NAME_LE
 /** The names of the links to the large files that were stored for this draft. */
 export const linkNamesOf = (email: Headed): string[] => valueOf(email, LINKS).match(/[\da-f]+/g) ?? [];
 
-const fileNameOfNote = (): string => `${t('Attachments not included yet')}.txt`;
+/** How the file name of the note ends in every language. The server refuses to send it (crates/search/src/draft_outline.rs). */
+const NOTE_ENDING = '.angarium-draft.txt';
+
+const fileNameOfNote = (): string => `${t('Attachments not included yet')}${NOTE_ENDING}`;
 
 /** Most mail clients drop the list when they save an outline again, and keep its note as an ordinary attachment. */
-export const isNote = ({ name }: Attachment): boolean =>
-  name === fileNameOfNote() || name === 'Attachments not included yet.txt';
+export const isNote = ({ name }: Attachment): boolean => name.endsWith(NOTE_ENDING);
 
 /** Null for a complete copy, and for a list that a mail client has damaged: then the note shows as an attachment. */
 export function outlineOf(email: Headed): Outline | null {

@@ -13,7 +13,7 @@ use message::{
     id::{ConnectionId, MessageId},
 };
 use refusals::{Owner, Refusal, Stage, escaped};
-use smtp::{MailTransaction, SmtpReply};
+use smtp::{MailTransaction, Mode, SmtpReply};
 use store::record::trail::MAX_TRAIL_RECIPIENTS;
 use telemetry::{
     SMTP_MESSAGES_ACCEPTED, SMTP_MESSAGES_REFUSED, SMTP_MESSAGES_SIZE, SMTP_RECIPIENTS_REFUSED,
@@ -46,6 +46,8 @@ pub(super) enum Asked {
     Envelope(Stage, Bytes),
     /// DATA, BDAT, or the text of a message.
     Text,
+    /// AUTH. Its line can contain a password, and is never logged.
+    Login,
     /// Other lines can contain passwords or mail, and are never logged.
     Other,
 }
@@ -191,6 +193,7 @@ impl SmtpSession {
                 }
                 return Asked::Text;
             }
+            Some(b"AUTH") => return Asked::Login,
             _ => return Asked::Other,
         };
 
@@ -216,9 +219,10 @@ impl SmtpSession {
             Asked::Envelope(stage, input) => self.log_refused_command(stage, first_line(&input), reason),
             Asked::Text if self.attempt.incoming.is_some() => self.log_refused_message(reason),
             // This ends the session, so it is logged once.
-            Asked::Other if self.state.server.counters().has_talked_early => {
+            Asked::Login | Asked::Other if self.state.server.counters().has_talked_early => {
                 self.refused(Stage::Client, reason).log(&self.parts);
             }
+            Asked::Login => self.watch_missing_login(None),
             Asked::Text | Asked::Other => {}
         }
     }
@@ -285,7 +289,43 @@ impl SmtpSession {
         }
 
         refused.log(&self.parts);
+        self.watch_refused_command(stage, &refused);
         self.attempt.refused = Some(Box::new(refused));
+    }
+
+    /// Tells the watch after an adoption of a refused MAIL or RCPT.
+    fn watch_refused_command(&self, stage: Stage, refused: &RefusedMail) {
+        let Some(refusals) = &self.parts.refusals else {
+            return;
+        };
+        let directory = self.directory();
+        let is_local = |address: &str| owner(&directory, address).is_some();
+        let sender = refused.from.as_deref();
+
+        // After a refused MAIL, the refusal of RCPT only repeats that one.
+        if stage != refused.stage {
+            return;
+        }
+        if stage == Stage::Sender && sender.is_some_and(is_local) {
+            self.watch_missing_login(sender);
+        }
+        for recipient in &refused.to {
+            let now = self.parts.node.clock.timestamp();
+            refusals.watch_recipient(recipient, self.state.peer.ip(), &directory, now);
+            if !is_local(recipient) {
+                self.watch_missing_login(sender);
+            }
+        }
+    }
+
+    /// Tells the watch after an adoption that a client was refused what a login allows, if this port offers none.
+    fn watch_missing_login(&self, sender: Option<&str>) {
+        if let Some(refusals) = &self.parts.refusals
+            && self.state.server.settings().mode == Mode::Relay
+            && self.login().is_none()
+        {
+            refusals.watch_port_25(self.state.peer.ip(), sender, self.parts.node.clock.timestamp());
+        }
     }
 
     fn log_refused_message(&mut self, reason: String) {

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use message::{
     conversion::{ConversionFault, ConversionTarget, EncodingConverter},
-    field::named_fields,
     header::{HeaderExcess, HeaderGauge, HeaderLimits},
+    structure::StructureScanner,
     submission::{Claims, SubmissionCompleter, SubmissionFault, Supplement},
 };
+use search::draft_outline;
 use smtp::{SmtpReply, reply::table};
 
 /// The limits of header sections, from the configuration.
@@ -23,14 +24,13 @@ pub fn header_limits(config: &config::Config) -> HeaderLimits {
 /// Recorded about a message that was converted from BINARYMIME.
 const CONVERTED: &str = "converted=base64";
 
-/// Marks a draft that the web app has saved with a note in place of its files (ui/mail/compose/marks.ts).
-const OUTLINE_FIELD: &[u8] = b"x-draft-files";
-
 /// The text of one message.
 pub(super) struct Text {
     gauge: HeaderGauge,
     converter: Option<EncodingConverter>,
     completion: Option<SubmissionCompleter>,
+    /// Finds the parts of a submitted message, in bounded memory. One of them may be the note of an outline.
+    parts: Option<Box<StructureScanner>>,
 }
 
 impl Text {
@@ -39,6 +39,7 @@ impl Text {
             gauge: HeaderGauge::new(limits),
             converter: None,
             completion: None,
+            parts: None,
         }
     }
 
@@ -50,10 +51,11 @@ impl Text {
         }
     }
 
-    /// Adds the header fields that a submitted message lacks.
+    /// Adds the header fields that a submitted message lacks, and refuses [the outline of a draft](draft_outline).
     pub(super) fn with_missing_fields(self, supplement: Supplement) -> Self {
         Self {
             completion: Some(SubmissionCompleter::new(supplement)),
+            parts: Some(Box::new(StructureScanner::new())),
             ..self
         }
     }
@@ -82,7 +84,24 @@ impl Text {
             claims = completed.1;
         }
         if let Some(completion) = &mut self.completion {
-            claims = completion.finish(&mut rest).map_err(not_submittable)?.or(claims);
+            // The header of a message without a body comes out only now.
+            let mut header = Vec::new();
+            claims = completion
+                .finish(&mut header)
+                .map_err(not_submittable)?
+                .or(claims);
+            if draft_outline::has_field(&header) {
+                return Err(outline_refused());
+            }
+            rest.append(&mut header);
+        }
+
+        if self
+            .parts
+            .take()
+            .is_some_and(|parts| draft_outline::has_note(&parts.finish()))
+        {
+            return Err(outline_refused());
         }
         Ok((rest.into(), claims, verdict))
     }
@@ -97,16 +116,19 @@ impl Text {
             .map_err(not_submittable)?;
 
         // The whole header comes out at once, together with the claims.
-        if claims.is_some() && is_outline(&completed) {
-            let text = "This draft lacks its attachments. Open it in the web app, and send or close it there";
-            return Err(SmtpReply::new("554 5.6.0", text));
+        if claims.is_some() && draft_outline::has_field(&completed) {
+            return Err(outline_refused());
+        }
+        if let Some(parts) = &mut self.parts {
+            parts.feed(&completed);
         }
         Ok((completed.into(), claims))
     }
 }
 
-fn is_outline(message: &[u8]) -> bool {
-    named_fields(message).any(|(name, _)| name.eq_ignore_ascii_case(OUTLINE_FIELD))
+fn outline_refused() -> SmtpReply {
+    let text = "This draft lacks its attachments. Open it in the web app, and send or close it there";
+    SmtpReply::new("554 5.6.0", text)
 }
 
 /// X.3.4, "message too big for system", is the nearest that RFC 3463 §3.4 has to a header that is too big.
