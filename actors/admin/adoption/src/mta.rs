@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::Ipv4Addr,
+    process::Command,
 };
 
 use crate::{dovecot::User, opendkim::OpenDkim, plan::Plan, postfix::Postfix, server::Server};
@@ -95,12 +96,18 @@ pub(crate) trait Mta: Sync {
     fn is_of_system(&self) -> bool;
     /// Waits for running deliveries to end, and lets no more begin. Mail may still be accepted.
     fn pause(&self) -> anyhow::Result<()>;
+    /// Fails if [`pause`](Self::pause) could not see running deliveries end. It disturbs nothing.
+    fn check_pause(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
     /// Closes the ports of a paused MTA.
     fn stop(&self) -> anyhow::Result<()>;
     /// Undoes [`pause`](Self::pause) and [`stop`](Self::stop).
     fn reopen(&self) -> anyhow::Result<()>;
     /// Moves the queue of the stopped MTA to the new server, and returns the number of messages.
     fn hand_over_queue(&self, server: &Server, plan: &mut Plan) -> anyhow::Result<usize>;
+    /// The MTA's own `sendmail`, with the options that select this instance. The caller adds `-oi -f SENDER -- RECIPIENTS`.
+    fn sendmail(&self) -> Command;
 }
 
 /// The SMTP server of one port, for questions that deliver nothing.

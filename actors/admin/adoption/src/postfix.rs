@@ -271,6 +271,10 @@ impl Mta for Postfix {
         self.suspend_deliveries()
     }
 
+    fn check_pause(&self) -> anyhow::Result<()> {
+        Ok(self.check_reports_are_visible()?)
+    }
+
     fn stop(&self) -> anyhow::Result<()> {
         self.end_processes()
     }
@@ -281,6 +285,11 @@ impl Mta for Postfix {
 
     fn hand_over_queue(&self, server: &Server, plan: &mut Plan) -> anyhow::Result<usize> {
         self.move_queue(server, plan)
+    }
+
+    fn sendmail(&self) -> Command {
+        self.host
+            .command_with(&[("MAIL_CONFIG", &self.directory)], self.get("sendmail_path"))
     }
 }
 

@@ -15,7 +15,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
-use rustix::{fs::OFlags, process::Signal};
+use rustix::{fs::OFlags, io::Errno, process::Signal};
 
 use super::Postfix;
 use crate::{
@@ -84,6 +84,20 @@ impl Postfix {
         let without_names =
             |processes: Vec<(Process, String)>| processes.into_iter().map(|(process, _)| process).collect();
         (without_names(managers), without_names(others))
+    }
+
+    /// Fails if this process may not look at what the queue manager has yet to read, as under a restriction of `ptrace`.
+    pub(super) fn check_reports_are_visible(&self) -> io::Result<()> {
+        self.queue_directory()?;
+        for manager in self.processes().0 {
+            // A running manager may close a descriptor between its listing and the look at it.
+            if let Err(error) = manager.unread_input()
+                && Errno::from_io_error(&error) != Some(Errno::BADF)
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
     }
 
     /// How many deliveries are under way while the queue manager is suspended.
