@@ -16,12 +16,13 @@ const message = (word, headers) => `${headers}From: ${NAME} <${ADDRESS}>\r\nSubj
 
 const isCut = (locator) => locator.evaluate((element) => element.scrollWidth > element.clientWidth);
 
+const textOf = ({ pane }) => pane.locator('.html-mail').contentFrame().getByText('Dear customer');
+
 async function open(mail, word) {
   await mail.page.goto('/mail');
   await mail.read(`${word}. `);
-  const text = mail.pane.locator('.html-mail').contentFrame().getByText('Dear customer');
-  await text.waitFor();
-  return (await text.boundingBox()).y;
+  await textOf(mail).waitFor();
+  return (await textOf(mail).boundingBox()).y;
 }
 
 mailStory('on a phone, the text of a message begins in the upper third, and warnings stay in sight', async (mail, server) => {
@@ -54,4 +55,33 @@ mailStory('on a phone, the text of a message begins in the upper third, and warn
 
   await open(mail, 'Forged');
   await mail.see('This message may be forged', pane);
+}, { ...PHONE, settings: ['inbound.trusted=[]'] });
+
+mailStory('on a phone, labels do not push the text out of the upper third, and a tap shows all of them', async (mail, server) => {
+  const { pane } = mail;
+  const names = ['Ask the suppliers first', 'Before the end of March', 'Workshop and machines', 'To do', 'Winter'];
+  const labels = Object.fromEntries(names.map((name, index) => [`label${index}`, { name, colour: '#5a9e3a' }]));
+  await mail.jmap('Preferences/set', { update: { singleton: { labels } } });
+
+  // The line about a sender that is not verified makes this the tallest usual header.
+  server.records.set('bulk.example', 'v=spf1 ip4:127.0.0.1 -all');
+  await mail.deliver({ from: 'bounces@bulk.example', author: `${NAME} <${ADDRESS}>`, subject: `Stranger. ${SUBJECT}`, rest: NEWSLETTER });
+  await mail.start();
+  await mail.item('Stranger').waitFor();
+  const [id] = (await mail.jmap('Email/query', {})).ids;
+
+  for (const count of [1, names.length]) {
+    const keywords = Object.fromEntries(Object.keys(labels).slice(0, count).map((keyword) => [keyword, true]));
+    await mail.jmap('Email/set', { update: { [id]: { keywords } } });
+    await open(mail, 'Stranger');
+    await mail.see(count === 1 ? names[0] : '+2', pane);
+    await mail.see('Sender not verified', pane);
+
+    const { y: top } = await textOf(mail).boundingBox();
+    assert(top < PHONE.viewport.height / 3, `with ${count} labels, the text begins at ${top}`);
+  }
+  await mail.check();
+
+  await pane.getByText('+2').tap();
+  for (const name of names) await mail.see(name, pane);
 }, { ...PHONE, settings: ['inbound.trusted=[]'] });

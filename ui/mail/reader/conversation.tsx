@@ -6,6 +6,7 @@ import { classes } from '../../shared/classes';
 import { withoutControls } from '../../shared/format';
 import { t } from '../../shared/language';
 import { redraw } from '../../shared/redraw';
+import { isPhone } from '../../shared/route';
 import { attempt } from '../../shared/toast';
 import { contentOf } from '../bodies';
 import { Labels } from '../labels';
@@ -20,6 +21,9 @@ import type { Start } from './protocol';
 
 /** From so many collapsed messages in a row, all but the first and the last become one line. */
 const MIN_RUN = 5;
+
+/** So many labels share one line on a phone, until the user taps the title. */
+const LABELS_ON_PHONE = 3;
 
 const isBounce = ({ from }: Email): boolean => /^mailer-daemon(@|$)/i.test(from?.[0]?.email ?? '');
 
@@ -63,7 +67,7 @@ function useBrowserKeys(print: () => void): void {
 
 export default function Conversation({ thread }: { thread: Email[] }) {
   const [showsAll, setShowsAll] = useState(false);
-  const [showsWholeSubject, setShowsWholeSubject] = useState(false);
+  const [showsWholeTitle, setShowsWholeTitle] = useState(false);
   const [printout, setPrintout] = useState<(Start & { key: number }) | null>(null);
   const emails = thread.filter((email) => !isBeingEdited(email));
   const last = emails.findLast(({ keywords }) => !keywords.$draft);
@@ -150,11 +154,11 @@ export default function Conversation({ thread }: { thread: Email[] }) {
   return (
     <div class="conversation">
       <div class="title">
-        <div>
-          <h1 dir="auto" class={classes(!showsWholeSubject && 'shortened')} onClick={() => setShowsWholeSubject(true)}>
-            {subject}
-          </h1>
-          <Labels emails={thread} />
+        <div class={classes(!showsWholeTitle && 'shortened')} onClick={() => setShowsWholeTitle(true)}>
+          <h1 dir="auto">{subject}</h1>
+          <div class="labels">
+            <Labels emails={thread} most={isPhone() && !showsWholeTitle ? LABELS_ON_PHONE : undefined} />
+          </div>
         </div>
         {emails.length > 1 && (
           <button class="bare" onClick={toggleAll}>
