@@ -63,13 +63,17 @@ const brokenWords = (elements) => elements.flatMap(({ firstChild: text }) => [..
   return range.getClientRects().length > 1 ? [word] : [];
 }));
 
-mailStory('German settings on a phone break no word of a heading', async (mail) => {
+mailStory('German settings on a phone break no word of a heading, and cut no name in the bar', async (mail) => {
   const { page } = mail;
   await page.goto('/settings/mail');
   await page.locator('[name="address"]').fill(USER);
   await page.locator('[name="password"]').fill(PASSWORD);
   await mail.press('Enter');
   await mail.see('Absenderadressen und Signaturen');
+
+  const names = page.locator('.rail a:visible .truncate');
+  const wholeNames = await names.evaluateAll((all) => all.filter((name) => name.scrollWidth <= name.clientWidth).map((name) => name.textContent));
+  assert.deepEqual(wholeNames, ['E-Mail', 'Kalender', 'Kontakte', 'Dateien', 'Einstellungen']);
 
   for (const section of ['mail', 'masks', 'connected', 'rules', 'junk', 'security', 'devices', 'data']) {
     await page.goto(`/settings/${section}`);
