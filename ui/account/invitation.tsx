@@ -2,11 +2,11 @@
 import { useLayoutEffect } from 'preact/hooks';
 import { invalid, request } from '../shared/api';
 import { Brand, brandName } from '../shared/brand';
-import { type Field, Form, type Texts } from '../shared/form';
+import { type Field, Form, type Values } from '../shared/form';
 import { t } from '../shared/language';
-import type { LoginAnswer } from '../shared/login';
+import { type LoginAnswer, STAY_LOGGED_IN } from '../shared/login';
 import { setUser } from '../shared/session';
-import { WELCOME } from './welcome';
+import { WANTS_TO_STAY, WELCOME } from './welcome';
 
 const attributes = { autocomplete: 'new-password' };
 const FIELDS: Field[] = [
@@ -18,21 +18,22 @@ const FIELDS: Field[] = [
     hint: t('A good password is several words that you use nowhere else.'),
   },
   { name: 'again', label: t('Repeat the password'), type: 'password', attributes },
+  { name: 'remember', label: STAY_LOGGED_IN, type: 'checkbox' },
 ];
 
 export const invitationCode = (): string | null => new URLSearchParams(location.hash.slice(1)).get('invitation');
 
-async function accept({ password, again }: Texts): Promise<void> {
+async function accept({ password, again, remember }: Values): Promise<void> {
   if (password !== again) throw invalid('again', t('The two passwords are not the same.'));
 
   const { address } = await request<{ address: string }>('POST', '/session/invitation', {
     invitation: invitationCode(),
     password,
   });
-  history.replaceState(null, '', `${location.pathname}?${WELCOME}=1`);
+  history.replaceState(null, '', `${location.pathname}?${WELCOME}=${remember ? WANTS_TO_STAY : 1}`);
 
   // With a second factor, the usual login follows.
-  const answer = await request<LoginAnswer>('POST', '/session', { address, password });
+  const answer = await request<LoginAnswer>('POST', '/session', { address, password, remember: Boolean(remember) });
   setUser('code_required' in answer ? null : answer);
 }
 

@@ -2,11 +2,16 @@
 import { t } from '../shared/language';
 import { useLoaded } from '../shared/lazy';
 import { readAll } from '../shared/live';
-import { Busy, Failure } from '../shared/parts';
-import { ofUser } from '../shared/session';
+import { MAY_NOT_STAY } from '../shared/login';
+import { Busy, Failure, Notice } from '../shared/parts';
+import { parameter } from '../shared/route';
+import { ofUser, user } from '../shared/session';
 
 /** The parameter of the account page for this, so that a reload during the setup of the second factor keeps it. */
 export const WELCOME = 'welcome';
+
+/** The value of `WELCOME` if the person has chosen to stay logged in. */
+export const WANTS_TO_STAY = 'stay';
 
 const FIRST_STEPS = '/settings/start';
 
@@ -17,18 +22,24 @@ async function isNewcomer(): Promise<boolean> {
 }
 
 export function Welcome() {
-  const { error } = useLoaded(async () => location.replace((await isNewcomer()) ? FIRST_STEPS : '/mail'), []);
+  // A toast would vanish with this page, so the page waits until the person has read the refusal.
+  const mayNotStay = parameter(WELCOME) === WANTS_TO_STAY && !user.remembered;
+
+  const { data: nextPage, error } = useLoaded(async () => {
+    const page = (await isNewcomer()) ? FIRST_STEPS : '/mail';
+    if (!mayNotStay) location.replace(page);
+    return page;
+  }, []);
 
   return (
     <main class="login">
       <h1>{t('Welcome')}</h1>
-      {error ? (
-        <>
-          <Failure error={error} />
-          <a class="button" href={FIRST_STEPS}>
-            {t('Continue')}
-          </a>
-        </>
+      {mayNotStay && <Notice level="warning">{MAY_NOT_STAY}</Notice>}
+      <Failure error={error} />
+      {error || (mayNotStay && nextPage) ? (
+        <a class="button" href={nextPage ?? FIRST_STEPS}>
+          {t('Continue')}
+        </a>
       ) : (
         <Busy />
       )}

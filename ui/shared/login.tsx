@@ -14,6 +14,9 @@ import { toast } from './toast';
 
 export const ENDED = t('Your session has ended. Log in to continue.');
 
+export const STAY_LOGGED_IN = t('Stay logged in on this device');
+export const MAY_NOT_STAY = t('Your organisation does not let devices stay logged in.');
+
 export interface LoginMethods {
   oidc: boolean;
   oidc_for_accounts: boolean;
@@ -79,8 +82,7 @@ export function Login({ address, notice, footer, onLogIn, children }: LoginProps
 
   async function finish(user: User): Promise<void> {
     await onLogIn(user);
-    if (remember && !user.remembered)
-      toast({ text: t('Your organisation does not let devices stay logged in.'), isError: true });
+    if (remember && !user.remembered) toast({ text: MAY_NOT_STAY, isError: true });
   }
 
   async function submit(values: Texts): Promise<void> {
@@ -90,7 +92,7 @@ export function Login({ address, notice, footer, onLogIn, children }: LoginProps
   }
 
   // The choice is no value of the form, because the passkey needs it too.
-  const choice = <Check label={t('Stay logged in on this device')} isOn={remember} set={setRemember} />;
+  const choice = <Check label={STAY_LOGGED_IN} isOn={remember} set={setRemember} />;
   const credentialFields = [
     { ...ADDRESS, value: address },
     { ...PASSWORD, below: () => choice },

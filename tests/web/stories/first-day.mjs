@@ -8,10 +8,10 @@ import { jmapClient, USER, webmail } from '../webmail.mjs';
 
 const [IMPORT, DEVICE, RECOVERY] = ['Bring your old mail', 'Set up your phone or mail program', 'Add a recovery address'];
 
-async function acceptInvitation(tab, server) {
+async function acceptInvitation(tab, server, choices = {}) {
   const { link } = await server.post(`/accounts/${USER}/invitation`, {});
   await tab.page.goto(`/account${new URL(link).hash}`);
-  await tab.submit({ Password: PASSWORD, 'Repeat the password': PASSWORD });
+  await tab.submit({ Password: PASSWORD, 'Repeat the password': PASSWORD, ...choices });
   return webmail(tab);
 }
 
@@ -69,6 +69,22 @@ story('on a phone, steps are skipped and found again, and none is offered that i
   await mail.follow('Get started');
   await isOpen(mail, IMPORT);
 }, { ...PHONE, userAgent: 'Mozilla/5.0 (Linux; Android 16) Chrome/150.0 Mobile Safari/537.36' });
+
+for (const [days, choice, stays] of [[90, true, true], [90, false, false], [0, true, false]]) {
+  story(`an invited person ${choice ? 'asks' : 'does not ask'} to stay logged in, where ${days} days are allowed`, async (tab, server) => {
+    await server.api('PUT', '/session-policy', { remember_days: days });
+    const mail = await acceptInvitation(tab, server, { 'Stay logged in': choice });
+    if (choice && !stays) {
+      await mail.see('Your organisation does not let devices stay logged in.');
+      await mail.check();
+      await mail.follow('Continue');
+    }
+    await isOpen(mail, IMPORT);
+
+    const lastingCookies = (await mail.page.context().cookies()).filter(({ expires }) => expires * 1000 > Date.now() + DAY);
+    assert.equal(lastingCookies.length > 0, stays);
+  });
+}
 
 story('somebody who is invited to replace a forgotten password gets the inbox', async (tab, server) => {
   await server.addAccount(USER);
