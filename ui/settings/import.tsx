@@ -8,6 +8,7 @@ import { Details } from '../shared/details';
 import { ask } from '../shared/dialog';
 import type { Field, Values } from '../shared/form';
 import { count } from '../shared/format';
+import { GMAIL_LABELS } from '../shared/gmail-labels';
 import { t } from '../shared/language';
 import { facts, Item, Section } from '../shared/parts';
 import { serverOf } from '../shared/providers';
@@ -37,13 +38,7 @@ const FIELDS: Field[] = [
     attributes: { min: 1, max: 65535 },
     isHalf: true,
   },
-  {
-    name: 'labels',
-    label: t('Keep Gmail’s labels as labels, instead of copying mail into folders'),
-    type: 'checkbox',
-    value: true,
-    when: ({ user, host }) => [user, host].some((name) => /[@.](gmail|googlemail)\.com$/i.test(String(name))),
-  },
+  GMAIL_LABELS,
 ];
 
 /** The import answers only at its end; until then the folders show how far it is. */

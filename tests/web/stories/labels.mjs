@@ -235,6 +235,25 @@ mailStory('the import from Gmail makes labels', async (mail) => {
   assert(!(await mail.jmap('Mailbox/get')).list.some(({ name }) => name === 'Büro'));
 }, { settings: trustProvider });
 
+mailStory('the console’s import from Gmail asks for labels, unless that is turned off', async (tab) => {
+  // The console's form has no port, so its request cannot be led to a stand-in for Gmail.
+  const bodies = [];
+  await tab.page.route('**/imap-import', (route) => {
+    bodies.push(route.request().postDataJSON());
+    return route.fulfill({ json: { copied: 1, failed: 0, not_copied: [], notes: [] } });
+  });
+  await tab.logIn();
+
+  const gmail = { 'IMAP server': '127.0.0.1', 'User name': 'nora@gmail.com', Password: 'secret' };
+  for (const [index, choice] of [{}, { 'Keep Gmail’s labels': false }].entries()) {
+    await tab.page.goto(`/accounts?id=${USER}`);
+    await tab.click('Import mail…');
+    await tab.submit({ ...gmail, ...choice });
+    await until(() => bodies.length > index);
+  }
+  assert.deepEqual(bodies.map(({ labels }) => Boolean(labels)), [true, false]);
+});
+
 mailStory('a label named Junk does not get the keyword by which mail programs know spam', async (mail) => {
   await mail.add([{ subject: 'Old chairs' }]);
   await mail.start();

@@ -3,6 +3,7 @@ import { Action, type ActionProps, change } from '../../shared/action';
 import { path } from '../../shared/api';
 import { ask } from '../../shared/dialog';
 import type { Field, Texts } from '../../shared/form';
+import { GMAIL_LABELS } from '../../shared/gmail-labels';
 import { t } from '../../shared/language';
 import { Section } from '../../shared/parts';
 import { changeWithToken, LONG_TRANSFER, readWithToken } from '../mail-access';
@@ -159,7 +160,11 @@ function importForms(address: string): ActionProps[] {
       label: t('Import mail'),
       title: t('Import mail for {address}', { address }),
       text,
-      fields: [{ name: 'host', label: t('IMAP server'), attributes: { placeholder: 'imap.example.net' } }, ...LOGIN],
+      fields: [
+        { name: 'host', label: t('IMAP server'), attributes: { placeholder: 'imap.example.net' } },
+        ...LOGIN,
+        GMAIL_LABELS,
+      ],
       run: (values) => showCopied(changeWithToken<'mail_import'>('POST', `${at}/imap-import`, values, LONG_TRANSFER)),
     },
     {
