@@ -169,6 +169,31 @@ writingStory('an open draft follows another device and a mail client, and a conf
   assert.deepEqual([await submissions(mail), other.errors], [1, []]);
 });
 
+for (const button of ['Save and close', 'Send']) {
+  writingStory(`an older draft that reaches the server late, after ${button}, does not replace the newer one`, async (mail) => {
+    await mail.start();
+    await mail.write('Plan', 'one');
+    await save(mail);
+
+    await mail.set({ cut: /Email/ });
+    await mail.editor.fill('older words');
+    await mail.click(button);
+    await mail.see('when the connection is back');
+
+    const other = await device(mail);
+    await openDraft(other, 'Plan', 'one');
+    await other.editor.fill('newer words');
+    await other.click('Save and close');
+    await draftsAre(mail, ['newer words']);
+
+    // The reload ends the cut, and the page finds the older draft in the browser's storage.
+    await mail.page.reload();
+    await mail.see('Both versions are kept');
+    await draftsAre(mail, ['older words'], ['newer words']);
+    assert.deepEqual([await submissions(mail), other.errors], [0, []]);
+  });
+}
+
 /** As Thunderbird saves an outline again: without the app's header fields, and with the note as an attachment. */
 const savedByClient = (messageId) => `From: ${USER}\r\nTo: ${BOB}\r\nSubject: Holiday\r\n${messageId}\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n`
   + `--b\r\n\r\nfrom a client\r\n--b\r\nContent-Disposition: attachment; filename="${NOTE}"\r\n\r\nphotos.pdf\r\n--b--\r\n`;
