@@ -15,6 +15,7 @@ import { authorOf, Undo } from './changes';
 import { Chart } from './chart';
 import { amount } from './list';
 import { Page } from './page';
+import { translatedHeadline } from './problem-headlines';
 import { serverPhrase, serverSentence } from './server-text';
 import { checkName, stateName } from './words';
 
@@ -75,6 +76,7 @@ const AcceptTime = () => (
 function ProblemLine({ level, kind, what, why, object }: Problem) {
   const remedy = REMEDIES[kind];
   const query = remedy?.parameter ? { [remedy.parameter]: object } : {};
+  const headline = translatedHeadline(kind);
 
   return (
     <li>
@@ -82,7 +84,8 @@ function ProblemLine({ level, kind, what, why, object }: Problem) {
         <Icon name="alert" label={level === 'error' ? t('Error') : t('Warning')} />
       </span>
       <div>
-        <h2>{serverPhrase(what)}</h2>
+        <h2>{headline ?? serverPhrase(what)}</h2>
+        {headline && <p>{serverSentence(what)}</p>}
         <p class="secondary">{why && serverSentence(why)}</p>
       </div>
       {remedy && can(remedy.scope) && (

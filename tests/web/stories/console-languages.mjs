@@ -34,7 +34,9 @@ for (const [language, locale, direction, device] of [['de', 'de-DE', 'ltr', PHON
     await page.addInitScript(() => localStorage.setItem('console-pages', 'all'));
     await tab.logIn();
     await page.locator(`html[lang="${language}"][dir="${direction}"]`).waitFor();
-    await page.locator('.problems h2 [lang="en"][dir="ltr"]').first().waitFor();
+    await page.locator('.problems p [lang="en"][dir="ltr"]').first().waitFor();
+    const headlines = await page.locator('.problems h2').allTextContents();
+    assert.deepEqual(headlines.filter((headline) => !Object.values(texts).includes(headline)), []);
     await tab.check();
 
     for (const [name, row] of Object.entries(TOUR)) {

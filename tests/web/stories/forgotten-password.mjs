@@ -132,3 +132,11 @@ story('no reset is offered until the operator allows it', async (tab, server) =>
   await tab.page.reload();
   await tab.see('Forgot your password?');
 });
+
+story('the page of a person names the switch for resets as the console’s settings do', async (tab, server) => {
+  await server.addAccount(ALICE);
+  await tab.logIn();
+  await tab.page.goto(`/accounts?id=${ALICE}`);
+  await tab.see('turns on “Users reset forgotten passwords” under Settings', tab.fact('Can reset a forgotten password'));
+  assert.doesNotMatch(await tab.page.getByRole('main').innerText(), /password_reset/);
+});

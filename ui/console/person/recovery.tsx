@@ -3,11 +3,24 @@ import { Action, change, REASON } from '../../shared/action';
 import { english } from '../../shared/english';
 import { dateTime } from '../../shared/format';
 import { t } from '../../shared/language';
-import { useData } from '../../shared/live';
+import { useData, useJson } from '../../shared/live';
+import type { LoginMethods } from '../../shared/login';
 import { facts, loaded, Section } from '../../shared/parts';
 import { can, user } from '../../shared/session';
 import { rich } from '../rich';
 import { pathOf } from './account';
+
+/** Why a person cannot reset the password. If resets are off, the server's reason has only the setting's technical name. */
+function Obstacle({ reason }: { reason: string }) {
+  const methods = useJson<LoginMethods>('/session/methods');
+  if (!methods.data && !methods.error) return null;
+
+  if (methods.data?.password_reset === false)
+    return t('No: password resets are off. To allow them, an operator turns on “{setting}” under Settings.', {
+      setting: t('Users reset forgotten passwords'),
+    });
+  return rich(t('No: {reason}'), { reason: english(reason) });
+}
 
 export function Recovery({ address }: { address: string }) {
   const at = `${pathOf(address)}/recovery`;
@@ -19,9 +32,7 @@ export function Recovery({ address }: { address: string }) {
       {loaded(recovery, ({ recovery_address: confirmed, pending, pending_until: until, allowed, obstacle }) => (
         <>
           {facts({
-            [t('Can reset a forgotten password')]: obstacle
-              ? rich(t('No: {reason}'), { reason: english(obstacle) })
-              : t('Yes'),
+            [t('Can reset a forgotten password')]: obstacle ? <Obstacle reason={obstacle} /> : t('Yes'),
             [t('Recovery address')]: confirmed,
             [t('Not confirmed')]:
               pending && t('{address}; its link works until {time}', { address: pending, time: dateTime(until) }),
