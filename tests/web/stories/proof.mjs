@@ -192,6 +192,14 @@ async function proveLapsedRole(mail, server) {
 mailStory('an idle administrator keeps the mail, and the console asks for a proof', proveLapsedRole, { movesClock: true });
 mailStory('so does the console on a phone', proveLapsedRole, { ...PHONE, movesClock: true });
 
+/** Hides the tab and shows it again, so that the page reads its session. A lapsed role gets no events that would cause that. */
+const returnToTab = ({ page }) => page.evaluate(() => {
+  for (const value of [true, false]) {
+    Object.defineProperty(document, 'hidden', { value, configurable: true });
+    document.dispatchEvent(new Event('visibilitychange', { bubbles: true }));
+  }
+});
+
 story('an open console keeps what was typed while the role has lapsed', async (tab, server) => {
   const { page } = tab;
   await server.addAccount('auditor@localhost', 'auditor');
@@ -199,10 +207,9 @@ story('an open console keeps what was typed while the role has lapsed', async (t
   await tab.visit('Personal data');
   await page.getByRole('main').getByLabel(/^Text/).fill('half a thought');
 
-  // The page finds it out by itself, when it reads again after a change.
   tab.expectFailed(/status of 403/);
   await server.advanceClock(2 * HOUR);
-  await server.addAccount(USER);
+  await returnToTab(tab);
   await tab.see('The role “Auditor” needs a confirmation');
   assert.equal(await tab.dialog.count(), 0);
 
@@ -212,18 +219,28 @@ story('an open console keeps what was typed while the role has lapsed', async (t
   await page.getByRole('alert').first().waitFor({ state: 'detached' });
 }, { movesClock: true });
 
-story('a form that is sent after the role has lapsed takes effect after the proof', async (tab, server) => {
-  await server.addAccount(OPERATOR, 'operator');
-  await tab.logIn(OPERATOR);
-  await tab.visit('Aliases');
-  await tab.click('Add alias…');
+for (const hasNoticed of [false, true]) {
+  story(`a form that is sent after the role has lapsed takes effect after the proof${hasNoticed ? ', also if the page knew' : ''}`, async (tab, server) => {
+    await server.addAccount(OPERATOR, 'operator');
+    await tab.logIn(OPERATOR);
+    await tab.visit('Aliases');
+    await tab.click('Add alias…');
+    await tab.dialog.getByLabel(/^Alias/).fill('info@localhost');
+    await tab.dialog.getByLabel(/^Goes to/).fill(OPERATOR);
 
-  tab.expectFailed(/status of 403/);
-  await server.advanceClock(2 * HOUR);
-  await tab.submit({ Alias: 'info@localhost', 'Goes to': OPERATOR });
-  await confirm(tab);
-  await tab.row('info@localhost').waitFor();
-}, { movesClock: true });
+    tab.expectFailed(/status of 403/);
+    await server.advanceClock(2 * HOUR);
+    if (hasNoticed) {
+      await returnToTab(tab);
+      await tab.see('The role “Operator” needs a confirmation');
+    }
+
+    // The page can notice the lapse at any moment, and then has a second form behind the dialog.
+    await tab.click('Add alias', tab.dialog);
+    await confirm(tab);
+    await tab.row('info@localhost').waitFor();
+  }, { movesClock: true });
+}
 
 story('the console reads the mail settings of another person after a proof, and leaves no token', async (tab, server) => {
   await server.addAccount(OPERATOR, 'operator');
