@@ -6,6 +6,7 @@ mod configuration;
 mod control;
 mod duplicates;
 mod lookup;
+mod owners;
 mod password_database;
 mod passwords;
 mod scripts;
@@ -124,6 +125,17 @@ impl Dovecot {
 
     fn has_protocol(&self, protocol: &str) -> bool {
         self.sections("protocols").any(|known| known == protocol)
+    }
+
+    /// The argument of `-x` with which `doveadm` looks a user up for a service, such as `imap`.
+    fn for_service(&self, service: &str) -> String {
+        let field = if self.is_2_4 { "protocol" } else { "service" };
+        format!("{field}={service}")
+    }
+
+    /// The service as which Dovecot looks up a recipient.
+    fn delivery_service(&self) -> &'static str {
+        if self.has_protocol("lmtp") { "lmtp" } else { "lda" }
     }
 
     /// The domain of logins that have none.

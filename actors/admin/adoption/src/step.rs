@@ -28,6 +28,20 @@ pub(crate) enum Step {
     Suspension {
         address: String,
     },
+    /// The account logs in and receives mail, but sends none.
+    SendingBan {
+        address: String,
+    },
+    /// The only networks from which the account's password works.
+    PasswordNetworks {
+        address: String,
+        networks: Vec<String>,
+    },
+    /// A further name by which the account logs in, in lower case.
+    LoginName {
+        address: String,
+        name: String,
+    },
     AliasDomain {
         domain: String,
         of: String,
@@ -107,6 +121,9 @@ impl Step {
             Self::Password { address, .. } => format!("password {address}"),
             Self::Quota { address, .. } => format!("quota {address}"),
             Self::Suspension { address } => format!("suspension {address}"),
+            Self::SendingBan { address } => format!("sending ban {address}"),
+            Self::PasswordNetworks { address, .. } => format!("password networks {address}"),
+            Self::LoginName { address, name } => format!("login name {address} {name}"),
             Self::AliasDomain { domain, .. } => format!("alias domain {domain}"),
             Self::Alias { address, .. } => format!("alias {address}"),
             Self::CatchAll { domain, .. } => format!("catch-all {domain}"),
@@ -168,6 +185,17 @@ impl Step {
                 json!({"address": address, "size": "none", "messages": "none"}),
             ),
             Self::Suspension { address } => ("account resume", json!({"address": address})),
+            Self::SendingBan { address } => {
+                ("account set", json!({"address": address, "sending": "allowed"}))
+            }
+            Self::PasswordNetworks { address, .. } => (
+                "account set",
+                json!({"address": address, "password_networks": ""}),
+            ),
+            Self::LoginName { address, name } => (
+                "account login-name remove",
+                json!({"address": address, "name": name}),
+            ),
             Self::AliasDomain { domain, .. } => ("domain alias", json!({"domain": domain})),
             Self::Alias { address, .. } => ("alias delete", json!({"address": address})),
             Self::CatchAll { domain, .. } => ("domain catch-all", json!({"domain": domain, "none": true})),
@@ -223,6 +251,12 @@ impl Step {
             } => return make_quota(server, address, *bytes, *messages),
             Self::Suspension { address } if !shown(server, address, "suspended")?.is_null() => return Ok(()),
             Self::Suspension { address } => ("account suspend", json!({"address": address})),
+            Self::SendingBan { address } => ("account set", json!({"address": address, "sending": "banned"})),
+            Self::PasswordNetworks { address, networks } => (
+                "account set",
+                json!({"address": address, "password_networks": networks.join(",")}),
+            ),
+            Self::LoginName { address, name } => return make_login_name(server, address, name),
             Self::AliasDomain { domain, of } => ("domain alias", json!({"domain": domain, "of": of})),
             Self::Alias { address, targets } => {
                 let exists = server
@@ -317,6 +351,20 @@ fn make_account(server: &Server, address: &str, name: Option<&str>) -> Result<()
         server.ask("account name", json!({"address": address, "name": name}))?;
     }
     Ok(())
+}
+
+/// Adding a name that the account has is refused.
+fn make_login_name(server: &Server, address: &str, name: &str) -> Result<(), Failure> {
+    let known = shown(server, address, "login_names")?;
+    if strings(Some(&known)).contains(&name) {
+        return Ok(());
+    }
+    server
+        .ask(
+            "account login-name add",
+            json!({"address": address, "name": name}),
+        )
+        .map(drop)
 }
 
 fn make_quota(
