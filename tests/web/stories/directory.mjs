@@ -56,9 +56,9 @@ story('manage an account and an alias, and undo changes', async (tab, server) =>
   await tab.dialog.getByRole('button', { name: 'Cancel' }).waitFor({ state: 'detached' });
   await tab.act('Change role', { Role: 'domain-admin' });
   await tab.see('Domain administrator', tab.fact('Role'));
-  await tab.act('Add app password', { Name: 'phone', IMAP: true });
+  await tab.act('Add app password', { Name: 'phone', 'Reading mail': true });
   assert.match(await tab.secret(), /^\S{16,}$/);
-  await tab.see('IMAP · does not expire');
+  await tab.see('Reading mail (IMAP) · does not expire');
   await tab.act('Remove');
   await tab.act('Add sender', { 'Sender address': 'info@localhost' });
   await tab.click('Remove');
