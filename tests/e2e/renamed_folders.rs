@@ -39,3 +39,16 @@ async fn a_rule_follows_its_folder_but_not_into_trash() -> Result<()> {
     statement_lands_in(&node, &mut imap, "Finance/Bank", 1).await?;
     node.stop().await
 }
+
+#[tokio::test]
+async fn a_rule_follows_its_folder_in_another_unicode_spelling() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let mut imap = node.imap("alice").await?;
+    imap.ok("CREATE B&APw-ro").await?;
+    node.run("rule add alice@example.org subject statement folder Bu\u{308}ro/Bank")
+        .await?;
+
+    imap.ok("RENAME B&APw-ro Office").await?;
+    statement_lands_in(&node, &mut imap, "Office/Bank", 1).await?;
+    node.stop().await
+}
