@@ -152,6 +152,19 @@ def a_message_in_the_files_of_two_labels_comes_once(server):
         assert contents(server, account) == [("Offer", ["Inbox"], ["Work"])]
 
 
+def a_message_that_was_archived_between_two_takeouts_comes_once(server):
+    account = "twice@localhost"
+    server.shell("account", "add", account, input=PASSWORD + "\n")
+    newer = takeout(server, {"Offer": "Archived,Work", "Bill": "Trash"})
+    newer = newer.rename(newer.with_name("newer.mbox"))
+    older = takeout(server, {"Offer": "Inbox,Work", "Bill": "Inbox"})
+
+    assert "were here already" in str(server.shell("import", account, newer, older, "--labels"))
+    places = [(subject, folder) for subject, folders, _ in contents(server, account) for folder in folders]
+    # The copy in Trash will expire, so it does not stand for the one in the inbox.
+    assert sorted(places) == [("Bill", "Inbox"), ("Bill", "Trash"), ("Offer", "Archive")]
+
+
 def odd_names_are_tidied_and_mark_no_mail_as_junk(server):
     account = "odd@localhost"
     server.shell("account", "add", account, input=PASSWORD + "\n")
@@ -198,16 +211,24 @@ def the_labels_of_a_group_are_for_its_members(server):
     ]
 
 
+def a_shared_label_cannot_mark_mail_as_junk(server):
+    labels = {keyword: {"keyword": keyword, "name": keyword, "colour": "#3b78d8"} for keyword in ("junk", "nonjunk", "junkyard")}
+    answer = Jmap(server.ports["web"], MEMBER).call("SharedLabel/set", create=labels)
+    assert (list(answer["created"]), sorted(answer["notCreated"])) == (["junkyard"], ["junk", "nonjunk"])
+
+
 CHECKS = [
     a_takeout_gets_labels_once,
     new_mail_gets_the_label_that_was_renamed,
     without_the_option_labels_are_folders,
     a_message_in_the_files_of_two_labels_comes_once,
+    a_message_that_was_archived_between_two_takeouts_comes_once,
     odd_names_are_tidied_and_mark_no_mail_as_junk,
     too_many_labels_cost_no_mail,
     gmail_gives_its_labels_over_imap,
     labelled_mail_comes_without_all_mail,
     the_labels_of_a_group_are_for_its_members,
+    a_shared_label_cannot_mark_mail_as_junk,
 ]
 
 with tempfile.TemporaryDirectory() as directory:

@@ -15,6 +15,7 @@ mod labels;
 mod mailboxes;
 mod models;
 mod operations;
+mod reserved_keywords;
 mod standing;
 mod training;
 mod verdict;
@@ -34,6 +35,7 @@ pub use self::{
         FilterForget, FilterLearn, FilterScore, FilterServerForget, FilterServerShow, FilterShare,
         FilterShow, FilterSignals, FilterUnshare,
     },
+    reserved_keywords::RESERVED_KEYWORDS,
     standing::{Standing, addresses_in, answers_sent_mail, header_of, only_author},
     verdict::{JudgedMessage, SharedSample, Verdict, probability_at_delivery},
 };

@@ -33,7 +33,7 @@ pub struct Import {
     into: Option<String>,
     /// Whether 01/02/1990 in CSV begins with the day or the month, if the file does not show that
     dates: Option<Dates>,
-    /// Make labels of Gmail's labels, instead of folders with copies
+    /// Keep Gmail's labels as labels; without this, each becomes a folder with copies of its messages
     #[serde(default)]
     labels: bool,
 }
@@ -117,7 +117,7 @@ pub struct ImportMbox {
     path: String,
     /// The mailbox for a file (its name), or the parent of the mailboxes of a directory
     into: Option<String>,
-    /// Make labels of Gmail's labels, instead of folders with copies
+    /// Keep Gmail's labels as labels; without this, each becomes a folder with copies of its messages
     #[serde(default)]
     labels: bool,
 }

@@ -45,7 +45,7 @@ pub struct MailImport {
     user: Option<String>,
     /// The password for the login
     password: Arg<Secret>,
-    /// Make labels of Gmail's labels, instead of folders with copies
+    /// Keep Gmail's labels as labels; without this, each becomes a folder with copies of its messages
     #[serde(default)]
     labels: bool,
 }

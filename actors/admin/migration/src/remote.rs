@@ -71,7 +71,7 @@ pub struct ImportImap {
     /// Leave out this folder of the other server
     #[serde(default)]
     exclude: Vec<String>,
-    /// Make labels of Gmail's labels, instead of folders with copies
+    /// Keep Gmail's labels as labels; without this, each becomes a folder with copies of its messages
     #[serde(default)]
     labels: bool,
 }
@@ -182,7 +182,7 @@ async fn uids(client: &mut ImapClient) -> Result<Vec<u32>> {
 struct RemoteMessage {
     fingerprint: Fingerprint,
     flags: Flags,
-    /// Their names, if Gmail's labels become labels.
+    /// The names of the message's labels in Gmail; empty if labels are imported as folders.
     labels: Vec<String>,
     date: Timestamp,
     /// Exchange only estimates it.
@@ -200,7 +200,7 @@ struct FolderCopier<'i> {
     identity: &'static str,
     /// Hashes of these, of all messages so far.
     seen: HashSet<u64>,
-    /// `None` unless the server is Gmail, and its labels become labels.
+    /// `None` unless the server is Gmail and the import keeps labels as labels.
     labels: Option<LabelFolders>,
 }
 

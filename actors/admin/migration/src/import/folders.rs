@@ -250,6 +250,12 @@ impl Folders {
             _ => true,
         }
     }
+
+    /// Whether a mailbox is one of the two between which "Archive" in Gmail moves a message.
+    pub(super) fn is_inbox_or_archive(&self, mailbox: u32) -> bool {
+        let mailbox = self.mailboxes.get(mailbox as usize);
+        mailbox.is_some_and(|it| it.name.is_inbox() || it.special_use == Some(SpecialUse::Archive))
+    }
 }
 
 /// The name of a folder here.

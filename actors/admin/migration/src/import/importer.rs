@@ -54,7 +54,15 @@ struct Occurrences {
     /// The last source that has it, and how often.
     source: u32,
     current: u32,
+    /// The mailbox for which a source had the text first.
+    first_mailbox: u32,
 }
+
+/// Stands for both the inbox and the archive in [`Importer::occurrences`], if Gmail's labels stay labels. A message that was archived
+/// between two Takeouts is still one message.
+const INBOX_OR_ARCHIVE: u32 = u32::MAX;
+
+const KEPT_AS_THEY_ARE: &str = "messages that were here already keep their folders and labels as they are";
 
 /// Its functions block.
 pub(crate) struct Importer {
@@ -172,7 +180,7 @@ impl Importer {
         self.add_with_labels(mail, &[]).await
     }
 
-    /// The same for a message of a Google Takeout.
+    /// Adds a message of a Google Takeout, with its labels as labels or as folders.
     pub(crate) async fn add_labelled(&mut self, mut mail: Mail, labels: GmailLabels) -> Result<(), Problem> {
         // A Takeout of selected labels has a file for each, and a message is in the files of all its labels.
         let file = mail.identity.first();
@@ -230,12 +238,24 @@ impl Importer {
         self.add(upload.finish(flags, date), targets, mail.place).await
     }
 
-    /// It is counted then.
+    /// Whether an earlier source of this import had the message for the same mailbox. If so, the report counts it as known.
     fn is_in_earlier_source(&mut self, digest: Digest, target: Target) -> bool {
         if self.source == 0 {
             return false;
         }
-        let seen = self.occurrences.entry((digest.text, target.mailbox)).or_default();
+
+        let place = if self.labels.is_some() && self.folders.is_inbox_or_archive(target.mailbox) {
+            INBOX_OR_ARCHIVE
+        } else {
+            target.mailbox
+        };
+        let seen = self
+            .occurrences
+            .entry((digest.text, place))
+            .or_insert_with(|| Occurrences {
+                first_mailbox: target.mailbox,
+                ..Occurrences::default()
+            });
         if seen.source != self.source {
             seen.earlier = seen.earlier.max(mem::take(&mut seen.current));
             seen.source = self.source;
@@ -243,6 +263,9 @@ impl Importer {
         seen.current += 1;
 
         let is_repeated = seen.current <= seen.earlier;
+        if is_repeated && seen.first_mailbox != target.mailbox {
+            self.report.note(KEPT_AS_THEY_ARE.to_owned());
+        }
         self.report
             .count_known_in(target.row as usize, is_repeated.into());
         is_repeated
@@ -373,8 +396,7 @@ impl Importer {
     /// Reports that a message with these labels in Gmail is here already. The user may have changed its labels since.
     pub(crate) fn note_unchanged_labels(&mut self, names: &[String]) {
         if !names.is_empty() {
-            self.report
-                .note("messages that were here already keep their folders and labels as they are".to_owned());
+            self.report.note(KEPT_AS_THEY_ARE.to_owned());
         }
     }
 

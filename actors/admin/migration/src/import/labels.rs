@@ -8,6 +8,7 @@ use message::id::{AccountId, TenantId};
 use operation_schema::Problem;
 use runtime::node::Node;
 use serde_json::{Map, Value, json};
+use spam::RESERVED_KEYWORDS;
 use store::{
     apply::Rejected,
     command::{Batch, ChangeOutbox, Command, OutboxChange, Save},
@@ -17,11 +18,11 @@ use store::{
     record::outbox::Preferences,
 };
 
-/// Labels of an account. A mailbox has room for 256 keywords, and mail programs need some of them.
+/// The most labels that an import gives an account. A mailbox has room for 256 keywords, and mail programs need some of them.
 pub(super) const MAX_LABELS: usize = 200;
-/// Labels of a message, which has room for 64 keywords.
+/// The most labels that an import gives a message. A message has room for 64 keywords.
 pub(super) const MAX_OF_MESSAGE: usize = 50;
-/// Preferences may have 64 KiB. The rest is left for the user's other choices.
+/// An import adds labels until the preferences have this size. The rest of their 64 KiB is left for the user's other choices.
 const MAX_PREFERENCES_BYTES: usize = 48 << 10;
 /// How often a label is saved again, if the preferences were changed at the same time.
 const ATTEMPTS: usize = 10;
@@ -32,8 +33,6 @@ const COLOURS: [&str; 7] = [
 ];
 /// The longest name that is its own keyword, as in the web app.
 const MAX_PLAIN_NAME: usize = 41;
-/// Keywords that mail programs act on, as in the web app: Thunderbird takes a message with `junk` for spam.
-const RESERVED_KEYWORDS: [&str; 6] = ["junk", "nonjunk", "notjunk", "forwarded", "redirected", "old"];
 /// The longest name of a shared label.
 const MAX_NAME_CHARACTERS: usize = 225;
 
@@ -181,8 +180,8 @@ fn find(labels: &Map<String, Value>, name: &str) -> Option<String> {
     }
 }
 
-/// The name itself where a keyword can hold it, because mail programs show that; otherwise a hash. Different names get different
-/// keywords, and a name gets the same in every run.
+/// The keyword for a label: its name if that is a valid keyword, because mail clients show keywords; otherwise a hash. Different
+/// names get different keywords, and a name gets the same in every run.
 fn keyword_for(name: &str) -> String {
     let name = name.to_lowercase();
     let is_plain = name.len() <= MAX_PLAIN_NAME

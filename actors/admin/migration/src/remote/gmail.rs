@@ -52,7 +52,7 @@ impl LabelFolders {
     }
 }
 
-/// Gmail has no folder for the archive, so one with that name is a label, too.
+/// Whether a folder at Gmail is a label of its user. Gmail has no folder for the archive, so a folder named Archive is a label too.
 fn is_label(remote: &RemoteFolder) -> bool {
     let is_special = remote
         .folder

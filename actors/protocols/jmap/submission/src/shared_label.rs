@@ -1,12 +1,13 @@
 //! `SharedLabel`: the name and the colour of a keyword, for all who share mailboxes of an account. Its id is the keyword.
 //!
-//! They are kept under `sharedLabels` in the preferences of that account, also of a group. Nothing else of the preferences leaves
+//! Shared labels are kept under `sharedLabels` in the preferences of that account, also of a group. Nothing else of the preferences leaves
 //! the account, so the labels that the owner keeps under `labels` stay private.
 
 use jmap::{JmapError, JsonObject, MethodArguments, PatchObject};
 use jmap_server::{AccountPart, Capability, JmapCall, JmapMethod, Result, explain};
 use message::mailbox::{Keyword, Rights};
 use serde_json::{Value, json};
+use spam::RESERVED_KEYWORDS;
 use store::store::Store;
 
 use crate::{
@@ -15,9 +16,9 @@ use crate::{
 };
 
 const PROPERTY: &str = "sharedLabels";
-/// Gmail allows as many characters.
+/// The longest name of a label. It is Gmail's limit, so that imported labels fit.
 const MAX_NAME_CHARACTERS: usize = 225;
-/// Half of what preferences may have, so that colleagues cannot use up the owner's room.
+/// The size of all shared labels as JSON. It is half of what preferences may have, so that colleagues cannot use up the owner's room.
 const MAX_BYTES: usize = preferences::MAX_BYTES / 2;
 
 /// What the web app needs for labels, in the user's own account and in shared ones.
@@ -52,7 +53,7 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
         return Ok(Vec::new());
     }
 
-    // The owner can write anything into the preferences.
+    // The owner can write anything into the preferences, so stored labels are checked again.
     let valid = labels.iter().filter(|(_, label)| checked(label).is_ok());
     Ok(valid.map(|(keyword, label)| object(keyword, label)).collect())
 }
@@ -100,6 +101,13 @@ async fn create(call: &JmapCall, new: &Value) -> Result<Value> {
     if Keyword::new(keyword).is_err() || !keyword.bytes().all(is_of_id) {
         return Err(JmapError::invalid_property("keyword", "expected up to 64 of a-z, 0-9, - and _").into());
     }
+    if RESERVED_KEYWORDS.contains(&keyword) {
+        return Err(JmapError::invalid_property(
+            "keyword",
+            "mail clients give this keyword a meaning of their own",
+        )
+        .into());
+    }
 
     let add = |labels: &mut JsonObject| {
         refuse_taken_name(labels, text(new, "name"))?;
@@ -126,7 +134,7 @@ async fn update(call: &JmapCall, keyword: &str, patch: &PatchObject) -> Result<V
     Ok(Value::Null)
 }
 
-/// The messages keep the keyword.
+/// Removes the name and the colour of a label. Its messages keep the keyword.
 async fn destroy(call: &JmapCall, keyword: &str) -> Result<()> {
     let remove = |labels: &mut JsonObject| {
         labels.shift_remove(keyword).ok_or(JmapError::not_found())?;
@@ -135,7 +143,7 @@ async fn destroy(call: &JmapCall, keyword: &str) -> Result<()> {
     change(call, remove).await
 }
 
-/// The refusal names the label that has the name, so two members who create it at the same time end up with the same one.
+/// Fails if a label has this name. The error has the id of that label, so two members who create a label at the same time share one.
 fn refuse_taken_name(labels: &JsonObject, name: &str) -> Result<()> {
     let name = name.to_lowercase();
     let taken = labels
