@@ -73,16 +73,17 @@ impl Selection {
         };
 
         context
-            .read(move |store| lost(store, &account, is_wanted).map(|found| (account, found)))
+            .read(move |store| lost(store, &account, since, is_wanted).map(|found| (account, found)))
             .await
     }
 }
 
 /// Many programs move a message by copying and deleting it. So one that the account still has is left out, and one that was
-/// deleted from several folders counts for the first. Replaced drafts are left out too. Blocks.
+/// deleted from several folders counts for the first. Drafts that were replaced after `since` are left out too. Blocks.
 fn lost(
     store: &Store,
     account: &FoundAccount,
+    since: Timestamp,
     is_wanted: impl Fn(&ExpungedMessage) -> bool,
 ) -> Result<Vec<(String, ExpungedMessage)>, Problem> {
     let (view, mut known, mut similar) = (store.snapshot(), HashSet::new(), HashMap::new());
@@ -93,7 +94,7 @@ fn lost(
         })?;
     }
 
-    let replaced = replaced_drafts(store, &view, account.tenant, account.id, Timestamp::EPOCH)?;
+    let replaced = replaced_drafts(store, &view, account.tenant, account.id, since)?;
     let mut found = Vec::new();
     for row in expunged::of_account(&view, account.tenant, account.id) {
         let (name, message) = row?;

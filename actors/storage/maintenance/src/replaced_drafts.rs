@@ -8,7 +8,7 @@
 //!   version a new Message-ID.
 //!
 //! The last version of a draft has no such successor, so it can come back like other mail. In doubt a draft is kept: if it cannot be
-//! read now, if its successor lacks one of its files, and under a legal hold.
+//! read now, if its successor lacks one of its files, if many drafts were deleted after it, and under a legal hold.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -17,7 +17,6 @@ use std::{
 
 use message::{
     Structure,
-    field::named_fields,
     id::{AccountId, BlobId, MessageId, TenantId},
     mailbox::{SpecialUse, Uid},
     structure::{ImapAddress, MimePart, PartKind},
@@ -25,7 +24,7 @@ use message::{
 };
 use search::{
     decode::{file_name, header_value},
-    first_words,
+    draft_outline, first_words,
 };
 use store::{
     engine::StoreError,
@@ -44,6 +43,9 @@ use store::{
 /// The longest time between saving a version and deleting the previous one, in either order.
 pub(crate) const SAME_SAVE: Duration = Duration::from_secs(30);
 
+/// Only so many of the drafts that were deleted last are examined, because the beginning of each is read from the store.
+const MAX_EXAMINED_DRAFTS: usize = 200;
+
 /// Successors are looked for among so many of the newest UIDs of a folder.
 const NEWEST_UIDS: u32 = 200;
 
@@ -55,9 +57,6 @@ const COMPARED_WORDS: usize = 400;
 const COMPARED_FILE_BYTES: usize = 4096;
 /// A long draft may become so much shorter, in percent, without having lost a file that lies beyond its first chunk.
 const MAX_SHRINKING_PERCENT: u64 = 2;
-
-/// Marks a copy that the web app has saved without its files (ui/mail/compose/marks.ts).
-const OUTLINE_FIELD: &[u8] = b"x-draft-files";
 
 /// A message that may be a version of a draft.
 struct Version {
@@ -85,7 +84,7 @@ impl Version {
         let structure = Structure::of(&beginning);
         let files = structure.parts.iter().filter(|part| is_file(part));
         let files = files.map(|part| beginning_of_file(part, &beginning)).collect();
-        let is_outline = named_fields(&beginning).any(|(name, _)| name.eq_ignore_ascii_case(OUTLINE_FIELD));
+        let is_outline = draft_outline::has_field(&beginning);
 
         let envelope = structure.envelope;
         let message_id = envelope.message_id.map(|it| it.to_string());
@@ -145,7 +144,7 @@ fn is_file(part: &MimePart) -> bool {
     part.kind != PartKind::Multipart && (!is_text || is_attached || file_name(part).is_some())
 }
 
-/// Without white space, because mail clients break the lines of base64 differently.
+/// The first bytes of an attached file, without white space, because mail clients break the lines of base64 differently.
 fn beginning_of_file(part: &MimePart, message: &[u8]) -> Vec<u8> {
     let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX).min(message.len());
     let body = message.get(offset(part.body_start)..offset(part.body_end));
@@ -172,7 +171,7 @@ pub fn replaced_drafts(
         return Ok(BTreeSet::new());
     }
 
-    // Not every client sets the flag.
+    // Not every client sets `\Draft`, so all mail of the Drafts folder counts as drafts.
     let folders = mailbox::mailboxes(view, tenant, account)?;
     let drafts_folder = folders
         .iter()
@@ -180,6 +179,7 @@ pub fn replaced_drafts(
     let was_in_drafts =
         |row: &ExpungedMessage| drafts_folder.is_some_and(|it| it.mailbox.name == row.mailbox);
     deleted.retain(|(_, row)| was_in_drafts(row) || row.flags.system.has(SystemFlags::DRAFT));
+    deleted.drain(..deleted.len().saturating_sub(MAX_EXAMINED_DRAFTS));
     let Some(oldest) = deleted.iter().map(|(_, row)| row.message).min() else {
         return Ok(BTreeSet::new());
     };
@@ -232,7 +232,7 @@ fn deleted_since(
     account: AccountId,
     since: Timestamp,
 ) -> Result<Vec<(String, ExpungedMessage)>, StoreError> {
-    // See `key::expunged::name`.
+    // The name of a deleted message begins with its account and the time of its deletion: see `key::expunged::name`.
     let of_account = format!("{account}/");
     let first = format!("{of_account}{:012x}", since.as_millis());
 

@@ -20,7 +20,7 @@ use tokio::{
 
 use crate::replaced_drafts::{SAME_SAVE, replaced_drafts};
 
-/// Gathers the changes of one save.
+/// The wait after a change, so that the new version and the deletion of one save are examined together.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Messages that were deleted within this time are examined. It covers [`SAME_SAVE`] and a sweeper that is behind.
@@ -75,7 +75,7 @@ async fn note_changes(mut changes: Changes, watched: &WatchedAccounts, found: &N
                     watched.lock().insert(account, deletion);
                     found.notify_one();
                 }
-                // Some clients delete the previous version first.
+                // Some clients delete the previous version before they add the new one, so an addition is examined too.
                 MailboxEvent::Appended { .. } => {
                     if let Some(deletion) = watched.lock().get_mut(&account) {
                         deletion.is_due = true;
