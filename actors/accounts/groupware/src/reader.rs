@@ -164,7 +164,7 @@ pub struct Reader<'r> {
     pub(crate) account: AccountId,
     pub(crate) link: Option<MailboxKey>,
     pub(crate) now: Timestamp,
-    /// The time that does not follow jumps of the clock. Locks end by it.
+    /// The time that does not follow jumps of the clock. The expiry of locks is compared with this time.
     pub(crate) steady_now: Timestamp,
 }
 

@@ -172,7 +172,7 @@ async fn run<J: CollectionJob>(context: AdminContext, mut changes: Changes) {
             changed = changed_collections::<J>(&mut changes) => match changed {
                 Changed::These(changed) => match changed.into_keys::<J>(&context).await {
                     Ok(keys) => keys.into_iter().for_each(|key| agenda.add(key, clock.timestamp() + AFTER_CHANGE)),
-                    // Listing all collections logs the failure if it lasts.
+                    // Fall back to listing all collections. If the store still cannot be read then, the listing logs the error.
                     Err(_) => _ = list_all_at.get_or_insert(clock.timestamp() + PAUSE),
                 },
                 Changed::Unknown => _ = list_all_at.get_or_insert(clock.timestamp() + PAUSE),
@@ -225,7 +225,7 @@ async fn changed_collections<J: CollectionJob>(changes: &mut Changes) -> Changed
         for change in group.iter().flat_map(|committed| &committed.changes) {
             match change {
                 Change::Collection(key) => changed.keys.push(*key),
-                // Preferences are announced with the outbox.
+                // The store announces a change of preferences as a change of the outbox.
                 Change::Outbox { tenant, account } if J::READS_PREFERENCES => {
                     changed.owners.push((*tenant, *account))
                 }

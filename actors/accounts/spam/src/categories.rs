@@ -20,7 +20,7 @@ use crate::standing::{answers_sent_mail, only_author};
 pub struct Categories {
     owner: ModelKey,
     is_on: bool,
-    /// By the lookup key of the sender's address.
+    /// The categories that the user has chosen for senders, by the lookup key of the sender's address.
     corrections: HashMap<String, Category>,
 }
 

@@ -16,13 +16,13 @@ pub trait Sink {
     /// Takes the next entry.
     ///
     /// # Errors
-    /// They end the reading.
+    /// Fails if the sink can take no more. An error ends the reading of the source.
     fn put(&mut self, entry: Entry) -> io::Result<()>;
 
-    /// Takes a message of a Google Takeout. Unless a sink does better, each label is one of its folders.
+    /// Takes a message of a Google Takeout. By default, each label of the message becomes a folder with a copy of it.
     ///
     /// # Errors
-    /// They end the reading.
+    /// Fails if the sink can take no more. An error ends the reading of the source.
     fn put_labelled(&mut self, mail: Mail, _labels: GmailLabels) -> io::Result<()> {
         self.put(Entry::Mail(mail))
     }
@@ -87,9 +87,9 @@ pub struct Mail {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct GmailLabels {
-    /// Their names, with `/` between the levels.
+    /// The names of the labels, with `/` between the levels.
     pub names: Vec<String>,
-    /// The folders of the message if these labels are none: the archive, unless Gmail's own labels name others.
+    /// The folders of the message when labels stay labels: those of Gmail's own labels, such as Inbox, or else the archive.
     pub folders: Vec<Folder>,
 }
 

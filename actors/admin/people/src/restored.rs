@@ -76,7 +76,7 @@ struct RestoredAccount {
     tenant: TenantId,
     id: AccountId,
     record: Account,
-    /// Whether the backup has it as deleted, so that only `account undelete` makes it usable.
+    /// Whether the account is deleted in the backup, so that only `account undelete` makes it usable.
     is_deleted: bool,
 }
 

@@ -31,7 +31,7 @@ const MAX_OVERDUE: Duration = Duration::from_hours(2 * 24);
 pub struct QueueTime {
     system: Timestamp,
     steady: Timestamp,
-    /// Present until the steady time has caught up with the time from which it was set back.
+    /// The last setting back of the steady time; `None` once the steady time has reached its earlier value again.
     set_back: Option<SetBack>,
 }
 

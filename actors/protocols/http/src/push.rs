@@ -94,7 +94,7 @@ pub struct PushMessage<'m> {
     pub text: &'m str,
 }
 
-/// What has become of a message.
+/// How the push service has answered a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PushOutcome {
     /// The push service has taken it.
@@ -106,7 +106,7 @@ pub enum PushOutcome {
 }
 
 impl PushMessage<'_> {
-    /// Signs and sends it, with normal urgency.
+    /// Signs the message and sends it to the push service, with normal urgency.
     pub async fn send(
         &self,
         node: &Node,
@@ -118,7 +118,7 @@ impl PushMessage<'_> {
         self.send_as(delivery, node, clients, config, key).await
     }
 
-    /// Signs and sends it.
+    /// Signs the message and sends it to the push service, with the urgency, lifetime and topic of `delivery`.
     pub async fn send_as(
         &self,
         delivery: Delivery<'_>,

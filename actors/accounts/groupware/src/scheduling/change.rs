@@ -9,7 +9,7 @@ use crate::{
     Collection, Item, Precondition, Reader, Result, Sending, User, WriteOptions, target::WriteTarget,
 };
 
-/// The RELATED-TO lines of a new series that are searched for its earlier part.
+/// How many RELATED-TO lines of a new series are followed to find the series from which it was split off.
 const MAX_RELATIONS: usize = 4;
 
 /// The change of an item that has an organizer, before or afterwards.

@@ -166,7 +166,8 @@ impl Meeting {
         }
     }
 
-    /// Takes over which account each address stands for from the series that this one is split off, unless this one has a record.
+    /// Copies the account of each address from the `earlier` series, from which this meeting is split off. A meeting that has a
+    /// stored record keeps its own accounts.
     pub(super) fn continue_from(&mut self, earlier: Self) {
         if self.saved.is_none() {
             self.people = earlier.people;

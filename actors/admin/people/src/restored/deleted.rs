@@ -44,7 +44,7 @@ pub(super) fn compare(comparison: &mut Comparison<'_>, tenant: TenantId) -> Resu
                 .warn_of_undone_deletion(&format!("the account {address}"), &command);
         }
 
-        // Its findings are collected apart, because its address may belong to another account by now.
+        // The findings about a deleted account are collected apart, because its address may belong to another account by now.
         let others = mem::take(&mut comparison.plan);
         accounts::compare(comparison, &account)?;
         links::compare(comparison, &account)?;

@@ -6,9 +6,9 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Urgency {
-    /// It only makes a client synchronise. A sleeping phone gets it when it next wakes.
+    /// The message only makes a client synchronise. A sleeping phone gets the message when it next wakes.
     Normal,
-    /// The user is to see it now. Android delays all others by minutes or hours while the phone sleeps.
+    /// The user is to see the message now. Android delays less urgent messages by minutes or hours while the phone sleeps.
     High,
 }
 
@@ -30,7 +30,7 @@ pub struct Delivery<'d> {
 }
 
 impl<'d> Delivery<'d> {
-    /// The push service keeps the message for a day.
+    /// A delivery without a topic. The push service keeps the message for a day while the device is offline.
     #[must_use]
     pub const fn new(urgency: Urgency) -> Self {
         Self {

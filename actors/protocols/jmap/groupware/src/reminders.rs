@@ -47,7 +47,7 @@ pub struct SendReminders;
 impl CollectionJob for SendReminders {
     const CLASS: &'static str = "reminders";
     const PARALLEL: usize = 16;
-    // They have the snoozed reminders.
+    // Snoozed reminders are stored in the preferences.
     const READS_PREFERENCES: bool = true;
 
     fn concerns(row: &CollectionRow) -> bool {

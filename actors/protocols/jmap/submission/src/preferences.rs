@@ -87,7 +87,7 @@ pub(crate) async fn change(call: &JmapCall, edit: impl Fn(&mut Value) -> Result<
     retry_stale(|| try_change(call, &edit)).await
 }
 
-/// Fails as stale if another change has come between the read and the write.
+/// Writing the preferences fails as stale if another change has come between the read and the write.
 async fn try_change(call: &JmapCall, edit: &impl Fn(&mut Value) -> Result<()>) -> Result<()> {
     let old = call.read(read_stored).await?;
     let mut changed = object(old.as_ref())?;

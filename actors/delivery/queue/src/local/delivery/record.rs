@@ -143,7 +143,7 @@ impl State {
             let is_for_list = matches!(attempt.spool.recipient.route, Route::List | Route::Members { .. });
             let has_category = !attempt.restrictions.no_category && stores_category(delivery(&command));
             let result = match (&*command, why) {
-                // A mailbox has room for only so many keywords, and that of a category must not keep mail out.
+                // A mailbox has a limit of keywords. If the category's keyword exceeds it, the message is delivered without a category.
                 (_, Rejected::TooLarge { .. }) if has_category => {
                     attempt.restrictions.no_category = true;
                     Box::pin(self.attempt(&attempt)).await

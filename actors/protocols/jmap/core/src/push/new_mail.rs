@@ -25,7 +25,7 @@ use crate::{
 
 /// The type for which a push subscription must ask.
 const TYPE: &str = "NewMail";
-/// A phone that was off for days gets one message for all its mail.
+/// Each `NewMail` push replaces an undelivered one, so a phone that was off for days gets one push for all its mail.
 const DELIVERY: Delivery<'static> = Delivery::new(Urgency::High)
     .kept_for(Duration::from_hours(7 * 24))
     .with_topic("new-mail");
@@ -47,7 +47,7 @@ pub(super) struct NewMailWatch {
 }
 
 impl NewMailWatch {
-    /// The mail that is in the inbox now is not new.
+    /// Begins to watch the inbox. The mail that is in it already causes no push.
     pub(super) async fn new(call: &JmapCall) -> Result<Self> {
         let (end, _) = call.read(|call, store| read_inbox(call, store, None)).await?;
         Ok(Self {

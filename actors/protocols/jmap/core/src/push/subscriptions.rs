@@ -36,7 +36,7 @@ const PROPERTIES: [&str; 4] = ["deviceClientId", "verificationCode", "expires", 
 /// The subscriptions of the user while they are changed.
 pub(super) struct UserSubscriptions {
     stored: Option<JmapSubscriptions>,
-    /// Without those that have expired, or whose log-in has ended. Those of idle sessions stay, for reminders and `NewMail`.
+    /// The subscriptions that have not expired and whose login has not ended. Those of idle sessions stay, for reminders and `NewMail`.
     pub(super) all: Vec<JmapSubscription>,
 }
 

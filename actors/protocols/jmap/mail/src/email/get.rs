@@ -40,7 +40,8 @@ const WEBMAIL: &str = "urn:angarium:jmap:webmail";
 
 /// A property of that capability: how the delivery has proven the author.
 const AUTHOR_PROOF: &str = "authorProof";
-/// Another: whether the delivery has checked the sender. The header of an imported message has the checks of another server.
+/// A property of the webmail's capability: whether the delivery has checked the sender.
+/// The header of an imported message has the checks of another server.
 const IS_SENDER_CHECKED: &str = "isSenderChecked";
 /// Another: what its S/MIME signature proves.
 const SMIME_SIGNATURE: &str = "smimeSignature";
