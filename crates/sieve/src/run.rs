@@ -42,7 +42,9 @@ pub fn run(
 }
 
 /// Like [`run`], for the scripts of the server around those of an account. `stop` ends only its stage, and the next stage runs
-/// unless the implicit keep is cancelled. If a script fails, the plan is that of the other stages, with a note: a user's mistake must
+/// while the message is to be kept, implicitly or by `keep`. As in Dovecot, only the last stage that runs really keeps it.
+///
+/// If a script fails, the plan is that of the other stages, with a note: a user's mistake must
 /// not turn off the rules of the server.
 pub fn run_stages(
     stages: &[&[(String, Arc<Script>)]],
@@ -102,6 +104,10 @@ struct Run<'r> {
     plan: Plan,
     /// Whether the implicit keep is cancelled.
     is_handled: bool,
+    /// The `:flags` of the last `keep` command of the current stage, with spaces. `None` if it has run no `keep`.
+    explicit_keep: Option<String>,
+    /// The mailboxes that `fileinto` has named. Any other copy in the plan comes from `keep`.
+    filed: Vec<MailboxName>,
     /// Whether the current script or one that it includes has run `vacation`.
     has_vacation: bool,
     /// Mail is sent at the end, when it is known that no script fails and where the message is stored.
@@ -128,6 +134,8 @@ impl<'r> Run<'r> {
             flags_of_rules: String::new(),
             plan: Plan::default(),
             is_handled: false,
+            explicit_keep: None,
+            filed: Vec::new(),
             has_vacation: false,
             requests: replies::Requests::default(),
         }
@@ -136,9 +144,14 @@ impl<'r> Run<'r> {
     /// Fails with the number of a stage and a note.
     fn stages(&mut self, stages: &[&[(String, Arc<Script>)]]) -> Result<(), (usize, String)> {
         for (stage, scripts) in stages.iter().enumerate() {
+            if scripts.is_empty() {
+                continue;
+            }
+            self.pass_keep_on().map_err(|error| (stage, error))?;
             if self.is_handled {
                 break;
             }
+
             for (name, script) in *scripts {
                 self.has_vacation = false;
                 match self.script(name, script) {

@@ -34,10 +34,11 @@ impl Run<'_> {
             | Unknown => {}
             Error => return Err(arguments.text("message").to_owned()),
             ExtractText => self.extract_text(arguments)?,
-            Keep => self
-                .steps
-                .add(LOOKUP_STEPS)
-                .map(|()| self.keep(self.delivery.is_junk, arguments))?,
+            Keep => {
+                self.steps.add(LOOKUP_STEPS)?;
+                self.keep(self.delivery.is_junk, arguments);
+                self.explicit_keep = Some(arguments.list("flags").join(" "));
+            }
             FileInto => self.file_into(arguments)?,
             Redirect => self.request_redirect(arguments)?,
             Reject | Ereject => self.request_rejection(arguments, &node.arguments, node.kind == Ereject)?,
@@ -63,6 +64,29 @@ impl Run<'_> {
         self.check_rejection()?;
         at_most(self.edits, MAX_EDITS, "changes of the header")?;
         at_most(self.plan.stored.len(), MAX_MAILBOXES, "mailboxes for one message")
+    }
+
+    /// Turns the `keep` of the stage that has ended back into the implicit keep, so that the next stage decides.
+    pub(super) fn pass_keep_on(&mut self) -> Checked {
+        let Some(flags) = self.explicit_keep.take() else {
+            return Ok(());
+        };
+        self.is_handled = false;
+
+        let filed = &self.filed;
+        for copy in self
+            .plan
+            .stored
+            .extract_if(.., |copy| !filed.contains(&copy.mailbox))
+        {
+            let note = stored_note(&copy.mailbox, copy.header.is_some());
+            self.plan.notes.retain(|other| *other != note);
+        }
+
+        if flags.is_empty() {
+            return Ok(());
+        }
+        self.variables.set(INTERNAL_FLAGS, &flags)
     }
 
     pub(super) fn finish(mut self) -> Plan {
@@ -122,6 +146,9 @@ impl Run<'_> {
                 "there is no mailbox {name:?}; fileinto :create would create it"
             ));
         }
+        if !self.filed.contains(&mailbox) {
+            self.filed.push(mailbox.clone());
+        }
         self.store(mailbox, special_use, arguments);
         Ok(())
     }
@@ -142,14 +169,7 @@ impl Run<'_> {
             return;
         }
         let header = (self.edits > 0).then(|| self.header.octets());
-        let how = if header.is_some() {
-            " with an edited header"
-        } else {
-            ""
-        };
-        self.plan
-            .notes
-            .push(format!("stored in {}{how}", mailbox.as_str()));
+        self.plan.notes.push(stored_note(&mailbox, header.is_some()));
         self.plan.stored.push(StoredCopy {
             mailbox,
             special_use,
@@ -211,4 +231,9 @@ impl Run<'_> {
         self.edits += usize::from(self.header.0.len() < before);
         Ok(())
     }
+}
+
+fn stored_note(mailbox: &MailboxName, is_edited: bool) -> String {
+    let how = if is_edited { " with an edited header" } else { "" };
+    format!("stored in {}{how}", mailbox.as_str())
 }

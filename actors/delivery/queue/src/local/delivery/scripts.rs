@@ -238,7 +238,9 @@ impl StoredAccount<'_> {
             is_junk: findings.junk.is_some(),
             is_sender_genuine: screening.is_sender_proven || !screening.is_checked,
         };
-        let stages = [&*before, scripts.as_deref().unwrap_or_default(), &*after];
+        // Each global script is a stage of its own, so its `stop` or its failure does not skip the next one.
+        let own = scripts.as_deref().unwrap_or_default();
+        let stages = Vec::from_iter(before.chunks(1).chain([own]).chain(after.chunks(1)));
         let mut plan = sieve::run_stages(&stages, &delivery, &mut self);
         if plan.has_failed || scripts.is_err() {
             QUEUE_SCRIPTS_FAILED.count(1);
