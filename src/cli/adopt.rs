@@ -36,7 +36,7 @@ const INSTALLED_DATA: &str = "/var/lib/angarium";
 
 #[derive(clap::Args)]
 #[command(after_help = "\
-Run it as root on the machine of Postfix and Dovecot. Without --copy and --switch it prints a plan and changes nothing.
+Run it as root on the machine of Dovecot, and of Postfix or Exim. Without --copy and --switch it prints a plan and changes nothing.
 --copy runs beside the old site, and can be repeated. After any failure, the same command does the rest.")]
 pub(super) struct Adopt {
     #[command(flatten)]
@@ -53,6 +53,12 @@ pub(super) struct Adopt {
     /// The directory with main.cf (default: /etc/postfix)
     #[arg(long, value_name = "DIR")]
     postfix: Option<PathBuf>,
+    /// Exim's configuration (default: its usual one, if the machine has Exim and no Postfix)
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["postfix", "opendkim", "map", "exec", "imap"])]
+    exim: Option<PathBuf>,
+    /// Exim's program (default: exim4 or exim)
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["postfix", "opendkim", "map", "exec", "imap"])]
+    exim_program: Option<PathBuf>,
     /// Dovecot's configuration (default: /etc/dovecot/dovecot.conf)
     #[arg(long, value_name = "FILE")]
     dovecot: Option<PathBuf>,
@@ -160,6 +166,8 @@ impl Adopt {
     fn site_options(&self) -> anyhow::Result<SiteOptions> {
         let mut options = SiteOptions::default();
         options.password_query.clone_from(&self.password_query);
+        options.exim.clone_from(&self.exim);
+        options.exim_program.clone_from(&self.exim_program);
         if let Some(name) = &self.try_login {
             options.trial_login = Some((name.clone(), password::ask("password")?));
         }

@@ -1,7 +1,7 @@
 //! The client side of `angarium adopt`. It runs as root on the old machine, asks the old programs what they have, and tells the
 //! server over its socket. Nothing here runs in the server, and all of it blocks.
 //!
-//! 1. `postfix`, `dovecot`, `opendkim` and `signers`, or `remote` for any IMAP server, fill a [`Plan`]: items for people, and for each the
+//! 1. `postfix` or `exim`, `dovecot`, `opendkim` and `signers`, or `remote` for any IMAP server, fill a [`Plan`]: items for people, and for each the
 //!    `step`s and `settings` that bring it about.
 //! 2. The same steps are made on a throw-away server for a plan, and on the real one for a copy. So the plan has the real refusals,
 //!    and the `rehearsal` asks that server and the old site the same questions.
@@ -16,6 +16,7 @@
 mod containers;
 mod database;
 mod dovecot;
+mod exim;
 mod host;
 mod journal;
 mod known;
@@ -39,6 +40,7 @@ mod step;
 mod switch;
 mod system;
 mod target;
+mod waiting;
 mod whatif;
 
 use std::{any::Any, path::Path, path::PathBuf};
@@ -92,7 +94,7 @@ pub struct Adoption {
     pub parallel: usize,
 }
 
-/// More about a site of Postfix and Dovecot.
+/// More about a site of Postfix or Exim, and Dovecot.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct SiteOptions {
@@ -102,6 +104,10 @@ pub struct SiteOptions {
     pub password_query: Option<String>,
     /// A login and its password, which are tried on each port of both sites.
     pub trial_login: Option<(String, String)>,
+    /// The configuration file of Exim. With it, Exim is adopted even if the machine has Postfix too.
+    pub exim: Option<PathBuf>,
+    /// The program of Exim, if it is not `exim4` or `exim` in a usual place.
+    pub exim_program: Option<PathBuf>,
 }
 
 /// A server that runs for as long as this exists.

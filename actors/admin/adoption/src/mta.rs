@@ -1,11 +1,16 @@
 //! What adoption needs from the mail transfer agent (MTA) of the old site: the program that takes mail by SMTP and routes it.
 
+mod planning;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::Ipv4Addr,
     process::Command,
 };
 
+pub(crate) use self::planning::{
+    plan_local_senders, plan_message_size, plan_trusted_networks, plan_unchecked_senders,
+};
 use crate::{dovecot::User, opendkim::OpenDkim, plan::Plan, postfix::Postfix, server::Server};
 
 /// The client of all trials. RFC 5737
@@ -102,6 +107,10 @@ pub(crate) trait Mta: Sync {
     }
     /// Closes the ports of a paused MTA.
     fn stop(&self) -> anyhow::Result<()>;
+    /// Whether programs of the machine can still have mail delivered by it after [`stop`](Self::stop).
+    fn delivers_while_stopped(&self) -> bool {
+        false
+    }
     /// Undoes [`pause`](Self::pause) and [`stop`](Self::stop).
     fn reopen(&self) -> anyhow::Result<()>;
     /// Moves the queue of the stopped MTA to the new server, and returns the number of messages.

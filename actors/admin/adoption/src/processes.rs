@@ -83,6 +83,18 @@ impl Process {
         self.stat().is_some_and(|stat| !stat.is_dead)
     }
 
+    /// How often it has been scheduled. `None` unless it waits for something right now.
+    pub(crate) fn wakings_if_asleep(self) -> Option<u64> {
+        let status = fs::read_to_string(self.file("status")).ok()?;
+        let fields = Vec::from_iter(status.lines().filter_map(|line| line.split_once(":\t")));
+        let is_asleep = fields
+            .iter()
+            .any(|(name, value)| *name == "State" && value.starts_with('S'));
+
+        let counts = fields.iter().filter(|(name, _)| name.ends_with("ctxt_switches"));
+        is_asleep.then(|| counts.filter_map(|(_, count)| count.parse::<u64>().ok()).sum())
+    }
+
     /// Its children with their names.
     pub(crate) fn children(self) -> Vec<(Self, String)> {
         Self::all()

@@ -10,6 +10,7 @@ use anyhow::Context as _;
 use crate::{
     Adoption, Machine, Outcome, SiteOptions, Stage, USUAL_DOVECOT, USUAL_OPENDKIM, USUAL_POSTFIX,
     dovecot::{Dovecot, OwnScript, SOURCE, Sessions, Statuses, User, count_messages, source_of},
+    exim::Exim,
     host::Host,
     journal, logins,
     mail::{self, MailCopy},
@@ -17,6 +18,7 @@ use crate::{
     opendkim::OpenDkim,
     plan::Plan,
     postfix::Postfix,
+    program,
     rehearsal::OldAnswers,
     settings::Place,
     step::Step,
@@ -137,6 +139,15 @@ fn plan_other_domains(plan: &mut Plan, users: &[User], hostname: &str) {
     }
 }
 
+/// A Postfix that was removed has left its configuration behind, so its program decides.
+fn has_exim(adoption: &Adoption, options: &SiteOptions) -> bool {
+    let is_named = options.exim.is_some() || options.exim_program.is_some();
+    let names_postfix = adoption.postfix.is_some() || options.containers.is_some();
+    let has_postfix =
+        program::find("postconf").is_some() && Path::new(USUAL_POSTFIX).join("main.cf").exists();
+    is_named || !names_postfix && !has_postfix && Exim::installed().is_some()
+}
+
 fn given_or_usual(host: &Host, given: Option<&Path>, usual: &str, option: &str) -> anyhow::Result<PathBuf> {
     let found = given.or_else(|| host.exists(usual).then(|| Path::new(usual)));
     found.map(Path::to_owned).with_context(|| format!("there is no {usual}; give {option}, --exec COMMAND for containers, or --imap HOST for another server"))
@@ -156,6 +167,15 @@ impl Site {
             "--dovecot FILE",
         )?;
         let dovecot = Dovecot::read(&file, of_dovecot, of_postfix.clone(), options)?;
+        if has_exim(adoption, options) {
+            return Ok(Self {
+                mta: Box::new(Exim::read(options, &adoption.data, dovecot.realm())?),
+                dovecot,
+                dkim: None,
+                options: options.clone(),
+            });
+        }
+
         let directory = given_or_usual(
             &of_postfix,
             adoption.postfix.as_deref(),

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     fs,
-    net::{IpAddr, Ipv6Addr},
+    net::{IpAddr, Ipv6Addr, SocketAddr},
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
@@ -49,6 +49,43 @@ pub(crate) fn at_path(host: &Host, path: &Path) -> Vec<String> {
         }
     }
     owners(&inodes)
+}
+
+/// The addresses on which a process listens.
+pub(crate) fn listening_of(process: Process) -> Vec<SocketAddr> {
+    let descriptors = fs::read_dir(process.file("fd")).into_iter().flatten().flatten();
+    let targets = Vec::from_iter(descriptors.filter_map(|descriptor| fs::read_link(descriptor.path()).ok()));
+
+    let network = process.file("net");
+    let tables = table(&network, "tcp") + &table(&network, "tcp6");
+    let mut addresses = Vec::new();
+    for line in tables.lines() {
+        if let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = Vec::from_iter(line.split_whitespace())[..]
+            && targets.contains(&format!("socket:[{inode}]").into())
+        {
+            addresses.extend(socket_address(local));
+        }
+    }
+    addresses
+}
+
+/// From a text such as `0100007F:0019`. The kernel prints each four bytes of the address as a number of this machine.
+fn socket_address(text: &str) -> Option<SocketAddr> {
+    let (digits, port) = text.split_once(':')?;
+    let mut bytes = Vec::new();
+    for start in (0..digits.len()).step_by(8) {
+        bytes.extend(
+            u32::from_str_radix(digits.get(start..start + 8)?, 16)
+                .ok()?
+                .to_ne_bytes(),
+        );
+    }
+
+    let address = match <[u8; 4]>::try_from(bytes.as_slice()) {
+        Ok(of_ipv4) => IpAddr::from(of_ipv4),
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
+    };
+    Some((address, u16::from_str_radix(port, 16).ok()?).into())
 }
 
 /// The tables of the network that has this name's address: the host's own, or that of another container.

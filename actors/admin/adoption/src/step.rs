@@ -96,6 +96,19 @@ pub(crate) enum Step {
         address: String,
         name: String,
     },
+    Vacation {
+        address: String,
+        reply: Vacation,
+    },
+}
+
+/// An automatic reply. The days are those of UTC, such as 2027-07-01.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) struct Vacation {
+    pub(crate) text: String,
+    pub(crate) subject: Option<String>,
+    pub(crate) first_day: Option<String>,
+    pub(crate) last_day: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -136,6 +149,7 @@ impl Step {
             Self::GlobalScript { name, .. } => format!("global script {name}"),
             Self::Script { address, name, .. } => format!("script {address} {name}"),
             Self::ActiveScript { address, .. } => format!("active script {address}"),
+            Self::Vacation { address, .. } => format!("vacation {address}"),
         }
     }
 
@@ -211,6 +225,7 @@ impl Step {
             Self::GlobalScript { name, .. } => ("sieve global delete", json!({"name": name})),
             Self::Script { address, name, .. } => ("sieve delete", json!({"address": address, "name": name})),
             Self::ActiveScript { address, .. } => ("sieve deactivate", json!({"address": address})),
+            Self::Vacation { address, .. } => ("vacation off", json!({"address": address})),
             Self::Domain { .. } | Self::Password { .. } | Self::Recipients { .. } | Self::DkimKey { .. } => {
                 return None;
             }
@@ -322,6 +337,10 @@ impl Step {
             Self::ActiveScript { address, name } => {
                 ("sieve activate", json!({"address": address, "name": name}))
             }
+            Self::Vacation { address, reply } => (
+                "vacation set",
+                json!({"address": address, "text": reply.text, "subject": reply.subject, "first_day": reply.first_day, "last_day": reply.last_day}),
+            ),
         };
         server.ask(operation, fields).map(drop)
     }

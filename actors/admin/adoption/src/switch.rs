@@ -120,7 +120,8 @@ pub(crate) fn run(
     if site.options.containers.is_some() {
         return finish_containers(adoption, &site.dovecot.source(), target, outcome);
     }
-    finish(site, adoption, target, machine, Some(readers), outcome)
+    let changed_late = (!site.mta.delivers_while_stopped()).then_some(readers);
+    finish(site, adoption, target, machine, changed_late, outcome)
 }
 
 impl Switch<'_> {

@@ -8,8 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde::Deserialize;
 
 use super::Postfix;
 use crate::{
@@ -17,13 +16,12 @@ use crate::{
     mta::{Mta as _, OUTSIDER},
     plan::Plan,
     program,
-    server::{Failure, Server, request},
+    server::{Failure, Server},
+    waiting::{Waiting, with_crlf},
 };
 
 /// In the data directory. Each of its files has a line of JSON with the envelope, and then the message.
 const SAVED: &str = "adoption-queue";
-/// Recipients of one message here. An alias among them may have several.
-const RECIPIENTS_AT_ONCE: usize = 200;
 /// Messages that are deleted there at once, after they are durable here.
 const DELETED_AT_ONCE: usize = 100;
 
@@ -62,32 +60,6 @@ impl Queued {
                 .recipients
                 .first()
                 .is_some_and(|first| first.address == OUTSIDER)
-    }
-}
-
-/// A message as the server takes it.
-#[derive(Serialize, Deserialize)]
-struct Waiting {
-    id: String,
-    from: String,
-    to: Vec<String>,
-    #[serde(skip)]
-    text: Vec<u8>,
-}
-
-impl Waiting {
-    /// The server knows the id, so a repetition adds nothing.
-    fn import(&self, server: &Server) -> Result<(), Failure> {
-        for (number, to) in self.to.chunks(RECIPIENTS_AT_ONCE).enumerate() {
-            let fields = json!({"id": format!("{}.{number}", self.id), "from": self.from, "to": to, "size": self.text.len()});
-            server.ask_with_input(
-                &request("queue import", fields),
-                &self.text,
-                |_| Ok(()),
-                &mut |_| Ok(()),
-            )?;
-        }
-        Ok(())
     }
 }
 
@@ -251,14 +223,7 @@ impl Postfix {
         {
             text.extend(format!("From: {from}\r\n").bytes());
         }
-        for line in stored
-            .strip_suffix(b"\n")
-            .unwrap_or(&stored)
-            .split(|byte| *byte == b'\n')
-        {
-            text.extend_from_slice(line);
-            text.extend_from_slice(b"\r\n");
-        }
+        text.extend(with_crlf(&stored));
 
         Ok(Waiting {
             // Postfix uses a short id again.

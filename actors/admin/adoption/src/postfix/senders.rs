@@ -12,13 +12,11 @@ use super::{
 };
 use crate::{
     known::{Handling::*, Known, plan_known},
+    mta::{plan_local_senders, plan_trusted_networks, plan_unchecked_senders},
     plan::{Plan, Verdict},
     sockets,
     step::Step,
 };
-
-/// The local part of the account as which the trusted networks send.
-const RELAY_ACCOUNT: &str = "trusted-networks";
 
 const RESTRICTIONS: &[Known] = &[
     (
@@ -106,9 +104,7 @@ impl Postfix {
 
         self.plan_identities(plan, site, services);
         self.plan_networks(plan);
-
-        let item = plan.kept("sendmail:senders", "programs of this machine may send from any address of the site, until smtp.check_local_senders is true");
-        plan.set(item, &["smtp", "check_local_senders"], false);
+        plan_local_senders(plan);
     }
 
     fn plan_access(&self, plan: &mut Plan, map: &str) {
@@ -163,9 +159,7 @@ impl Postfix {
             .filter(|service| service.has_logins(self))
             .all(checks)
         {
-            let detail = "as before, users may send from any address; those that are not their own are logged, until smtp.check_senders is true";
-            let item = plan.kept("sender_login:check", detail);
-            plan.set(item, &["smtp", "check_senders"], false);
+            plan_unchecked_senders(plan);
         }
 
         let mut maps = Vec::from_iter(
@@ -269,36 +263,9 @@ impl Postfix {
                 );
             }
         }
-        if networks.is_empty() {
-            return;
+        if !networks.is_empty() {
+            plan_trusted_networks(plan, "postfix:mynetworks", networks, &self.default_domain);
         }
-
-        let address = format!("{RELAY_ACCOUNT}@{}", self.default_domain);
-        let detail = format!(
-            "{} send without a login, from any address, with the limits of the new account {address}",
-            networks.join(", ")
-        );
-        let item = plan.kept("postfix:mynetworks", detail);
-        plan.step(
-            item,
-            Step::Domain {
-                domain: self.default_domain.clone(),
-            },
-        );
-        plan.step(
-            item,
-            Step::Account {
-                address: address.clone(),
-                name: Some("Trusted networks".to_owned()),
-            },
-        );
-        plan.set(
-            item,
-            &["relays", "mynetworks", "networks"],
-            Value::from_iter(networks),
-        );
-        plan.set(item, &["relays", "mynetworks", "account"], address);
-        plan.set(item, &["relays", "mynetworks", "any_sender"], true);
     }
 }
 

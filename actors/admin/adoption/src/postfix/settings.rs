@@ -3,13 +3,10 @@
 use super::Postfix;
 use crate::{
     known::{Handling::*, Known, find, plan_known},
+    mta::plan_message_size,
     plan::{Plan, Verdict},
     step::Step,
 };
-
-/// The largest message if Postfix has no limit, and the least that IMAP clients may store.
-const UNLIMITED_BYTES: u64 = 1 << 30;
-const USUAL_IMAP_BYTES: u64 = 64 << 20;
 
 /// Parameters that have items of their own in other modules.
 const ELSEWHERE: [&str; 2] = ["mynetworks", "relayhost"];
@@ -165,19 +162,10 @@ impl Postfix {
         plan.set(item, &["server", "hostname"], self.get("myhostname"));
         plan.set(item, &["auth", "default_domain"], self.default_domain.as_str());
 
-        let bytes = self
-            .get("message_size_limit")
-            .parse()
-            .ok()
-            .filter(|bytes| *bytes > 0)
-            .unwrap_or(UNLIMITED_BYTES)
-            .min(UNLIMITED_BYTES);
-        let item = plan.kept("postfix:message_size_limit", format!("{bytes} bytes"));
-        plan.set(item, &["smtp", "max_message_size"], format!("{bytes}B"));
-        plan.set(
-            item,
-            &["imap", "max_message_size"],
-            format!("{}B", (bytes + (1 << 20)).max(USUAL_IMAP_BYTES)),
+        plan_message_size(
+            plan,
+            "postfix:message_size_limit",
+            self.get("message_size_limit").parse().ok(),
         );
 
         let separators = self.get("recipient_delimiter");

@@ -15,7 +15,7 @@ use crate::{plan::Plan, program::in_parallel, settings::PROBER, site::Site};
 
 pub(super) struct Ports {
     ports: Vec<Port>,
-    /// Whether Postfix and Dovecot have different certificates, which has its own item.
+    /// Whether the MTA and Dovecot have different certificates, which has its own item.
     has_two_certificates: bool,
 }
 
@@ -92,7 +92,7 @@ impl Ports {
         Self {
             ports,
             has_two_certificates: plan
-                .content_of(&["certificates", "postfix", "certificate"])
+                .content_of(&["certificates", &site.mta.name().to_lowercase(), "certificate"])
                 .is_some(),
         }
     }
@@ -146,6 +146,7 @@ impl Ports {
         if !certificates.is_empty() && !certificates.contains(&false) {
             plan.observe("certificate:dovecot");
             plan.observe("certificate:postfix");
+            plan.observe("certificate:exim");
         }
     }
 

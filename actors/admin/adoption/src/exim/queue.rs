@@ -1,0 +1,240 @@
+//! Takes over the queue of Exim.
+//!
+//! Exim keeps the recipients of a message as the sender has named them, and notes which of the addresses that they lead to have
+//! got it. If an alias has been served in part, only its remaining addresses are taken over.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, bail, ensure};
+
+use super::{
+    Exim,
+    routing::{Delivery, Effect, is_store},
+};
+use crate::{
+    mta::{Destination, Mta as _},
+    plan::Plan,
+    program,
+    server::{Failure, Server},
+    waiting::{Waiting, with_crlf},
+};
+
+/// A message as `exim -bpa` lists it.
+#[derive(Default)]
+struct Queued {
+    id: String,
+    /// Empty for a bounce.
+    sender: String,
+    is_frozen: bool,
+    /// The recipients that have not got the message, or not at all of their addresses.
+    waiting: Vec<String>,
+    /// In lower case: addresses that have got it, perhaps with a slash and the name of the transport.
+    served: BTreeSet<String>,
+}
+
+impl Exim {
+    fn queued(&self) -> anyhow::Result<Vec<Queued>> {
+        Ok(read_listing(&self.text(&["-bpa"])?))
+    }
+
+    pub(super) fn plan_queue(&self, plan: &mut Plan) {
+        let queued = match self.queued() {
+            Ok(queued) => queued,
+            Err(error) => {
+                plan.impossible("queue:waiting", format!("{error:#}"));
+                return;
+            }
+        };
+        let (frozen, waiting): (Vec<_>, Vec<_>) = queued.iter().partition(|message| message.is_frozen);
+        let (bounces, held): (Vec<&Queued>, Vec<_>) =
+            frozen.into_iter().partition(|message| message.sender.is_empty());
+
+        let detail = format!(
+            "{} messages wait now; the switch takes over what waits then",
+            waiting.len()
+        );
+        plan.kept("queue:waiting", detail);
+        if !bounces.is_empty() {
+            plan.changed(
+                "queue:bounces",
+                format!(
+                    "{} bounces that Exim has frozen as undeliverable stay in its queue",
+                    bounces.len()
+                ),
+            );
+        }
+        if let Some(first) = held.first() {
+            let detail = format!(
+                "{} messages, such as {} for {}, are frozen, and would never be delivered; use exim -Mt or -Mrm",
+                held.len(),
+                first.id,
+                first.waiting.join(", ")
+            );
+            plan.impossible("queue:hold", detail);
+        }
+
+        let has_messages = |queue: &std::path::Path| {
+            queue
+                .join("input")
+                .read_dir()
+                .is_ok_and(|mut files| files.next().is_some())
+        };
+        for queue in self
+            .spool()
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter(|it| has_messages(&it.path()))
+        {
+            let name = queue.file_name().display().to_string();
+            let detail = format!(
+                "the messages in the queue {name} would never be delivered; move them with exim -qG{name} -MG ''"
+            );
+            plan.impossible(format!("queue:{name}"), detail);
+        }
+    }
+
+    pub(super) fn move_queue(&self, server: &Server, plan: &mut Plan) -> anyhow::Result<usize> {
+        ensure!(
+            !self.is_running(),
+            "Exim is running again; run this command again"
+        );
+
+        // A program of the machine may just have started Exim. That process must end before its message can be taken.
+        let earlier = BTreeSet::from_iter(self.queued()?.into_iter().map(|message| message.id));
+        self.wait_for_deliveries()?;
+        let mut queued = self.queued()?;
+        queued.retain(|message| !message.is_frozen && earlier.contains(&message.id));
+
+        let mut count = 0;
+        for message in queued {
+            let imported = self.read_message(&message).and_then(|waiting| {
+                waiting.import(server)?;
+                Ok(!waiting.to.is_empty())
+            });
+            match imported {
+                Ok(has_recipients) => {
+                    self.text(&["-Mrm", &message.id])?;
+                    count += usize::from(has_recipients);
+                }
+                Err(error) if matches!(error.downcast_ref(), Some(Failure::Gone(_))) => return Err(error),
+                Err(error) => {
+                    let detail = format!(
+                        "a message for {} stays in Exim's queue: {error:#}",
+                        message.waiting.join(", ")
+                    );
+                    plan.impossible(format!("queue:{}", message.id), detail);
+                }
+            }
+        }
+        Ok(count)
+    }
+
+    fn read_message(&self, message: &Queued) -> anyhow::Result<Waiting> {
+        let mut recipients = BTreeSet::new();
+        for recipient in &message.waiting {
+            recipients.extend(self.remaining_addresses(message, recipient)?);
+        }
+
+        let stored =
+            program::bytes(self.command(&["-Mvc", &message.id]), b"").context("its text cannot be read")?;
+        Ok(Waiting {
+            id: message.id.clone(),
+            from: if message.sender.is_empty() {
+                "<>".to_owned()
+            } else {
+                message.sender.clone()
+            },
+            to: recipients.into_iter().collect(),
+            text: with_crlf(&stored),
+        })
+    }
+
+    /// The recipient itself if none of its addresses has got the message, and else those that have not.
+    fn remaining_addresses(&self, message: &Queued, recipient: &str) -> anyhow::Result<Vec<String>> {
+        if message.served.is_empty() {
+            return Ok(vec![recipient.to_owned()]);
+        }
+        let deliveries = self.deliveries(&message.sender, recipient)?;
+        let (served, remaining): (Vec<_>, Vec<_>) =
+            deliveries.iter().partition(|it| self.is_served(message, it));
+        if served.is_empty() {
+            return Ok(vec![recipient.to_owned()]);
+        }
+
+        let mut addresses = Vec::new();
+        for delivery in remaining {
+            match self.effect(delivery) {
+                Effect::Reaches(Destination::Command(command)) => {
+                    bail!("it has yet to be given to {command}")
+                }
+                Effect::Reaches(Destination::Discarded)
+                | Effect::Replies
+                | Effect::RepliesFrom(_)
+                | Effect::RepliesByFilter => {}
+                Effect::Reaches(_) | Effect::Bounces | Effect::Unknown(_) => {
+                    addresses.push(delivery.written.clone())
+                }
+            }
+        }
+        Ok(addresses)
+    }
+
+    fn is_served(&self, message: &Queued, delivery: &Delivery) -> bool {
+        let address = &delivery.address;
+        let by_transport = |name: &str| {
+            message
+                .served
+                .contains(&format!("{address}/{name}").to_lowercase())
+        };
+        if message.served.contains(address) || by_transport(&delivery.transport) {
+            return true;
+        }
+
+        match self.effect(delivery) {
+            Effect::Reaches(Destination::Command(command)) => message
+                .served
+                .iter()
+                .any(|served| served.starts_with(&command.to_lowercase())),
+            // The text of the message may have chosen another transport into the same mailbox, as for spam.
+            Effect::Reaches(Destination::Mailbox(_) | Destination::SystemMailbox(_)) => {
+                let mut into_mailboxes = self.transports.iter().filter(|(_, it)| is_store(it));
+                into_mailboxes.any(|(name, _)| by_transport(name))
+            }
+            _ => false,
+        }
+    }
+}
+
+/// A message begins with a line such as `25m  2.9K 0t5C6f-0000c8-00 <ann@example.org>`, and has a line for each address.
+fn read_listing(text: &str) -> Vec<Queued> {
+    let mut messages = Vec::<Queued>::new();
+    let mut is_first_line = true;
+    for line in text.lines().map(str::trim) {
+        match messages.last_mut() {
+            _ if line.is_empty() => {}
+            Some(message) if !is_first_line => match line.strip_prefix("D ").or(line.strip_prefix("+D ")) {
+                Some(address) => {
+                    message.served.insert(address.to_lowercase());
+                }
+                None => message.waiting.push(line.to_owned()),
+            },
+            _ => {
+                let (before, rest) = line.split_once('<').unwrap_or((line, ""));
+                let (sender, after) = rest.rsplit_once('>').unwrap_or_default();
+                let id = before
+                    .split_whitespace()
+                    .find(|word| word.matches('-').count() == 2);
+                messages.push(Queued {
+                    id: id.unwrap_or_default().to_owned(),
+                    sender: sender.to_owned(),
+                    is_frozen: after.contains("frozen"),
+                    ..Queued::default()
+                });
+            }
+        }
+        is_first_line = line.is_empty();
+    }
+    messages
+}

@@ -1,0 +1,213 @@
+//! Asks Exim what a port accepts, with `-bh`: a pretended SMTP session from any client, with any login, that stores no message.
+//!
+//! Each envelope has its own session, because many sites drop a client after a few refusals. Exim counts these sessions for its
+//! rate limits like real ones, which could keep a user from sending. So where there are such limits, a session gets an empty
+//! directory of hints, in a mount namespace of its own.
+
+use std::{net::IpAddr, process::Command};
+
+use anyhow::{Context as _, bail};
+
+use super::{Exim, THREADS, routing::Sources};
+use crate::{
+    mta::{Envelope, STRANGER, TrialServer, TrialServers},
+    program::{self, in_parallel},
+};
+
+/// Runs its further arguments with an empty directory in place of the first.
+const WITH_EMPTY_DIRECTORY: &str = r#"mount -t tmpfs -o mode=1777 hints "$1" && shift && exec "$@""#;
+
+/// Parts of conditions that judge the made-up client or its lack of TLS. A refusal by one of them says nothing about real clients.
+const OF_THE_CLIENT: [&str; 7] = [
+    "encrypted",
+    "$tls_",
+    "dnslists",
+    "reverse_host_lookup",
+    "verify = helo",
+    "verify = csa",
+    "sender_host_name",
+];
+
+/// What a session has shown.
+pub(super) struct Session {
+    /// The first refusal, or else the reply to RCPT.
+    pub(super) reply: String,
+    /// The lines that Exim has sent.
+    replies: String,
+    debugging: String,
+}
+
+impl Session {
+    pub(super) fn sources(&self) -> Sources {
+        let mut sources = Sources::default();
+        sources.add(&self.debugging);
+        sources
+    }
+
+    /// The zones of the DNS lists in which Exim has looked for the client.
+    pub(super) fn dns_lists(&self) -> impl Iterator<Item = &str> {
+        let checks = self
+            .debugging
+            .lines()
+            .filter_map(|line| line.split_once(" check: "));
+        checks
+            .filter(|(kind, _)| matches!(kind.trim(), "dnslists" | "DNS list"))
+            .map(|(_, zone)| zone)
+    }
+}
+
+impl Exim {
+    pub(super) fn smtp_servers(&self) -> TrialServers<'_> {
+        let server = |port| Box::new(Port { exim: self, port }) as Box<dyn TrialServer>;
+        self.ports()
+            .into_keys()
+            .map(|port| (port, server(port)))
+            .collect()
+    }
+
+    /// The extensions that a stranger is offered on a port before TLS, in upper case.
+    pub(super) fn extensions(&self, port: u16) -> anyhow::Result<String> {
+        let envelope = Envelope {
+            to: crate::mta::OUTSIDER.to_owned(),
+            ..Envelope::default()
+        };
+        let replies = self.session(port, None, &envelope)?.replies;
+        let lines = replies.lines().filter_map(|line| line.strip_prefix("250"));
+        let names = lines.filter_map(|line| line.get(1..)?.split(' ').next());
+        Ok(Vec::from_iter(names).join(" ").to_uppercase())
+    }
+
+    /// `client` takes the place of the envelope's.
+    pub(super) fn session(
+        &self,
+        port: u16,
+        client: Option<IpAddr>,
+        envelope: &Envelope,
+    ) -> anyhow::Result<Session> {
+        let client = client
+            .unwrap_or(envelope.client.unwrap_or(STRANGER).into())
+            .to_string();
+        let interface = format!("127.0.0.1.{port}");
+        let mut command = self.command(&[
+            "-d-all+acl+lookup+dns",
+            "-bh",
+            &client,
+            "-oMs",
+            "angarium.invalid",
+            "-oMi",
+            &interface,
+        ]);
+        if let Some(login) = &envelope.login {
+            command.args([
+                "-oMaa",
+                self.server_authenticator().unwrap_or("plain"),
+                "-oMai",
+                login,
+            ]);
+        }
+
+        let extension = if envelope.from.is_ascii() && envelope.to.is_ascii() {
+            ""
+        } else {
+            " SMTPUTF8"
+        };
+        let commands = [
+            "EHLO angarium.invalid".to_owned(),
+            format!("MAIL FROM:<{}>{extension}", envelope.from),
+            format!("RCPT TO:<{}>", envelope.to),
+            "QUIT".to_owned(),
+        ];
+        // Addresses come from the users of a web panel, and must not end a command.
+        let input = commands
+            .map(|command| command.replace(char::is_control, "?") + "\r\n")
+            .concat();
+        let output = program::ask(self.without_rate_limits(command), input.into_bytes())?;
+
+        let replies = String::from_utf8_lossy(&output.stdout).into_owned();
+        let debugging = String::from_utf8_lossy(&output.stderr).into_owned();
+        let mut reply = decisive(&replies).with_context(|| {
+            format!(
+                "exim -bh has ended early: {}",
+                debugging.lines().last().unwrap_or("it gave no reason")
+            )
+        })?;
+        if reply.starts_with('5')
+            && let Some(condition) = judgement_of_client(&debugging)
+        {
+            reply = format!("451 with a refusal that depends on {condition}, which a trial cannot imitate");
+        }
+        Ok(Session {
+            reply,
+            replies,
+            debugging,
+        })
+    }
+
+    fn without_rate_limits(&self, exim: Command) -> Command {
+        if !self.uses_condition("ratelimit") {
+            return exim;
+        }
+
+        // Before Exim has noted its first hint, the whole spool is hidden, so that it notes none for a trial.
+        let hints = Some(self.spool().join("db")).filter(|hints| hints.exists());
+        let mut command = program::command("unshare", ["--mount", "sh", "-c", WITH_EMPTY_DIRECTORY, "sh"]);
+        command.arg(hints.as_deref().unwrap_or(self.spool()));
+        command.arg(exim.get_program()).args(exim.get_args());
+        command
+    }
+}
+
+/// The first refusal, or else the fourth reply: those before it answer the connection, EHLO and MAIL.
+fn decisive(replies: &str) -> Option<String> {
+    let is_last_line =
+        |line: &&str| line.get(3..4) == Some(" ") && line.starts_with(|it: char| it.is_ascii_digit());
+    let replies = Vec::from_iter(replies.lines().filter(is_last_line).take(4));
+    let refusal = replies.iter().find(|reply| reply.starts_with(['4', '5']));
+    refusal
+        .or(replies.get(3))
+        .map(|reply| reply.trim_end().to_owned())
+}
+
+/// The condition about the client in the statement that has refused it, if that has one.
+fn judgement_of_client(debugging: &str) -> Option<&'static str> {
+    let has_refused = |statement: &&str| {
+        let mut ends = statement.lines().filter(|line| line.contains("end of ACL "));
+        ends.any(|end| !end.ends_with("ACCEPT"))
+    };
+    let statement = debugging.rsplit("processing \"").find(has_refused)?;
+    let conditions = Vec::from_iter(
+        statement
+            .lines()
+            .filter(|line| line.trim_start().starts_with("check ")),
+    );
+    OF_THE_CLIENT
+        .into_iter()
+        .find(|part| conditions.iter().any(|condition| condition.contains(part)))
+}
+
+struct Port<'e> {
+    exim: &'e Exim,
+    port: u16,
+}
+
+impl TrialServer for Port<'_> {
+    fn replies(&self, envelopes: &[Envelope], _: bool) -> anyhow::Result<Vec<String>> {
+        let reply = |envelope: &Envelope| anyhow::Ok(self.exim.session(self.port, None, envelope)?.reply);
+        in_parallel(envelopes, THREADS, reply).into_iter().collect()
+    }
+
+    fn hold(&self, login: Option<String>, _: &str, _: &str) -> anyhow::Result<String> {
+        if login.is_some() {
+            bail!("Exim signs a message only while it sends it, so no signature of Exim was seen");
+        }
+        bail!("Exim's checks of a message's text were not tried");
+    }
+
+    fn header(&self, _: &str) -> anyhow::Result<String> {
+        bail!("Exim holds no test message");
+    }
+
+    fn has_content_filter(&self) -> bool {
+        false
+    }
+}
