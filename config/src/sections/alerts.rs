@@ -19,7 +19,7 @@ pub const ALERT_RULES: &[&str] = &[
     "quorum", "cluster", "disk", "store", "bucket", "encryption", "parked", "scanner", "secret", "certificate", "held", "paused",
     "waiting", "crash", "backup", "tenant", "mailbox", "dns", "webhook", "pending_domain", "notify", "directory", "script",
     "dns_list", "new_recipients", "memory", "password", "blocked", "tls_report", "dns_provider", "edge", "authentication",
-    "clock",
+    "clock", "adoption", "root_mail",
 ];
 
 section! {

@@ -34,6 +34,10 @@ section! {
         /// Networks whose mail is not checked: your own relays, gateways and secondary mail servers.
         trusted: Vec<Network> = loopback();
 
+        /// Whether a client that has not logged in and is not trusted gets 550 5.7.1 for MAIL FROM an address in a domain of this
+        /// server. That also refuses your own mail that another server forwards to you, or sends in your name.
+        refuse_local_senders: bool = false;
+
         /// Whether SPF, DKIM, DMARC and ARC are verified. The DNS servers are those of outbound.dns.
         authentication: bool = true;
 

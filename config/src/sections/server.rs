@@ -37,6 +37,10 @@ section! {
         /// is not in /run. If it is not set, there is none.
         sendmail: Option<PathBuf> = None => Restart;
 
+        /// Who gets the mail for root, such as that of cron, unless root is an account or an alias in auth.default_domain or at the
+        /// host name. The addresses may be on other servers. Without any, the operators get that mail, or else it waits in the queue.
+        root_mail: Vec<message::EmailAddress> = Vec::new();
+
         /// How long a stopping server waits for open sessions and deliveries before it ends them.
         drain_deadline: Duration = 10 * SECOND, Duration::ZERO..=HOUR;
 

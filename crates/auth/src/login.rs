@@ -31,6 +31,20 @@ impl LoginName {
         }
     }
 
+    /// The name as the client has written it.
+    pub fn given(&self) -> &str {
+        &self.given
+    }
+
+    /// The same name, as a further login name of the account with this address. Logs still show what the client has written.
+    #[must_use]
+    pub fn standing_for(self, address: &EmailAddress) -> Self {
+        Self {
+            given: self.given,
+            address: Some(address.lookup_key()),
+        }
+    }
+
     /// The key of the account's address in the directory; `None` if no account can have this name.
     pub fn address(&self) -> Option<&str> {
         self.address.as_deref()

@@ -24,6 +24,7 @@ pub mod fetching;
 pub mod filter;
 pub mod inbound;
 pub mod jmap;
+pub mod logins;
 pub mod mailbox;
 pub mod masks;
 pub mod meetings;
@@ -91,6 +92,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         filter::TABLES,
         inbound::TABLES,
         jmap::TABLES,
+        logins::TABLES,
         mailbox::TABLES,
         masks::TABLES,
         meetings::TABLES,

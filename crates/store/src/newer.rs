@@ -31,6 +31,7 @@ use crate::{
         credential::ACCESS_EPOCHS,
         directory::{ACCOUNTS, DECOY_KEYS, TENANTS, decoy_key},
         encryption::{ENCRYPTION_MARKS, WRAPPED_KEYS},
+        logins::ACCOUNT_RESTRICTIONS,
         mailbox::MailboxKey,
         people::{DELETED_ACCOUNTS, PROFILES},
         recovery::RECOVERIES,
@@ -49,6 +50,7 @@ use crate::{
 const TABLES: &[&dyn AnyTable] = &[
     &ACCESS_EPOCHS,
     &ACCOUNT_ERASURES,
+    &ACCOUNT_RESTRICTIONS,
     &ACCOUNTS,
     &COLLECTION_STATES,
     &COLLECTIONS,

@@ -25,6 +25,7 @@ pub mod filter;
 pub mod inbound;
 pub mod jmap;
 pub mod list;
+pub mod logins;
 pub mod mailbox;
 pub mod maintenance;
 pub mod marks;

@@ -6,6 +6,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod actor;
+mod adoption;
 mod authentication;
 mod blocked;
 mod clock;
@@ -15,6 +16,7 @@ mod edges;
 pub mod notify;
 mod people;
 mod placeholders;
+mod root_mail;
 pub mod routine;
 mod server;
 mod standby;
@@ -144,6 +146,8 @@ enum AttentionKind {
     Edge,
     Authentication,
     Clock,
+    Adoption,
+    RootMail,
 }
 
 /// Something that was not checked.

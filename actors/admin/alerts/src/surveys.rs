@@ -192,6 +192,7 @@ fn obstacle<'r>(
             ))
         }
         (_, RecipientState::Held { why, .. }, _) => Some((AttentionKind::Held, None, &why.text)),
+        _ if ::queue::root_mail::waits_for_receiver(recipient) => Some((AttentionKind::RootMail, None, "")),
         (.., Some(pause)) => Some((AttentionKind::Paused, domain, &pause.why.text)),
         _ => {
             let why = recipient
@@ -205,6 +206,10 @@ fn obstacle<'r>(
 
 impl StuckMail {
     fn problem(&self, kind: AttentionKind, object: Option<String>, now: Timestamp) -> Attention {
+        if kind == AttentionKind::RootMail {
+            return crate::root_mail::problem(self.messages);
+        }
+
         let count = |one, several| counted(self.messages, one, several);
         let to = object
             .as_ref()

@@ -25,7 +25,8 @@ const NEAR_LIMIT_PERCENT: u64 = 80;
 const MAX_PENDING: usize = 100;
 
 /// The kinds of problems that are found in the records of tenants. Their alerts do not end while a shard is down.
-const KINDS_OF_TENANTS: [AttentionKind; 11] = [
+const KINDS_OF_TENANTS: [AttentionKind; 12] = [
+    AttentionKind::RootMail,
     AttentionKind::Held,
     AttentionKind::Paused,
     AttentionKind::Waiting,
@@ -235,10 +236,16 @@ fn add_survey(
             .run(&context.store, tenant.id, now, &mut budget)?
             .or_else(earlier);
         at = at.min(result.as_ref().map(|result| result.at));
-        let Some(result) = result else {
+        let Some(mut result) = result else {
             checks.wanted.notify_one();
             continue;
         };
+        for problem in &mut result.found.problems {
+            if problem.kind == AttentionKind::RootMail {
+                problem.command = crate::root_mail::remedy(context)?;
+            }
+        }
+
         count += result.count;
         report.found.merge(result.found, tenant.name.as_deref());
         if context.store.tenant().is_none() {
@@ -253,6 +260,7 @@ fn add_survey(
                 AttentionKind::Held,
                 AttentionKind::NewRecipients,
                 AttentionKind::Paused,
+                AttentionKind::RootMail,
                 AttentionKind::Waiting,
             ],
         ),

@@ -33,8 +33,8 @@ use store::{
         SuspendAccount,
     },
     key::{
-        access::SECOND_FACTORS, credential::PROVENANCES, mailbox::MailboxKey, organisation::PROFILE_DETAILS,
-        recovery::RECOVERIES, retention::ACCOUNT_ERASURES,
+        access::SECOND_FACTORS, credential::PROVENANCES, logins::ACCOUNT_RESTRICTIONS, mailbox::MailboxKey,
+        organisation::PROFILE_DETAILS, recovery::RECOVERIES, retention::ACCOUNT_ERASURES,
     },
     read::{
         collection,
@@ -247,6 +247,14 @@ async fn create_again(
             store::read::record(&view, &PROFILE_DETAILS.named(old.tenant, &old.id.to_string()))?
         {
             let save = Save::new(&PROFILE_DETAILS, tenant, &account.to_string(), &details)?;
+            commands.push(Command::Save(save));
+        }
+        // The passwords come back, so the networks to which they were limited must come back too.
+        if let Some(restrictions) = store::read::record(
+            &view,
+            &ACCOUNT_RESTRICTIONS.named(old.tenant, &old.id.to_string()),
+        )? {
+            let save = Save::new(&ACCOUNT_RESTRICTIONS, tenant, &account.to_string(), &restrictions)?;
             commands.push(Command::Save(save));
         }
         let after = Profile {

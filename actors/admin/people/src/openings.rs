@@ -57,6 +57,7 @@ macro_rules! ways {
 ways! {
     Tokens: logins::tokens, Stops;
     AppPasswords: logins::app_passwords, Stops;
+    LoginNames: logins::login_names, Stops;
     Passkeys: logins::passkeys, Stops;
     SecondFactor: logins::second_factor, Stops;
     Exemption: organisation::exemption, Stops;

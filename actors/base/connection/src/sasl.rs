@@ -122,6 +122,8 @@ struct Dialogue {
     exchange: Exchange,
     /// The password whose verifier is used; `None` if it is a decoy, which no password matches.
     credential: Option<CredentialRef>,
+    /// The name whose verifier is used. A further login name has the address of its account in it.
+    name: Option<LoginName>,
     /// The client was told that its token is refused, and only has to confirm that. RFC 7628 §3.2.3
     is_refused: bool,
     _permit: Option<LoginPermit>,
@@ -194,6 +196,7 @@ impl Sasl {
                 let mut dialogue = Box::new(Dialogue {
                     exchange: Exchange::new(mechanism, context),
                     credential: None,
+                    name: None,
                     is_refused: false,
                     _permit: None,
                 });
@@ -240,19 +243,25 @@ impl Sasl {
             }
             ExchangeStep::Password(name, password) => self.verify(name, password, mechanism).await,
             ExchangeStep::Verifier(name) => self.challenge_with_verifier(dialogue, name).await,
-            ExchangeStep::Token(name, token) => self.bearer(dialogue, name, token).await,
-            ExchangeStep::Certificate(name) => self.certified(name, mechanism).await,
-            ExchangeStep::Proven(name) => match dialogue.credential {
-                Some(credential) => {
+            ExchangeStep::Token(name, token) => match self.resolve_wanted(name, mechanism).await {
+                Ok(name) => self.bearer(dialogue, name, token).await,
+                Err(answer) => answer,
+            },
+            ExchangeStep::Certificate(name) => match self.resolve_wanted(name, mechanism).await {
+                Ok(name) => self.certified(name, mechanism).await,
+                Err(answer) => answer,
+            },
+            ExchangeStep::Proven(name) => match (dialogue.credential, dialogue.name.unwrap_or(name)) {
+                (Some(credential), name) => {
                     let proven = Msg::Succeeded(self.attempt(name.clone()));
                     // If the message is lost, the address does not become known to the account.
                     let _ = self.logins.authenticator.cast(proven);
                     self.accept(credential, &name, mechanism, None)
                 }
-                None => self.refuse(Some(name), mechanism, &"no account").await,
+                (None, name) => self.refuse(Some(name), mechanism, &"no account").await,
             },
             ExchangeStep::Refused(name, why) => {
-                let answer = self.refuse(name, mechanism, &why).await;
+                let answer = self.refuse(dialogue.name.or(name), mechanism, &why).await;
                 match why {
                     Refusal::Malformed(_) => LoginStep::Denied(LoginDenial::Malformed),
                     _ => answer,
@@ -261,7 +270,31 @@ impl Sasl {
         }
     }
 
+    /// Replaces a further login name by the address of its account. The error is the answer to the client.
+    async fn resolve(&self, name: LoginName, mechanism: &str) -> Result<LoginName, LoginStep> {
+        let resolved = self.logins.directory.resolve_login_name(name.clone()).await;
+        resolved.map_err(|error| self.defer(&name, mechanism, &error.message))
+    }
+
+    /// Like [`Self::resolve`], for the name that a client may give beside its token or certificate. The address in the token or
+    /// certificate is never read as a further login name: an administrator could then claim other people's logins.
+    async fn resolve_wanted(
+        &self,
+        wanted: Option<LoginName>,
+        mechanism: &str,
+    ) -> Result<Option<LoginName>, LoginStep> {
+        match wanted {
+            Some(name) => self.resolve(name, mechanism).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
     async fn verify(&self, name: LoginName, password: Secret, mechanism: &'static str) -> LoginStep {
+        let name = match self.resolve(name, mechanism).await {
+            Ok(name) => name,
+            Err(answer) => return answer,
+        };
+
         let (attempt, given) = (self.attempt(name.clone()), AppPassword::parse(&password));
         let verdict = verify_password(
             &self.logins.authenticator,
@@ -287,6 +320,12 @@ impl Sasl {
 
     async fn challenge_with_verifier(&mut self, mut dialogue: Box<Dialogue>, name: LoginName) -> LoginStep {
         let mechanism = dialogue.exchange.mechanism().name();
+        let name = match self.resolve(name, mechanism).await {
+            Ok(name) => name,
+            Err(answer) => return answer,
+        };
+        dialogue.name = Some(name.clone());
+
         let attempt = self.attempt(name.clone());
         let found = self.ask(|reply| Msg::FindVerifier { attempt, reply });
         match found.await {

@@ -39,6 +39,7 @@ use super::{
     new_password::NewPassword,
     profiles::{self, FullName},
     require_format_level,
+    restrictions::Sending,
     snapshot::index::AddressKind,
     succession::Handover,
     suspended,
@@ -558,7 +559,13 @@ pub struct AccountDetails {
     created: Time,
     suspended: Option<Time>,
     incoming_mail: &'static str,
+    /// allowed or banned.
+    sending: Sending,
     password: &'static str,
+    /// The networks from which the password works; empty for all.
+    password_networks: Vec<String>,
+    /// Further names that log in to the account.
+    login_names: Vec<String>,
     #[serde(flatten)]
     login: LoginState,
     app_passwords: usize,
@@ -684,6 +691,9 @@ impl Operation for AccountShow {
                 Some(password) if password.scram.is_some() => "set, works with PLAIN and SCRAM",
                 Some(_) => "set, works with PLAIN only",
             },
+            sending: Sending::of(snapshot.is_sending_banned(id)),
+            password_networks: Vec::from_iter(snapshot.password_networks(id).iter().map(ToString::to_string)),
+            login_names: snapshot.login_names_of(id).to_vec(),
             app_passwords: record.app_passwords.len(),
             identities: record.identities.len(),
             messages: state.usage.messages,

@@ -8,7 +8,8 @@
 //! a temporary error.
 //!
 //! A suspended account is refused like a wrong password, with the same delay and cost. Its password may have been
-//! stolen, and the thief must not learn that it is right.
+//! stolen, and the thief must not learn that it is right. So is a password that comes from outside of the networks to which it is
+//! limited.
 
 mod binds;
 mod checks;
@@ -338,7 +339,9 @@ impl State {
             origin.is_some_and(|origin| origin.distinguished_name.is_some())
         };
         let (account, verifier) = match found {
-            Some((account, verifier)) if self.needs_app_password(account, attempt) || is_outside(account) => {
+            Some((account, verifier))
+                if !self.takes_own_password(account, attempt) || is_outside(account) =>
+            {
                 (None, verifier.barred(&decoy))
             }
             Some((account, verifier)) => (Some(account), verifier),
@@ -375,13 +378,13 @@ impl State {
         let account = attempt.name.address().and_then(|address| snapshot.login(address));
         let reference = account
             .as_ref()
-            .filter(|(account, _)| !self.needs_app_password(*account, &attempt))
+            .filter(|(account, _)| self.takes_own_password(*account, &attempt))
             .and_then(|(account, credentials)| {
                 Reference::of(&snapshot, &config, *account, credentials.password.as_ref())
             });
 
         if let Some((account, credentials)) = &account
-            && (self.is_app_password(credentials, &attempt, &password)
+            && (self.is_app_password(*account, credentials, &attempt, &password)
                 || reference
                     .as_ref()
                     .is_some_and(|it| self.is_cached(it, &attempt, &password)))
@@ -389,6 +392,12 @@ impl State {
             self.succeed(&attempt);
             reply.send(PasswordResult::Correct(*account));
             return;
+        }
+
+        if let Some((account, _)) = &account
+            && !snapshot.password_works_from(*account, None, attempt.peer)
+        {
+            tracing::info!(target: "angarium::security", peer = %attempt.peer, account = %attempt.name, "the password of the account is limited to other networks");
         }
 
         let Some(permit) = self.hashing.take(attempt.peer, is_known_address) else {
@@ -465,22 +474,34 @@ impl State {
             .admit(self.clock.tick(), reference.account, password, limit)
     }
 
-    /// Mail programs cannot ask for a second factor, so the password of an account that has one, or must, does not work for them.
-    fn needs_app_password(&self, account: AccountId, attempt: &LoginAttempt) -> bool {
-        attempt.protocol != Protocol::Web
-            && self
-                .directory
-                .snapshot()
-                .needs_app_password(account, self.clock.timestamp())
+    /// Whether the account's own password can work for this protocol and this client.
+    fn takes_own_password(&self, account: AccountId, attempt: &LoginAttempt) -> bool {
+        let snapshot = self.directory.snapshot();
+        // Mail programs cannot ask for a second factor, so the password of an account that has one, or must, does not work for them.
+        let needs_app_password =
+            attempt.protocol != Protocol::Web && snapshot.needs_app_password(account, self.clock.timestamp());
+
+        !needs_app_password && snapshot.password_works_from(account, None, attempt.peer)
     }
 
-    fn is_app_password(&self, credentials: &Credentials, attempt: &LoginAttempt, password: &Secret) -> bool {
+    fn is_app_password(
+        &self,
+        account: AccountId,
+        credentials: &Credentials,
+        attempt: &LoginAttempt,
+        password: &Secret,
+    ) -> bool {
         let Some(given) = AppPassword::parse(password) else {
             return false;
         };
         let now = self.clock.timestamp();
-        let mut known = credentials.app_passwords.iter();
-        known.any(|known| given.matches(&known.hash) && known.opens(attempt.protocol, now))
+        let snapshot = self.directory.snapshot();
+
+        credentials.app_passwords.iter().any(|known| {
+            given.matches(&known.hash)
+                && known.opens(attempt.protocol, now)
+                && snapshot.password_works_from(account, Some(known), attempt.peer)
+        })
     }
 
     /// Whether the password was verified recently.
@@ -529,12 +550,18 @@ impl State {
     }
 
     fn succeed(&mut self, attempt: &LoginAttempt) {
+        if let Some(observer) = self.directory.login_observer.get() {
+            observer.login_succeeded(attempt, &self.directory.snapshot());
+        }
         self.throttle
             .succeed(self.clock.tick(), attempt.peer, &attempt.name);
     }
 
     /// Counts a failure and answers after a delay, which occupies no worker and no permit.
     fn fail(&mut self, ctx: &Context<Msg>, attempt: &LoginAttempt, answer: impl FnOnce() + Send + 'static) {
+        if let Some(observer) = self.directory.login_observer.get() {
+            observer.login_failed(attempt, &self.directory.snapshot());
+        }
         self.throttle.fail(self.clock.tick(), attempt.peer, &attempt.name);
         let delay = ctx.settings().of::<Config>().auth.failure_delay;
         self.tasks.spawn("failure delay", async move {

@@ -29,6 +29,8 @@ pub mod ldap;
 mod listing;
 pub mod lists;
 mod loader;
+pub mod login_names;
+pub mod login_observer;
 mod login_state;
 pub mod masks;
 pub mod new_password;
@@ -36,6 +38,7 @@ pub mod passwords;
 pub mod profiles;
 pub mod provider_senders;
 pub mod rename;
+pub mod restrictions;
 pub mod script_failures;
 pub mod snapshot;
 pub mod succession;
@@ -91,6 +94,8 @@ pub struct Directory {
     api_calls: Arc<Mutex<BTreeMap<TenantId, u64>>>,
     /// The accounts whose Sieve scripts have failed lately.
     pub script_failures: script_failures::ScriptFailures,
+    /// Who hears of logins with a password.
+    pub login_observer: login_observer::ObserverSlot,
     /// Set in a cluster: this node, and the keeper.
     member: Arc<OnceLock<Keeper>>,
     /// The same on any node, while the keeper runs. It must not keep the store open.

@@ -9,7 +9,7 @@ use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{
-    command::{AddAppPassword, AddIdentity, Command, RemoveAppPassword, RemoveIdentity, SetPassword},
+    command::{AddAppPassword, AddIdentity, Batch, Command, RemoveAppPassword, RemoveIdentity, SetPassword},
     record::directory::{self as records, Identity, Protocol},
 };
 
@@ -19,6 +19,7 @@ use super::{
     history::record_use,
     new_password::NewPassword,
     profiles,
+    restrictions::{Networks, RestrictionEdit},
 };
 
 /// Set the password of an account; the web sessions and connections of the old one end
@@ -102,6 +103,8 @@ pub struct AppPasswordAdd {
     protocol: Vec<AppPasswordProtocol>,
     /// How long it is valid, such as 90d; without end unless given
     expires: Option<Arg<Duration>>,
+    /// The only networks from which it works, such as 127.0.0.0/8,::1; all unless given
+    password_networks: Option<Arg<Networks>>,
 }
 
 /// A new app password.
@@ -123,6 +126,15 @@ impl Operation for AppPasswordAdd {
                 "an app password for another account needs the scope accounts:write",
             ));
         }
+        let networks = self
+            .password_networks
+            .map(|networks| networks.0.0)
+            .unwrap_or_default();
+        let mut restrictions = None;
+        if !networks.is_empty() {
+            restrictions = Some(RestrictionEdit::begin(context, tenant, id).await?);
+        }
+
         record_use(context, call, &account, "added an app password").await?;
         let (address, name) = (account.record.address, quoted(&self.name));
         let at = context.clone();
@@ -141,7 +153,16 @@ impl Operation for AppPasswordAdd {
                     expires: self.expires.map(|lifetime| created + lifetime.0),
                 },
             };
-            commit(&at, Command::AddAppPassword(add)).await?;
+
+            // One batch, so that the password never exists without its networks.
+            let command = match restrictions {
+                Some(mut restrictions) => {
+                    restrictions.limit_app_password(&add.app_password, networks);
+                    Command::Batch(Batch(vec![restrictions.command()?, Command::AddAppPassword(add)]))
+                }
+                None => Command::AddAppPassword(add),
+            };
+            commit(&at, command).await?;
             Ok(CreatedAppPassword {
                 app_password: password.reveal().as_str().to_owned(),
             })
@@ -173,6 +194,8 @@ pub struct AppPasswordRow {
     protocols: Option<Vec<&'static str>>,
     expires: Option<Time>,
     created: Time,
+    /// The networks from which it works; empty for all.
+    networks: Vec<String>,
 }
 
 impl Operation for AppPasswordList {
@@ -180,8 +203,16 @@ impl Operation for AppPasswordList {
     type Answer = Vec<AppPasswordRow>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let passwords = find(context, &self.address).await?.record.app_passwords;
+        let account = find(context, &self.address).await?;
+        let snapshot = current_snapshot(context).await?;
+
         let row = |password: records::AppPassword| AppPasswordRow {
+            networks: Vec::from_iter(
+                snapshot
+                    .app_password_networks(account.id, &password)
+                    .iter()
+                    .map(ToString::to_string),
+            ),
             name: password.name,
             protocols: password
                 .protocols
@@ -189,7 +220,7 @@ impl Operation for AppPasswordList {
             expires: password.expires.map(Into::into),
             created: password.created.into(),
         };
-        Ok(passwords.into_iter().map(row).collect())
+        Ok(account.record.app_passwords.into_iter().map(row).collect())
     }
 }
 

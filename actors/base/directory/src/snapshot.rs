@@ -8,6 +8,7 @@ pub(crate) mod index;
 mod junk;
 mod load;
 mod local_users;
+pub(crate) mod login_names;
 mod lookup;
 mod masks;
 mod names;
@@ -16,7 +17,9 @@ pub(crate) mod pages;
 mod parts;
 mod policy;
 mod resolve;
+mod restrictions;
 mod return_path;
+mod root_mail;
 mod validity;
 pub(crate) mod vouching;
 
@@ -73,6 +76,8 @@ pub struct DirectorySnapshot {
     patterns: HashTrieMapSync<DomainName, Vec<String>>,
     policy: PolicyIndex,
     validity: validity::ValidityIndex,
+    login_names: login_names::LoginNameIndex,
+    restrictions: restrictions::RestrictionIndex,
     /// The names of the LDAP directories in the configuration.
     ldap_sources: Arc<HashSet<String>>,
     /// What each tier of the configuration turns off, by the name of the tier.
@@ -98,6 +103,10 @@ pub struct DirectorySnapshot {
     unchecked_senders: Arc<[String]>,
     /// The name of this server, which has a postmaster, too.
     hostname: Option<DomainName>,
+    /// `auth.default_domain`.
+    default_domain: Option<DomainName>,
+    /// `server.root_mail`.
+    root_mail: Arc<[EmailAddress]>,
     /// Results of [`postmaster`](Self::postmaster), which looks at all domains. Every change starts a new cache.
     postmasters: Arc<Mutex<HashMap<TenantId, Resolution>>>,
     index: Indexes,

@@ -84,6 +84,12 @@ impl Handover {
             ..Self::default()
         };
         let snapshot = current_snapshot(context).await?;
+        for name in snapshot.login_names_hidden_by(address, holder) {
+            handover.notes.push(format!(
+                "{name} was a login name of another account, and now logs in to {address} (`account login-name list`)"
+            ));
+        }
+
         let Some(tenant) = address
             .domain()
             .name()

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use auth::LoginName;
 use message::{AccountId, EmailAddress, TenantId};
 use operation_schema::Problem;
 use runtime::status::DirectoryProgress;
@@ -52,6 +53,22 @@ impl Directory {
         }
         let name = name.to_owned();
         Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_login(&name))).await
+    }
+
+    /// Replaces a further login name by the address of its account. Any other name stays as it is. Each login does this first, so
+    /// that all names of an account share its failed attempts and its limits.
+    ///
+    /// # Errors
+    /// A temporary one, if the store cannot be read.
+    pub async fn resolve_login_name(&self, name: LoginName) -> Result<LoginName, Problem> {
+        let Some(owner) = self.snapshot().login_name_owner(name.given()) else {
+            return Ok(name);
+        };
+
+        // An account that has this name as its address comes first, and may not be loaded yet.
+        self.look_up_login(name.key()).await?;
+        self.look_up_account(owner.tenant, owner.account).await?;
+        Ok(self.snapshot().with_address_of_owner(name))
     }
 
     /// Puts an account into the snapshot, if the tenant has it.

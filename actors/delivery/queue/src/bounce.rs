@@ -164,6 +164,10 @@ impl Settler<'_> {
         if failure.status.class != 5 && FetchedMark::of_fields(&view.message.screening.fields).is_some() {
             return deferred(why.and("mail from a connected account is never given up"));
         }
+        // Its bounce would go to root, too.
+        if failure.status.class != 5 && self.directory.snapshot().is_root_address(&view.recipient.address) {
+            return deferred(why.and("mail for root is never given up"));
+        }
         let tried_for = time.tried_for(&view.message, &view.recipient, self.config);
         let action = if failure.status.class == 5 {
             DeliveryAction::Failed
@@ -378,9 +382,10 @@ impl Settler<'_> {
     /// The tenant of a sender, and the addresses that get its mail.
     fn find(&self, sender: &EmailAddress) -> Result<(TenantId, Routes), NoReport> {
         let found = match self.directory.resolve(sender) {
-            // A user of this machine without a mailbox.
+            // A user of this machine without a mailbox. Its bounces go where its mail from cron goes.
             Resolution::Foreign if sender.domain().name() == Some(&self.config.server.hostname) => {
-                self.directory.snapshot().postmaster(self.tenant)
+                let root = self.directory.snapshot().root_address();
+                root.map_or(Resolution::Unknown, |root| self.directory.resolve(&root))
             }
             found => found,
         };

@@ -29,6 +29,7 @@ pub mod moderation;
 pub mod remote;
 pub mod reports;
 mod schedule;
+pub mod root_mail;
 pub mod scheduled;
 pub mod scheduler;
 mod secret_links;

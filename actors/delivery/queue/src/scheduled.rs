@@ -64,6 +64,8 @@ enum Obstacle {
     ProviderTurnedOff,
     /// It is from a mask, and the organisation has turned off masks.
     MasksTurnedOff,
+    /// Its sender was banned from sending after it was scheduled.
+    SendingBanned,
 }
 
 impl fmt::Display for Obstacle {
@@ -71,6 +73,7 @@ impl fmt::Display for Obstacle {
         match self {
             Self::Credential(ended) => ended.fmt(f),
             Self::Author(address) => write!(f, "the account may no longer send as {address}"),
+            Self::SendingBanned => f.write_str(directory::restrictions::SENDING_BANNED),
             Self::ProviderTurnedOff => f.write_str(SENDING_TURNED_OFF),
             Self::MasksTurnedOff => f.write_str("the organisation has turned off masked addresses"),
         }
@@ -155,13 +158,16 @@ impl StoppedMail {
         let header = read_header(store, view, tenant, message, &spooled)?;
         let name = made::scheduled_mail(sender, message);
         let credential = saved(view, &PROVENANCES, tenant, &name)?.map(|record| record.credential);
-        // Mail that is stopped here stays so, and a clock that is ahead would make its credential seem expired.
+        // Scheduled mail that fails this check is not tried again, so a clock that is ahead must not make its credential seem expired.
         let checked = credential.as_ref().map_or(Ok(()), |credential| {
             directory.check_credential(credential, Purpose::Deferred, node.clock.earliest())
         });
 
         let is_local_user = credential.is_some_and(|it| it.source == CredentialSource::Local);
         let mut obstacle = checked.err().map(Obstacle::Credential);
+        if obstacle.is_none() && directory.is_sending_banned(sender) {
+            obstacle = Some(Obstacle::SendingBanned);
+        }
         for author in authors(
             view,
             directory,

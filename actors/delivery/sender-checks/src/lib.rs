@@ -102,6 +102,12 @@ impl Screener {
         Network::any_contains(&self.settings.trusted, client)
     }
 
+    /// Whether a client that is checked may not use a sender address in a domain of this server.
+    #[must_use]
+    pub const fn refuses_local_senders(&self) -> bool {
+        self.settings.refuse_local_senders
+    }
+
     /// Makes all lookups about a client and its sender at the same time.
     pub async fn check_client(&self, address: IpAddr, helo: &str, sender: &ReversePath) -> ClientChecks {
         let dns = self.resolver.within(self.settings.dns_timeout);

@@ -195,7 +195,8 @@ impl SmtpSession {
         id: MessageId,
         mut writing: Box<Writing>,
     ) -> Result<CheckedMessage, SmtpReply> {
-        // The account can have lost this address since MAIL.
+        // Since MAIL, the account can have been banned from sending, or have lost this address.
+        self.check_sending_ban()?;
         if self
             .mail()
             .is_some_and(|mail| !self.may_send_as(&mail.reverse_path))

@@ -360,6 +360,8 @@ impl SmtpSession {
 
     async fn check_sender(&self, settings: impl FnOnce() -> Settings, mail: &Mail) -> Result<(), SmtpReply> {
         self.check_relay(settings)?;
+        self.check_sending_ban()?;
+        self.screen_sender(&mail.reverse_path)?;
         if !self.may_send_as(&mail.reverse_path) {
             return Err(table::NOT_YOUR_ADDRESS);
         }

@@ -3,11 +3,11 @@
 use std::{net::SocketAddr, time::Duration};
 
 use auth::{Login, LoginName};
-use directory::{DirectorySnapshot, LocalUsers, SenderRight};
+use directory::{DirectorySnapshot, LocalUsers, SenderRight, restrictions::SENDING_BANNED};
 use message::{Domain, TenantId, Tick, address::ReversePath};
-use smtp::{Xclient, reply::table};
+use smtp::{SmtpReply, Xclient, reply::table};
 
-use super::{Parts, SmtpSession};
+use super::{Parts, SmtpSession, loading::still_loading};
 
 /// How long a client whose credential has ended may take to finish its message, and hear that it is refused.
 pub(super) const MESSAGE_GRACE: Duration = Duration::from_secs(4);
@@ -29,18 +29,14 @@ impl Parts {
 impl SmtpSession {
     /// Continues for the client of a trusted proxy, logged in with the account that it has used at the proxy.
     pub(super) async fn switch_client(&mut self, client: &Xclient) {
+        let mut login = None;
         if let Some(name) = &client.login {
-            let logins = &self.parts.logins;
-            let name = LoginName::new(name, logins.default_domain.as_ref());
-            if logins.directory.look_up_login(name.key()).await.is_err() {
-                return self.state.server.reply(super::loading::still_loading());
+            match self.login_at_proxy(name).await {
+                Ok(found) => login = Some(found),
+                Err(reply) => return self.state.server.reply(reply),
             }
         }
 
-        let login = client.login.as_ref().map(|name| self.login_at_proxy(name));
-        if login == Some(None) {
-            return self.state.server.reply(table::AUTH_FAILED);
-        }
         let proxy = self.state.peer;
         let address = client.address.unwrap_or(proxy.ip());
         // Without its port the client is known by its address alone.
@@ -51,16 +47,26 @@ impl SmtpSession {
             connection = %self.connection.id, %proxy, peer = %self.state.peer, "a proxy has sent XCLIENT"
         );
         let settings = self.parts.settings(address);
-        let login = login.flatten();
         self.sasl
             .accept_from_proxy(login.as_ref().map(|login| login.account));
         self.state.server.restart(settings, address, login);
     }
 
-    fn login_at_proxy(&self, name: &str) -> Option<Login> {
-        let name = LoginName::new(name, self.parts.logins.default_domain.as_ref());
-        let (account, _) = self.directory().login(name.address()?)?;
-        Some(Login {
+    async fn login_at_proxy(&self, name: &str) -> Result<Login, SmtpReply> {
+        let logins = &self.parts.logins;
+        let name = LoginName::new(name, logins.default_domain.as_ref());
+        // Boxed, so that the lookups do not enlarge the future of every turn.
+        let name = Box::pin(logins.directory.resolve_login_name(name)).await;
+        let name = name.map_err(|_| still_loading())?;
+        logins
+            .directory
+            .look_up_login(name.key())
+            .await
+            .map_err(|_| still_loading())?;
+
+        let found = name.address().and_then(|address| self.directory().login(address));
+        let (account, _) = found.ok_or(table::AUTH_FAILED)?;
+        Ok(Login {
             account,
             name: name.key().into(),
             mechanism: "XCLIENT",
@@ -93,6 +99,30 @@ impl SmtpSession {
             return false;
         }
         now.since(*self.lost_login_at.get_or_insert(now)) >= MESSAGE_GRACE
+    }
+
+    /// Refuses the mail of an account that is banned from sending. Submission, relays, JMAP, REST, ActiveSync and sendmail all
+    /// come through here.
+    pub(super) fn check_sending_ban(&self) -> Result<(), SmtpReply> {
+        let Some(login) = self.login() else {
+            return Ok(());
+        };
+        let directory = self.directory();
+        if !directory.is_sending_banned(login.account) {
+            return Ok(());
+        }
+
+        // Root sends with the account to which its alias leads. A ban of that person must not end the mail of cron.
+        let is_root_by_alias = self.parts.local_user.is_some()
+            && login.name.starts_with("root@")
+            && directory.account(&login.name).is_none();
+        if is_root_by_alias {
+            return Ok(());
+        }
+        Err(SmtpReply::new(
+            "550 5.7.1",
+            &format!("Not sent, {SENDING_BANNED}"),
+        ))
     }
 
     /// Whether the client may send from this address: its own, one of its identities, or the null reverse-path. Clients that

@@ -67,6 +67,14 @@ impl SmtpSession {
             .name()
             .and_then(|name| self.directory().tenant_of_domain(name));
         let routes: Routes = match self.resolve(&address, may_relay).await? {
+            // Strangers reach root only if it is an account or an alias. Otherwise their spam would wait in the queue for ever.
+            Resolution::Local(..)
+                if !may_relay
+                    && self.screener().is_some()
+                    && self.directory().is_implied_root_address(&address) =>
+            {
+                return Err(table::NO_SUCH_MAILBOX);
+            }
             Resolution::Local(recipient_tenant, mut routes) => {
                 self.refuse_denied_sender(recipient_tenant, &address, &mut routes)?;
 

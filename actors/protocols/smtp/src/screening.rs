@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use dkim::MessageVerifier;
-use message::{EmailAddress, id::TenantId};
+use message::{EmailAddress, ReversePath, id::TenantId};
 use sender_checks::{ExaminedMail, Findings, Screener};
 use smtp::{SmtpReply, reply::table};
 use spam_signals::Examiner;
@@ -15,7 +15,39 @@ impl SmtpSession {
     /// The checks, if they apply to this client.
     pub(super) fn screener(&self) -> Option<&Arc<Screener>> {
         let screener = self.parts.screener.as_ref()?;
-        (self.login().is_none() && !screener.trusts(self.state.peer.ip())).then_some(screener)
+        self.is_screened_by(screener).then_some(screener)
+    }
+
+    fn is_screened_by(&self, screener: &Screener) -> bool {
+        self.login().is_none() && !screener.trusts(self.state.peer.ip())
+    }
+
+    /// Applies `inbound.refuse_local_senders`.
+    pub(super) fn screen_sender(&self, sender: &ReversePath) -> Result<(), SmtpReply> {
+        self.screen_sender_with(self.parts.screener.as_deref(), sender)
+    }
+
+    /// The same with the listener's screener, which a session without a connection does not keep.
+    pub(super) fn screen_sender_with(
+        &self,
+        screener: Option<&Screener>,
+        sender: &ReversePath,
+    ) -> Result<(), SmtpReply> {
+        let (Some(screener), ReversePath::Address(sender)) = (screener, sender) else {
+            return Ok(());
+        };
+        if !screener.refuses_local_senders() || !self.is_screened_by(screener) {
+            return Ok(());
+        }
+
+        let domain = sender.domain().name();
+        if domain.is_some_and(|domain| self.directory().tenant_of_domain(domain).is_some()) {
+            return Err(SmtpReply::new(
+                "550 5.7.1",
+                "Log in to send from an address of this server",
+            ));
+        }
+        Ok(())
     }
 
     /// The client is checked at the first recipient that exists: only then the tenant is known, and guessed addresses cost no lookup.

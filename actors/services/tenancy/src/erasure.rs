@@ -39,6 +39,8 @@ static STEP: Mutex<()> = Mutex::const_new(());
 pub(crate) async fn erase(context: &AdminContext, tenant: TenantId) -> Result<ErasureRow, Problem> {
     context.propose(Command::Erase(Erase::Begin(tenant))).await?;
     erase_records(context, tenant).await?;
+    // The login names of its accounts are among the records of the server.
+    maintenance::sweeper::remove_leftovers(context, context.config(), tenant).await?;
     indexer::erase(context, tenant).await?;
     refusals::forget_erased(context).await?;
     let report = context

@@ -22,6 +22,7 @@ use crate::{
     key::{
         access::{ACCESS_HISTORIES, PASSKEYS, ROLES, SECOND_FACTORS},
         directory::{account, address, domain},
+        logins::ACCOUNT_RESTRICTIONS,
         mailbox::{MailboxKey, account_state, metadata, name, shared, subscriptions, tenant_state},
         people::{SENDER_RULES, deleted_account, profile},
         recovery::RECOVERIES,
@@ -188,6 +189,7 @@ impl DeleteAccount {
             SECOND_FACTORS.named(self.tenant, &id),
             SENDER_RULES.named(self.tenant, &id),
             PASSKEYS.named(self.tenant, &id),
+            ACCOUNT_RESTRICTIONS.named(self.tenant, &id),
         ] {
             if tx.exists(&key)? {
                 tx.notify(Change::Access(key.clone()));

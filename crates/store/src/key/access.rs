@@ -3,6 +3,7 @@
 use super::{
     Key, Table, TableId,
     credential::{ACCESS_EPOCHS, SESSION_DETAILS, SESSION_POLICIES},
+    logins::{ACCOUNT_RESTRICTIONS, LOGIN_NAMES},
     tables,
 };
 use crate::record::access::{AccessHistory, Grant, Passkeys, SecondFactor, StoredCredential};
@@ -20,9 +21,16 @@ tables! {
     ACCESS_HISTORIES: Table<String, AccessHistory> = (Directory, b'H');
 }
 
-/// The tables of which the directory keeps a summary, to decide whether a credential still holds.
-pub(crate) fn validity_tables() -> [TableId; 4] {
-    [*ACCESS_EPOCHS, *PASSKEYS, *SESSION_DETAILS, *SESSION_POLICIES]
+/// The tables of which the directory keeps a summary, to decide who may log in and whether a credential still holds.
+pub(crate) fn validity_tables() -> [TableId; 6] {
+    [
+        *ACCESS_EPOCHS,
+        *PASSKEYS,
+        *SESSION_DETAILS,
+        *SESSION_POLICIES,
+        *LOGIN_NAMES,
+        *ACCOUNT_RESTRICTIONS,
+    ]
 }
 
 /// Whether a key is that of a role, token, session or second factor, or of one of the [`validity_tables`].

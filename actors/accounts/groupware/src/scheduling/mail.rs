@@ -161,6 +161,16 @@ impl Mailing {
             if user.groupware.directory.is_suspended(user.account) {
                 return Err(GroupwareError::Forbidden("the account is suspended"));
             }
+            if user
+                .groupware
+                .directory
+                .snapshot()
+                .is_sending_banned(user.account)
+            {
+                return Err(refused(Problem::not_allowed(
+                    directory::restrictions::SENDING_BANNED,
+                )));
+            }
             draft.count(user).map_err(|why| {
                 let wait = match why {
                     Exceeded::Messages(wait) | Exceeded::Recipients(wait) => wait,
@@ -173,7 +183,7 @@ impl Mailing {
         Ok(mailing)
     }
 
-    /// The same for the removal of an event. An attendee cannot change its text, so a reply that a scanner refuses is left out:
+    /// The same for the removal of an event. An attendee cannot change its text, so a reply that is refused is left out:
     /// otherwise the event could never be removed.
     pub(crate) async fn of_removal(user: &User, drafts: Vec<MailDraft>) -> Result<Self> {
         let is_reply = drafts.iter().all(|draft| draft.protocol == REPLY_PROTOCOL);
@@ -190,7 +200,7 @@ impl Mailing {
     }
 }
 
-/// The error for a refusal by a scanner. After a temporary one, clients keep the change and try again.
+/// The error for mail that is refused, as by a scanner. After a temporary one, clients keep the change and try again.
 fn refused(problem: Problem) -> GroupwareError {
     let why = format!("the mail about this event is refused: {}", problem.message);
     match problem.kind {

@@ -87,6 +87,8 @@ rules! {
     Edge, "edge", Object, ServerRead, "edge list", "An edge is not connected, or works only in part";
     Authentication, "authentication", ObjectOfAnyNode, ServerRead, "today", "Other servers refuse mail for its SPF, DKIM or DMARC, or for the reverse name";
     Clock, "clock", Node, ServerRead, "clock status", "The system clock has jumped";
+    Adoption, "adoption", ObjectOfAnyNode, ServerRead, "today", "A login or a recipient that worked before the adoption is refused";
+    RootMail, "root_mail", Tenant, QueueRead, "today", "Mail for root waits, because nobody is named to get it";
 }
 
 impl AlertRule {

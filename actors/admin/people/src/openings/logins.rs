@@ -81,6 +81,16 @@ pub(super) fn app_passwords(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
+/// A name lets nobody in without a password, and the owner's mail programs may need it. So `account secure` only lists it.
+pub(super) fn login_names(search: &mut Search<'_>) -> Result<(), Problem> {
+    let snapshot = search.snapshot;
+    for name in snapshot.login_names_of(search.account.id) {
+        let command = format!("account login-name remove {} {}", search.address, argument(name));
+        search.by_hand("login name", name, command);
+    }
+    Ok(())
+}
+
 pub(super) fn passkeys(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
     for passkey in saved(search.view, &PASSKEYS, tenant, &id.to_string())?

@@ -6,7 +6,8 @@ use super::Way;
 const fn tables_of(way: Way) -> &'static str {
     match way {
         Way::Tokens => "CREDENTIALS SESSION_DETAILS SESSION_POLICIES",
-        Way::AppPasswords => "ACCOUNTS",
+        Way::AppPasswords => "ACCOUNTS ACCOUNT_RESTRICTIONS",
+        Way::LoginNames => "LOGIN_NAMES",
         Way::Passkeys => "PASSKEYS",
         Way::SecondFactor => "SECOND_FACTORS",
         Way::Exemption => "FACTOR_RULES",

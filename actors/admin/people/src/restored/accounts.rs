@@ -9,7 +9,9 @@ use message::TenantId;
 use operation_schema::Problem;
 use store::{
     command::{Command, Save, SetPlan, SetProfile, SuspendAccount},
-    key::{access::ROLES, credential::ACCESS_EPOCHS, retention::ACCOUNT_ERASURES},
+    key::{
+        access::ROLES, credential::ACCESS_EPOCHS, logins::ACCOUNT_RESTRICTIONS, retention::ACCOUNT_ERASURES,
+    },
     read::{self, outbound::saved, people},
     record::{access::Grant, directory::Account, tenant::Status},
 };
@@ -29,6 +31,7 @@ pub(super) fn compare(comparison: &mut Comparison<'_>, account: &RestoredAccount
     profile(comparison, account, standing)?;
     logins::compare(comparison, account, newer)?;
     role(comparison, account)?;
+    restrictions(comparison, account)?;
 
     let name = id.to_string();
     if let Some(epoch) = saved(comparison.newer, &ACCESS_EPOCHS, tenant, &name)?
@@ -134,6 +137,37 @@ fn profile(
             before,
             after,
         }));
+    }
+    Ok(())
+}
+
+/// Keeps a ban on sending, and networks for the password, that were set since the backup. What was lifted since then is back.
+fn restrictions(comparison: &mut Comparison<'_>, account: &RestoredAccount) -> Result<(), Problem> {
+    let name = account.id.to_string();
+    let address = &account.record.address;
+    let Some(newer) = saved(comparison.newer, &ACCOUNT_RESTRICTIONS, account.tenant, &name)? else {
+        return Ok(());
+    };
+    let before =
+        saved(comparison.restored, &ACCOUNT_RESTRICTIONS, account.tenant, &name)?.unwrap_or_default();
+    let mut after = before.clone();
+
+    if newer.is_sending_banned && !before.is_sending_banned {
+        after.is_sending_banned = true;
+        comparison.plan.report(address, "sending", "the right to send");
+    }
+    if !newer.password_networks.is_empty() && newer.password_networks != before.password_networks {
+        after.password_networks = newer.password_networks;
+        comparison.plan.report(
+            address,
+            "networks",
+            "the use of the password from other networks than those set since",
+        );
+    }
+
+    if after != before {
+        let save = Save::new(&ACCOUNT_RESTRICTIONS, account.tenant, &name, &after)?;
+        comparison.plan.commands.push(Command::Save(save));
     }
     Ok(())
 }

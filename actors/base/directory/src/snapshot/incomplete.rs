@@ -16,6 +16,7 @@ use store::{
     key::{
         access::{CREDENTIALS, PASSKEYS, ROLES, SECOND_FACTORS},
         credential::{ACCESS_EPOCHS, SESSION_DETAILS, SESSION_POLICIES},
+        logins::ACCOUNT_RESTRICTIONS,
         organisation::{FACTOR_RULES, SELF_SERVICE_RULES},
         people::SENDER_RULES,
         tenant::ONLY,
@@ -40,7 +41,7 @@ pub(crate) enum Lookup {
     Tenant,
     /// The record of an address, by its lookup key.
     Address(String),
-    /// An account with its role, epoch, second factor, passkeys and rules about senders.
+    /// An account with its role, epoch, second factor, passkeys, restrictions and rules about senders.
     Account(AccountId),
     /// The groups of an account, and the owners of the mailboxes that are shared with it.
     Sharers(AccountId),
@@ -311,6 +312,7 @@ impl DirectorySnapshot {
             Change::Access(SENDER_RULES.named(tenant, &name)),
             Change::Access(ACCESS_EPOCHS.named(tenant, &name)),
             Change::Access(PASSKEYS.named(tenant, &name)),
+            Change::Access(ACCOUNT_RESTRICTIONS.named(tenant, &name)),
         ])
     }
 }

@@ -7,7 +7,7 @@ use config::{Config, RouteKind};
 use message::{AccountId, DomainName, EmailAddress, MailboxId, TenantId};
 use store::{
     apply::Change,
-    key::SYSTEM_TENANT,
+    key::{Key, SYSTEM_TENANT},
     read::{
         ReadError,
         access::validity_keys,
@@ -84,10 +84,17 @@ impl DirectorySnapshot {
                 result = result.and(self.policy.update(view, &key));
             }
             for key in validity_keys(view, tenant)? {
-                self.validity.update(view, &key);
+                self.update_login_record(view, &key);
             }
         }
         result
+    }
+
+    /// Reads a record again, if it is one of those that [`validity_keys`] lists. Blocks.
+    fn update_login_record(&mut self, view: &View, key: &Key) {
+        self.validity.update(view, key);
+        self.login_names.update(view, key);
+        self.restrictions.update(view, key);
     }
 
     /// Uses new settings.
@@ -113,6 +120,8 @@ impl DirectorySnapshot {
             .filter_map(|relay| Some(relay.account.as_ref()?.lookup_key()))
             .collect();
         self.hostname = Some(config.server.hostname.clone());
+        self.default_domain.clone_from(&config.auth.default_domain);
+        self.root_mail = config.server.root_mail.as_slice().into();
         self.usual_iterations = config.auth.scram_iterations;
         self.ldap_sources = Arc::new(config.directory.keys().cloned().collect());
         self.configure_self_service(config);
@@ -145,7 +154,7 @@ impl DirectorySnapshot {
             }
             Change::Access(key) => {
                 self.update_access(view, key);
-                self.validity.update(view, key);
+                self.update_login_record(view, key);
                 self.policy.update(view, key)?;
                 None
             }

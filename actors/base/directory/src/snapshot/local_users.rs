@@ -4,7 +4,7 @@ use auth::Login;
 use message::{AccountId, Domain, DomainName, EmailAddress, LocalPart, NodeId, TenantId, Timestamp, id::Id};
 use store::command::DEFAULT_TENANT;
 
-use super::{DirectorySnapshot, Resolution};
+use super::{DirectorySnapshot, Resolution, root_mail::ROOT};
 
 /// The directory as programs of this machine see it, which write `root`, `root@localhost` or `root@` the name of the host.
 #[derive(Clone, Copy)]
@@ -95,8 +95,8 @@ impl LocalUsers<'_> {
         at_host.or(Some(usual))
     }
 
-    /// Where the mail of a user for an address goes. If root or the user itself has no mailbox, the postmaster gets it: nobody
-    /// else would ever see what cron has to say.
+    /// Where the mail of a user for an address goes. If root or the user itself has no mailbox, the mail goes to
+    /// [those who get the mail for root](DirectorySnapshot::root_receivers), and not to a catch-all: it has the output of cron.
     #[must_use]
     pub fn destination(&self, login: &Login, address: &EmailAddress) -> Option<EmailAddress> {
         let address = if self.is_of_machine(address) {
@@ -105,9 +105,10 @@ impl LocalUsers<'_> {
             address.clone()
         };
 
-        let name = address.local().folded();
+        let name = address.base().local().folded();
+        let is_root = name == ROOT;
         let own = EmailAddress::parse_utf8(&login.name).ok();
-        let is_needed = name == "root" || own.is_some_and(|own| own.local().folded() == name);
+        let is_needed = is_root || own.is_some_and(|own| own.local().folded() == name);
         let is_ours = address
             .domain()
             .name()
@@ -116,10 +117,23 @@ impl LocalUsers<'_> {
             return Some(address);
         }
 
-        match self.directory.resolve(&address) {
-            Resolution::Unknown => at(&LocalPart::postmaster(), self.domain),
-            Resolution::Foreign if self.domain == self.host => at(&LocalPart::postmaster(), self.host),
-            _ => Some(address),
+        let directory = self.directory;
+        let has_mailbox = match directory.resolve(&address) {
+            found @ Resolution::Local(..) if is_root => {
+                found == directory.expand_without_catch_alls(directory.tenant_for(&address), &address)
+            }
+            Resolution::Local(..) => directory.is_owned(&address),
+            Resolution::Unknown => false,
+            Resolution::Foreign => self.domain != self.host,
+            Resolution::Relay | Resolution::Discard => true,
+            // The mail for root waits in the queue instead of being refused.
+            Resolution::Refused | Resolution::AliasLoop | Resolution::Unreadable => !is_root,
+        };
+
+        if has_mailbox {
+            Some(address)
+        } else {
+            directory.root_address()
         }
     }
 

@@ -227,6 +227,8 @@ impl DirectorySnapshot {
     fn keys_by_tenant(&self) -> BTreeMap<TenantId, Vec<Key>> {
         let mut all = self.policy_keys();
         all.extend(self.validity.keys());
+        all.extend(self.login_names.keys());
+        all.extend(self.restrictions.keys());
         for (name, domain) in &self.domains {
             all.push(keys::domain(domain.tenant, name));
         }

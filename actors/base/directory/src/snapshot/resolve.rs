@@ -1,4 +1,4 @@
-//! Finds where mail for an address goes: through aliases, groups, alias domains, catch-all addresses and the rule for postmaster.
+//! Finds where mail for an address goes: through aliases, groups, alias domains, catch-all addresses and the rules for postmaster and root.
 //!
 //! RFC 5321 §4.5.1 demands a postmaster, and administrators forget to create one, as they would forget a setting. The
 //! last resort is the oldest account, because whoever set up the tenant has made that first.
@@ -51,6 +51,8 @@ struct Expansion {
     others: Routes,
     /// Addresses that are still to be looked up.
     next: Vec<EmailAddress>,
+    /// Set for the mail of root: an address leads nowhere unless it has an owner or is on another server.
+    skips_catch_alls: bool,
 }
 
 impl DirectorySnapshot {
@@ -99,6 +101,10 @@ impl DirectorySnapshot {
         let Domain::Name(name) = address.domain() else {
             return Resolution::Foreign;
         };
+        if self.is_root_address(address) {
+            return self.resolve_root(address);
+        }
+
         let domain = self.domains.get(name);
         let found = match (self.routed.get(name), domain) {
             (Some(true), _) => Resolution::Discard,
@@ -162,13 +168,51 @@ impl DirectorySnapshot {
         matches!(self.postmaster(DEFAULT_TENANT), Resolution::Local(..))
     }
 
-    /// Follows aliases level by level, so that a loop ends at the depth limit.
     fn expand(&self, tenant: TenantId, address: &EmailAddress) -> Resolution {
-        let mut found = Expansion::default();
-        let mut level = vec![address.clone()];
+        let start = Expansion {
+            next: vec![address.clone()],
+            ..Expansion::default()
+        };
+        self.expand_from(tenant, address, start, 0)
+    }
+
+    /// Where mail for an address would go if no domain had a catch-all.
+    pub(super) fn expand_without_catch_alls(&self, tenant: TenantId, address: &EmailAddress) -> Resolution {
+        let start = Expansion {
+            next: vec![address.clone()],
+            skips_catch_alls: true,
+            ..Expansion::default()
+        };
+        self.expand_from(tenant, address, start, 0)
+    }
+
+    /// Where mail for `root` would go if it were an alias with these targets, and no domain had a catch-all.
+    pub(super) fn expand_targets_of_root(
+        &self,
+        tenant: TenantId,
+        root: &EmailAddress,
+        targets: Vec<EmailAddress>,
+    ) -> Resolution {
+        let start = Expansion {
+            next: targets,
+            skips_catch_alls: true,
+            ..Expansion::default()
+        };
+        self.expand_from(tenant, root, start, 1)
+    }
+
+    /// Follows aliases level by level, so that a loop ends at the depth limit. `address` itself has the depth 0.
+    fn expand_from(
+        &self,
+        tenant: TenantId,
+        address: &EmailAddress,
+        mut found: Expansion,
+        first_depth: usize,
+    ) -> Resolution {
+        let mut level = std::mem::take(&mut found.next);
         let is_renamed = self.in_main_domain(address).is_some() && self.find_untagged(address).is_none();
 
-        for depth in 0..=MAX_ALIAS_DEPTH {
+        for depth in first_depth..=MAX_ALIAS_DEPTH {
             for address in &level {
                 let elsewhere = self.follow(tenant, address, &mut found);
                 match elsewhere {
@@ -201,6 +245,17 @@ impl DirectorySnapshot {
     /// Takes one step, to the [owner](Self::owner) of an address or else to the catch-all.
     /// Returns who may send to it, if it is on the other server of a split domain.
     fn follow(&self, tenant: TenantId, address: &EmailAddress, found: &mut Expansion) -> Option<Resolution> {
+        if self.is_implied_root_address(address) {
+            // The mail of root itself must not come back to root.
+            if !found.skips_catch_alls {
+                found.others.push(self.route_to_root(address));
+            }
+            return None;
+        }
+        if found.skips_catch_alls && self.needs_catch_all(address) {
+            return None;
+        }
+
         let Some(domain) = self.own_domain(tenant, address) else {
             found
                 .others
@@ -237,7 +292,8 @@ impl DirectorySnapshot {
             Some((_, AddressOwner::List(_))) => found.others.push((address.clone(), Route::List)),
             None => {
                 // A catch-all address that was deleted would be replaced by itself again and again.
-                let catch_all = domain.catch_all.as_ref().filter(|it| self.may_exist(tenant, it));
+                let catch_all = domain.catch_all.as_ref();
+                let catch_all = catch_all.filter(|it| !found.skips_catch_alls && self.may_exist(tenant, it));
                 if let Some(next) = self.in_main_domain(address).or_else(|| catch_all.cloned()) {
                     found.next.push(next);
                 } else if is_split && self.unreadable == 0 {
@@ -251,6 +307,19 @@ impl DirectorySnapshot {
             }
         }
         None
+    }
+
+    /// Whether an address is in a local domain of any tenant, where only a catch-all or the alias `*` could take its mail.
+    fn needs_catch_all(&self, address: &EmailAddress) -> bool {
+        let Some(name) = address
+            .domain()
+            .name()
+            .filter(|name| self.domains.contains_key(*name))
+        else {
+            return false;
+        };
+        let is_on_other_server = self.split.contains(name) && self.owner(address).is_none();
+        !self.is_owned(address) && !is_on_other_server && self.tenant_of_mask(address).is_none()
     }
 
     pub(super) fn resolution(

@@ -88,7 +88,7 @@ impl ValidityIndex {
 }
 
 /// Reads a record. One that cannot be read is logged, and counts as `strictest`.
-fn read_or<R: Record>(view: &View, key: &Key, strictest: Option<R>) -> Option<R> {
+pub(super) fn read_or<R: Record>(view: &View, key: &Key, strictest: Option<R>) -> Option<R> {
     read::record(view, key).unwrap_or_else(|error| {
         tracing::error!(target: "angarium::directory", record = R::NAME, %error, "cannot read a record on which logins depend; some of them end");
         strictest

@@ -158,6 +158,7 @@ pub(super) async fn check_password(
     name: &LoginName,
     password: Secret,
 ) -> Result<Option<CredentialRef>, Problem> {
+    let name = site.logins.directory.resolve_login_name(name.clone()).await?;
     site.logins.directory.wait_for_login(name.key()).await?;
 
     let attempt = LoginAttempt {

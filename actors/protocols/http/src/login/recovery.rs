@@ -78,6 +78,7 @@ pub(super) async fn request_link(site: &Site, request: &mut Request) -> Result<R
         ));
     }
     let name = LoginName::new(given, site.logins.default_domain.as_ref());
+    let name = site.logins.directory.resolve_login_name(name).await?;
     reset::request(site.admin.clone(), name.key().to_owned(), peer);
 
     let mut response = http::json(&json!({"valid_seconds": site.config.auth.reset_link_lifetime.as_secs()}));

@@ -18,6 +18,7 @@ use store::{
         fetching::{CONNECTED_ACCOUNTS, FETCH_PROGRESS, FETCHED_MESSAGES, REFUSED_LOGINS},
         filter::{ModelKey, TRAININGS},
         jmap::{JMAP_SUBSCRIPTIONS, UPLOADED_BLOBS},
+        logins::{ACCOUNT_RESTRICTIONS, LOGIN_NAMES},
         masks::{MASK_OWNERS, MASKED_MESSAGES, MASKS, MASKS_MADE},
         meetings::FORMER_ADDRESSES,
         mirror::{MIRRORS, UNIQUE_IDS},
@@ -167,6 +168,16 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
     |view, search, _| {
         first(view, search, &FORMER_ADDRESSES, |_, former| {
             is_gone(view, search.tenant, former.account)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &LOGIN_NAMES, |_, owner| {
+            is_gone(view, owner.tenant, owner.account)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &ACCOUNT_RESTRICTIONS, |name, _| {
+            is_of_deleted_account(view, search, name)
         })
     },
     super::meetings::next_page,

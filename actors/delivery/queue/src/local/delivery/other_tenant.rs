@@ -22,7 +22,10 @@ use store::{
 };
 
 use super::{AttemptResult, DeliveryAttempt, State};
-use crate::attempt::{Failure, NO_SUCH_ADDRESS, discarded};
+use crate::{
+    attempt::{Failure, NO_SUCH_ADDRESS, discarded},
+    root_mail,
+};
 
 /// The status of a message that was forwarded too often. RFC 3463 §3.5
 const LOOP: EnhancedCode = EnhancedCode::new(5, 4, 6);
@@ -49,6 +52,10 @@ impl State {
                     .directory
                     .resolve_mask(&self.args.node, tenant, &recipient.address);
                 found.await.map_err(Failure::local_error)?
+            }
+            None if directory.is_root_address(&recipient.address) => {
+                let (tenant, routes) = directory.root_receivers().ok_or_else(root_mail::no_receiver)?;
+                Resolution::Local(tenant, routes)
             }
             None => directory.resolve(&recipient.address),
         };

@@ -1,0 +1,110 @@
+//! Whether an account may send, and from which networks its passwords work.
+
+use std::net::IpAddr;
+
+use message::{AccountId, TenantId};
+use rpds::HashTrieMapSync;
+use store::{
+    key::{Key, logins::ACCOUNT_RESTRICTIONS},
+    read,
+    record::{ban::Network, credential::Fingerprint, directory::AppPassword, logins::AccountRestrictions},
+    view::View,
+};
+
+use super::DirectorySnapshot;
+
+#[derive(Clone)]
+enum Known {
+    Readable(AccountRestrictions),
+    /// The record cannot be read. It may have had any restriction, so the account cannot send, and none of its passwords works.
+    Unreadable,
+}
+
+/// Only accounts that have restrictions are in here.
+#[derive(Clone, Default)]
+pub(super) struct RestrictionIndex(HashTrieMapSync<AccountId, (TenantId, Known)>);
+
+impl RestrictionIndex {
+    /// Reads a record again, if it has the restrictions of an account. Blocks.
+    pub(super) fn update(&mut self, view: &View, key: &Key) {
+        let Some((tenant, name)) = ACCOUNT_RESTRICTIONS.parse(&key.bytes) else {
+            return;
+        };
+        let Ok(account) = name.parse::<AccountId>() else {
+            return;
+        };
+
+        match read::record(view, key) {
+            Ok(Some(restrictions)) => self
+                .0
+                .insert_mut(account, (tenant, Known::Readable(restrictions))),
+            Ok(None) => {
+                self.0.remove_mut(&account);
+            }
+            Err(error) => {
+                tracing::error!(target: "angarium::directory", %account, %error, "cannot read the restrictions of the account; refusing its passwords and its mail until `account set` replaces them");
+                self.0.insert_mut(account, (tenant, Known::Unreadable));
+            }
+        }
+    }
+
+    /// The keys of all records in this index.
+    pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
+        self.0
+            .iter()
+            .map(|(account, (tenant, _))| ACCOUNT_RESTRICTIONS.named(*tenant, &account.to_string()))
+    }
+
+    fn of(&self, account: AccountId) -> Option<&Known> {
+        self.0.get(&account).map(|(_, known)| known)
+    }
+}
+
+impl DirectorySnapshot {
+    /// Whether an administrator has banned an account from sending.
+    pub fn is_sending_banned(&self, account: AccountId) -> bool {
+        match self.restrictions.of(account) {
+            Some(Known::Readable(restrictions)) => restrictions.is_sending_banned,
+            Some(Known::Unreadable) => true,
+            None => false,
+        }
+    }
+
+    /// The networks from which the own password of an account works. An empty list allows all.
+    pub fn password_networks(&self, account: AccountId) -> &[Network] {
+        match self.restrictions.of(account) {
+            Some(Known::Readable(restrictions)) => &restrictions.password_networks,
+            Some(Known::Unreadable) | None => &[],
+        }
+    }
+
+    /// The networks from which an app password works. An empty list allows all.
+    pub(crate) fn app_password_networks(&self, account: AccountId, password: &AppPassword) -> &[Network] {
+        let Some(Known::Readable(restrictions)) = self.restrictions.of(account) else {
+            return &[];
+        };
+
+        let wanted = Fingerprint::of(&password.hash);
+        let mut limited = restrictions.app_password_networks.iter();
+        let found = limited.find(|(fingerprint, _)| *fingerprint == wanted);
+        found.map_or(&[], |(_, networks)| networks)
+    }
+
+    /// Whether a password of an account works for a client at this address. Without `app_password`, the account's own is meant.
+    pub fn password_works_from(
+        &self,
+        account: AccountId,
+        app_password: Option<&AppPassword>,
+        client: IpAddr,
+    ) -> bool {
+        if matches!(self.restrictions.of(account), Some(Known::Unreadable)) {
+            return false;
+        }
+
+        let networks = match app_password {
+            Some(password) => self.app_password_networks(account, password),
+            None => self.password_networks(account),
+        };
+        networks.is_empty() || networks.iter().any(|network| network.contains(client))
+    }
+}

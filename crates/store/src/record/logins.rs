@@ -1,0 +1,34 @@
+//! Further login names of accounts, and the restrictions that an administrator has put on an account.
+
+use message::{AccountId, TenantId};
+use serde::{Deserialize, Serialize};
+
+use super::{Record, ban::Network, credential::Fingerprint, records};
+
+/// The format level of a cluster whose nodes all know the records of this module.
+pub const LOGINS_FORMAT_LEVEL: u32 = 13;
+
+records! {
+    LoginNameOwner: "login name",
+    AccountRestrictions: "restrictions of an account",
+}
+
+/// The account to which a further login name logs in. The name is free for others while that account is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoginNameOwner {
+    /// The tenant of the account, which says in which shard to look for the account.
+    pub tenant: TenantId,
+    /// An id and not an address, so that the name follows a rename, and the next holder of the address does not inherit it.
+    pub account: AccountId,
+}
+
+/// What an account may not do, although it is not suspended. An account without restrictions has no such record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountRestrictions {
+    /// Whether the mail that the account submits is refused.
+    pub is_sending_banned: bool,
+    /// The networks from which the account's own password works. An empty list allows all.
+    pub password_networks: Vec<Network>,
+    /// The app passwords that work only from certain networks, by the fingerprint of their hash.
+    pub app_password_networks: Vec<(Fingerprint, Vec<Network>)>,
+}
