@@ -28,7 +28,7 @@ shard-nodes      run      servers  which of those nodes delivers and searches; t
 adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
 adoption-sites   run      servers  angarium adopt with SQL, LDAP, users of the machine, filters, a container and Dovecot 2.4; its rehearsal
 cluster          run      servers  six faults in a cluster of three processes
-irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
+irregular        run      servers  irregular mail, sendmail, login names and restrictions, DNS resolvers and old TLS
 sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix; masks and the senders of answers
 installation     run      servers  setup and domain check in a private internet, also behind four proxies; DNS providers; reports
 hosted-dns       run      servers  zones in use at the Route 53 of moto and at imitations of six other DNS providers
@@ -297,7 +297,8 @@ step_filters() {
 
 step_irregular() {
     need_clients
-    interop differential/irregular.py interop/{sendmail.py,resolvers.py,old_tls.py}
+    need_debian libfaketime
+    interop differential/irregular.py interop/{sendmail.py,account_rules.py,resolvers.py,old_tls.py}
 }
 
 step_sending() {

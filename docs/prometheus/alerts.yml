@@ -206,3 +206,15 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "The system clock has jumped", evidence: "angarium clock status"}
+      - alert: AngariumAdoption
+        expr: angarium_alerts_level{rule="adoption"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "A login or a recipient that worked before the adoption is refused", evidence: "angarium today"}
+      - alert: AngariumRootMail
+        expr: angarium_alerts_level{rule="root_mail"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "Mail for root waits, because nobody is named to get it", evidence: "angarium today"}

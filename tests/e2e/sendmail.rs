@@ -136,7 +136,8 @@ async fn a_user_without_an_account_sends_from_the_host() -> Result<()> {
         "{sent:?}"
     );
 
-    // The postmaster gets the output of its cron jobs, and its bounces.
+    // Whoever gets the mail for root gets the output of its cron jobs, and its bounces.
+    node.run("role set postmaster@example.org operator").await?;
     machine.send(&["-i", &machine.user], CRON).await?;
     assert!(last(&node, "postmaster", 1).await?.contains("Subject: Cron"));
     machine.send(&["gone@example.net"], "Hello\n").await?;

@@ -13,6 +13,7 @@ mod mail;
 mod passkeys;
 mod people;
 mod preferences;
+mod restrictions;
 mod self_service;
 mod users;
 

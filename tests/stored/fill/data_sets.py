@@ -72,7 +72,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
     with_features = [adopted, cluster, conversations, encrypted, enforced, interrupted, passkeys, people, plain, preferences, sealed]
     with_features += [audiences, configured, renamed, restored, self_service, turned_off, refused_login, attachments, sealed_attachments]
     with_features += [forwards]
-    with_features += [meetings]
+    with_features += [meetings, restricted]
     write(program, target, with_features if has_features else [plain])
 
 
@@ -432,6 +432,19 @@ def turned_off(writer: Writer) -> None:
     basics.accounts(writer)
     writer.start(*NETWORK)
     writer.run("self-service set --masks off --connected-accounts off --provider-sending off")
+
+    writer.note_inboxes(ALICE)
+    writer.back_up()
+    writer.stop()
+
+
+def restricted(writer: Writer) -> None:
+    """Alice has a further login name, may not send, and has networks for her password and for an app password."""
+    basics.accounts(writer)
+    writer.start(*NETWORK)
+    writer.run(f"account login-name add {ALICE} web7_alice")
+    writer.run(f"account set {ALICE} --sending banned --password-networks 127.0.0.0/8,::1,192.0.2.0/24")
+    writer.run(f"account app-password add {ALICE} scanner --password-networks 198.51.100.0/24")
 
     writer.note_inboxes(ALICE)
     writer.back_up()
