@@ -175,6 +175,7 @@ const SENTENCES: Record<Code, (facts: Facts) => string> = {
   account_restore: mailImported,
   account_resume: (facts) => t('{address} is no longer suspended.', facts),
   account_secure: (facts) => t('Secured {address} after a break-in.', facts),
+  account_set: (facts) => t('Saved the restrictions of {address}.', facts),
   account_suspend: (facts) => facts.refuse_mail
     ? t('{address} is suspended, and gets no mail.', facts)
     : t('{address} is suspended, and still gets mail.', facts),
@@ -188,6 +189,8 @@ const SENTENCES: Record<Code, (facts: Facts) => string> = {
   account_app_password_remove: (facts) => t('Removed the app password “{name}”.', facts),
   account_identity_add: (facts) => t('{address} can now send as {identity}.', facts),
   account_identity_remove: (facts) => t('{address} can no longer send as {identity}.', facts),
+  account_login_name_add: (facts) => t('{name} now logs in to {address}.', facts),
+  account_login_name_remove: (facts) => t('{name} no longer logs in to {address}.', facts),
   account_password: (facts) => facts.no_password
     ? t('Removed the password of {address}.', facts)
     : t('Saved the password of {address}.', facts),

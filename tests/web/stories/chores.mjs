@@ -129,6 +129,9 @@ async function person(admin, server) {
   await admin.use('Add alias…', { Alias: 'sales@example.org', 'It exists': true });
   await admin.use('Add to group…', { Address: DESK });
   await admin.use('Add sender…', { Sender: 'info@example.org' });
+  await admin.use('Add login name…', { 'Login name': 'web7_bob' });
+  await admin.use('Remove login name');
+  await admin.use('Set restrictions…', { 'Networks for the password': '127.0.0.0/8, ::1' });
   await admin.use('Share…', { 'Share with': ANN });
   await admin.use('Forward…', { Address: ANN });
   await admin.use('Stop…');

@@ -27,6 +27,7 @@ import { NewMail, SpamFilter } from './mail';
 import { ConnectedAccounts } from './connected';
 import { OnTheirBehalf } from './on-behalf';
 import { Profile } from './profile';
+import { LoginNames, Restrictions } from './restrictions';
 
 export const ADDRESS = addressField('alice@example.org');
 export const NAME: Field = { name: 'name', label: t('Full name'), isOptional: true };
@@ -173,6 +174,8 @@ function Sections(account: Account) {
           <Groups {...account} />
           <Lists {...account} />
           <Identities {...account} />
+          <LoginNames {...account} />
+          <Restrictions {...account} />
           {can('passwords:write') && <Shares {...account} />}
           <SpamFilter {...account} />
           <Booking address={address} />
