@@ -126,7 +126,7 @@ def why_containers_are_forbidden():
 
 
 def make_debian(root):
-    """A small Debian of the same release as this machine, with Exim, which the package must replace."""
+    """A small Debian of the same release as this machine, with Exim, which only angarium-mta may replace."""
     if root.exists():
         return
     indexes = ["Origin: Debian", "Identifier: Packages"]
@@ -230,7 +230,7 @@ def the_debian_package_from_installation_to_purge(work):
     with booted(work) as shell:
         process = lambda: shell("systemctl show --value --property MainPID angarium")
         socket = lambda: shell("ss -Hltne4 sport 25 2>/dev/null | grep -o 'ino:[0-9]*'")
-        shell("systemctl is-active exim4")
+        shell("apt-get remove -y exim4-daemon-light")
         started = time.monotonic()
         assert "angarium setup" in shell(f"apt-get install -y /mnt/release/{package.name}")
         shell(f"cd /usr/share; ls man/man1/angarium.1.gz {' '.join(COMPLETIONS.values())}")
@@ -265,13 +265,17 @@ def the_debian_package_from_installation_to_purge(work):
         assert shell("test -e /var/lib/angarium/format; find /etc /usr -name '*angarium*'") == ""
 
 
+def download(directory, *packages):
+    """Apt works out what the other system lacks for these packages."""
+    root = os.environ["DEBIAN_ROOT"]
+    options = [f"-oDir::State::status={root}/var/lib/dpkg/status", f"-oDir::Cache::archives={directory}", "-oDir::Cache::pkgcache="]
+    run("apt-get", "install", "--yes", "--download-only", "--no-install-recommends", *options, *packages)
+
+
 def the_package_adopts_the_postfix_and_dovecot_of_debian(work):
     """Their configuration is that of Debian's packages, with Maildir for the users of the machine."""
     (work / "old").mkdir()
-    # Apt works out what the other system lacks.
-    root = os.environ["DEBIAN_ROOT"]
-    options = [f"-oDir::State::status={root}/var/lib/dpkg/status", f"-oDir::Cache::archives={work}/old", "-oDir::Cache::pkgcache="]
-    run("apt-get", "install", "--yes", "--download-only", "--no-install-recommends", *options, "postfix", "dovecot-imapd")
+    download(work / "old", "postfix", "dovecot-imapd")
 
     with booted(work) as shell:
         shell("echo 'postfix postfix/mailname string example.org' | debconf-set-selections; apt-get install -y /mnt/old/*.deb")
@@ -297,6 +301,32 @@ def the_package_adopts_the_postfix_and_dovecot_of_debian(work):
         shell("sendmail root", input="Subject: without Postfix\n\nText\n")
         until("the third message", lambda: shell("python3 -", input=COUNT) == "3")
         shell("apt-get remove -y angarium; test ! -L /usr/sbin/sendmail; test -z \"$(dpkg-divert --list '*mail*')\"")
+
+
+def the_package_adopts_the_exim_and_dovecot_of_debian(work):
+    """Exim has Debian's configuration for a site on the internet, with Maildir for the users of the machine."""
+    (work / "dovecot").mkdir()
+    download(work / "dovecot", "dovecot-imapd")
+    settings = "dc_eximconfig_configtype=internet dc_other_hostnames=example.org dc_localdelivery=maildir_home"
+
+    with booted(work) as shell:
+        shell("apt-get install -y /mnt/dovecot/*.deb; useradd --create-home alice; echo alice:secret | chpasswd")
+        shell(f"printf '%s\\n' {settings} >>/etc/exim4/update-exim4.conf.conf; echo example.org >/etc/mailname")
+        shell("echo 'MAIN_HARDCODE_PRIMARY_HOSTNAME = mail.example.org' >/etc/exim4/exim4.conf.localmacros")
+        shell("printf 'postmaster: root\\nroot: alice\\n' >/etc/aliases")
+        shell("echo 'mail_location = maildir:~/Maildir' >/etc/dovecot/local.conf; systemctl restart exim4 dovecot")
+        shell("sendmail root", input="Subject: before\n\nText\n")
+        until("the first message", lambda: shell("ls /home/alice/Maildir/new 2>/dev/null || true"))
+
+        assert "angarium adopt" in shell("apt-get install -y /mnt/release/angarium_*.deb")
+        assert "0 not possible" in (shown := shell("angarium adopt")), shown
+        shell("angarium adopt --copy; systemctl is-active exim4")
+        shell("angarium adopt --switch")
+
+        assert shell("systemctl is-enabled exim4 dovecot angarium 2>/dev/null || true").split() == ["disabled", "disabled", "enabled"]
+        shell("/usr/lib/sendmail root", input="Subject: after\n\nText\n")
+        until("the second message", lambda: shell("python3 -", input=COUNT) == "2")
+        assert shell("apt-get remove -y angarium >/dev/null; readlink -f /usr/sbin/sendmail /usr/lib/sendmail").count("exim4") == 2
 
 
 def setup_can_be_repeated_after_a_failure(work):
@@ -514,7 +544,8 @@ def main():
     in_podman = [the_image_runs_without_privileges, three_containers_with_the_settings_of_the_chart_form_a_cluster]
     in_podman.append(the_image_takes_the_first_steps_of_the_readme)
     in_debian = [the_debian_package_from_installation_to_purge, setup_can_be_repeated_after_a_failure, the_ansible_role_installs_once]
-    in_debian += [the_package_adopts_the_postfix_and_dovecot_of_debian, the_edge_runs_as_a_service]
+    in_debian += [the_package_adopts_the_postfix_and_dovecot_of_debian, the_package_adopts_the_exim_and_dovecot_of_debian]
+    in_debian += [the_edge_runs_as_a_service]
     with tempfile.TemporaryDirectory() as work, concurrent.futures.ThreadPoolExecutor() as pool:
         work = pathlib.Path(work)
         work.chmod(0o755)
