@@ -448,7 +448,8 @@ step_revocation_all() {
 step_adoption() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     need_clients
-    interop 'interop/adoption.py maildir' interop/adoption_remote.py
+    need_exim
+    interop 'interop/adoption.py maildir' interop/adoption_remote.py interop/adoption_exim.py
 }
 
 step_adoption_sites() {
