@@ -34,6 +34,7 @@ ROUTES = {
     "orders@shop.example": [ERIN, FRANK],
     "orders@store.example": [ERIN, FRANK],
     "frank@store.example": [FRANK],
+    "postmaster@mail.example.org": [FRANK],
     "nobody@example.org": [],
     "nobody@shop.example": [],
     "nobody@store.example": [],

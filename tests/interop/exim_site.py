@@ -36,7 +36,7 @@ tls_certificate = ${if eq{$tls_in_sni}{mail.shop.example}{HERE/tls/shop.pem}{HER
 message_size_limit = 30M
 host_lookup =
 
-domainlist local_domains = dsearch;HERE/domains : lsearch;HERE/etc/localdomains
+domainlist local_domains = @ : dsearch;HERE/domains : lsearch;HERE/etc/localdomains
 hostlist office = 127.0.0.1 : 127.0.5.0/24
 hostlist partners = 127.0.6.0/24
 acl_smtp_rcpt = recipient
@@ -83,6 +83,11 @@ others:
   transport = outgoing
   no_more
 
+system_aliases:
+  driver = redirect
+  domains = @
+  data = ${lookup{$local_part}lsearch{HERE/etc/aliases}}
+
 away:
   driver = accept
   domains = dsearch;HERE/domains
@@ -123,6 +128,7 @@ user_filter:
   local_parts = dsearch;OF_CUSTOMER
   file = OF_CUSTOMER/$local_part_data/filter
   allow_filter
+  ignore_enotdir
   user = mail
   no_verify
 valiases:
@@ -206,6 +212,7 @@ noreply@example.org::blackhole:
     "domains/example.net/aliases": f"*@example.net:{CAROL}\ninfo@example.net:{CAROL}\n",
     "domains/example.net/fwd_only": "",
     "domains/example.net/smtp_relay.conf": "host:127.0.0.1\nport:2528\nuser:customer\npass:relay-secret\n",
+    "etc/aliases": f"postmaster: root\nroot: {FRANK}\n",
     "etc/blocked": "",
     "etc/localdomains": "shop.example\nstore.example\n",
     "etc/userdomains": "shop.example: acme\n",

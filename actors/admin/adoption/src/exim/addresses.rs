@@ -92,9 +92,12 @@ impl Exim {
                 let handling = self.handling(domain, address, accounts, &names);
                 let is_named = domain.listed.contains(address) || accounts.addresses.contains(address);
                 let twin = alias_of.as_ref().map(|of| format!("{}@{of}", parts(address).0));
+                let mut steps = domain.deliveries(address).iter().map(|it| it.first_step(address));
 
-                if handling.targets.iter().eq(&twin) && twin.is_some() {
-                    known.insert(address.clone());
+                if twin.is_some() && steps.all(|step| step == twin.as_deref()) {
+                    if handling != Handling::default() {
+                        known.insert(address.clone());
+                    }
                 } else if is_named || handling != of_unknown && handling != Handling::default() {
                     plan_address(plan, address, handling, accounts);
                     known.insert(address.clone());
@@ -180,6 +183,13 @@ fn plan_domain(
     }
 
     let subject = format!("mail for unknown addresses in {name}");
+    if let Some(reason) = &of_unknown.doubt {
+        let detail = format!(
+            "Exim cannot tell now where {subject} goes ({reason}), so aliases may be missing; mend that in Exim"
+        );
+        plan.impossible(format!("catch-all:{name}"), detail);
+    }
+
     let targets = Vec::from_iter(of_unknown.targets.iter().cloned());
     if !targets.is_empty() || of_unknown.discards || !of_unknown.commands.is_empty() {
         let item = add_item(plan, format!("catch-all:{name}"), &subject, of_unknown);

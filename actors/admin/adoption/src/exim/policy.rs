@@ -14,7 +14,7 @@ use super::{
     options::size,
     parts,
     routing::tag_separators,
-    trial::Session,
+    trial::Checks,
 };
 use crate::{
     host::Host,
@@ -30,10 +30,10 @@ use crate::{
 /// Networks that are tried as clients. A longer list is one of spammers.
 const MAX_NETWORKS: usize = 300;
 
-/// The commands with which a filter of Exim, or a Sieve script, does something to a message.
-const FILTER_ACTIONS: [&str; 13] = [
-    "deliver", "save", "pipe", "mail", "vacation", "fail", "freeze", "seen", "headers", "fileinto",
-    "redirect", "discard", "reject",
+/// The commands with which a filter of Exim, or a Sieve script, changes where a message goes.
+const FILTER_ACTIONS: [&str; 12] = [
+    "deliver", "save", "pipe", "mail", "vacation", "fail", "freeze", "seen", "fileinto", "redirect",
+    "discard", "reject",
 ];
 /// A router with one of these decides by the message, which no question has.
 const OF_THE_MESSAGE: [&str; 6] = [
@@ -57,12 +57,8 @@ impl Exim {
         plan_unchecked_senders(plan);
         plan_local_senders(plan);
 
-        let envelope = Envelope {
-            from: OUTSIDER.to_owned(),
-            to: accounts.addresses.first().cloned().unwrap_or_default(),
-            ..Envelope::default()
-        };
-        let stranger = self.session(25, None, &envelope)?;
+        let stranger =
+            self.checks_of_strangers(accounts.addresses.first().map_or(OUTSIDER, String::as_str))?;
         self.plan_relay_networks(plan, domains, &stranger)?;
         self.plan_access_rules(plan, domains, &stranger);
         self.plan_scanners(plan);
@@ -121,7 +117,7 @@ impl Exim {
         &self,
         plan: &mut Plan,
         domains: &[&Domain],
-        stranger: &Session,
+        stranger: &Checks,
     ) -> anyhow::Result<()> {
         let mut texts = vec!["127.0.0.1 ::1".to_owned(), self.printed.clone()];
         texts.extend(
@@ -137,7 +133,7 @@ impl Exim {
         let files = BTreeSet::from_iter(
             paths
                 .filter(|word| word.starts_with('/'))
-                .chain(stranger.sources().lookups.into_keys()),
+                .chain(stranger.sources.lookups.keys().cloned()),
         );
         texts.extend(files.iter().filter_map(|file| Host::default().text(file).ok()));
 
@@ -177,7 +173,7 @@ impl Exim {
         // The account of the relay must not make a domain local that was not.
         let of_account = domains
             .iter()
-            .find(|domain| domain.name == self.default_domain)
+            .find(|domain| format!(".{}", self.default_domain).ends_with(&format!(".{}", domain.name)))
             .or(domains.first());
         if let Some(domain) = of_account.filter(|_| !trusted.is_empty()) {
             let networks = trusted.iter().map(ToString::to_string).collect();
@@ -186,7 +182,7 @@ impl Exim {
         Ok(())
     }
 
-    fn plan_access_rules(&self, plan: &mut Plan, domains: &[&Domain], stranger: &Session) {
+    fn plan_access_rules(&self, plan: &mut Plan, domains: &[&Domain], stranger: &Checks) {
         plan.changed(
             "exim:acl",
             "Exim's access rules are not taken over; the lines accepts, senders and routing show what was compared. See the section inbound",
@@ -199,7 +195,7 @@ impl Exim {
                 .flat_map(|domain| domain.trace.sources.lookups.keys()),
         );
         for file in stranger
-            .sources()
+            .sources
             .lookups
             .keys()
             .filter(|file| !routed.contains(file))
@@ -216,7 +212,7 @@ impl Exim {
         }
 
         if self.uses_condition("dnslists") {
-            let zones = Vec::from_iter(BTreeSet::from_iter(stranger.dns_lists()));
+            let zones = Vec::from_iter(stranger.dns_lists.iter().map(String::as_str));
             let named = if zones.is_empty() {
                 "DNS lists".to_owned()
             } else {
@@ -252,17 +248,21 @@ impl Exim {
 
     /// What Exim does to a message after it has accepted it.
     fn plan_message_rules(&self, plan: &mut Plan) -> anyhow::Result<()> {
-        let filter = self.expand_one(self.options.get("system_filter").to_owned(), OUTSIDER)?;
-        if filter.as_deref().is_err()
-            || filter
-                .as_deref()
-                .is_ok_and(|file| !file.is_empty() && has_actions(file))
-        {
-            let detail = format!(
-                "the rules in {} no longer apply to the mail of all users; use sieve global put",
-                self.options.get("system_filter")
-            );
-            plan.impossible("exim:system_filter", detail);
+        let written = self.options.get("system_filter");
+        match self.expand_one(written.to_owned(), OUTSIDER)? {
+            Ok(file) if file.is_empty() => {}
+            Ok(file) if !has_actions(&file) => {
+                plan.changed(
+                    "exim:system_filter",
+                    format!("{file} no longer runs; it moves no mail, and at most changes header fields"),
+                );
+            }
+            _ => {
+                let detail = format!(
+                    "the rules in {written} no longer apply to the mail of all users; use sieve global put"
+                );
+                plan.impossible("exim:system_filter", detail);
+            }
         }
 
         for (name, router) in self

@@ -1,7 +1,14 @@
 //! Automatic replies: those of Exim's `autoreply` transports, as HestiaCP has them, and those of cPanel's `autorespond`.
 
+use std::{
+    fs,
+    io::{self, Read as _},
+    path::Path,
+};
+
 use anyhow::{Context as _, bail, ensure};
 use message::Timestamp;
+use rustix::fs::OFlags;
 use serde_json::Value;
 
 use super::{
@@ -16,6 +23,9 @@ use crate::{
     plan::{Plan, Verdict},
     step::{Step, Vacation},
 };
+
+/// More than the server takes as a reply, so a longer text is refused there, and not cut.
+const MAX_TEXT_BYTES: u64 = 1 << 20;
 
 /// What `autorespond` replaces by parts of the message that it answers.
 const PLACEHOLDERS: [&str; 3] = ["%subject%", "%from%", "%email%"];
@@ -48,7 +58,7 @@ impl Exim {
 
         let mut text = expand(transport.get("text"))?;
         if transport.has("file") {
-            let content = Host::default().text(expand(transport.get("file"))?)?;
+            let content = read_text(Path::new(&expand(transport.get("file"))?))?;
             // This command runs as root, and must not expand what a customer has written.
             ensure!(
                 !transport.is_on("file_expand") || !content.contains('$'),
@@ -149,16 +159,25 @@ fn reply_of_autorespond(file: &str) -> anyhow::Result<Vacation> {
     })
 }
 
-/// A customer chooses the path, and can make links. Root must not put a file of somebody else into that customer's replies.
+/// A customer chooses the directory. Root must not put another file into that customer's replies.
 fn read_own_file(file: &str) -> anyhow::Result<String> {
-    let real = std::fs::canonicalize(file).with_context(|| format!("cannot read {file}"))?;
-    let is_in_usual_directory = real
+    let file = Path::new(file);
+    let directory = file
         .parent()
-        .is_some_and(|directory| directory.ends_with(".autorespond"));
-    let has_its_name = real.file_name() == std::path::Path::new(file).file_name();
-    ensure!(
-        is_in_usual_directory && has_its_name,
-        "{file} is not in a directory .autorespond"
-    );
-    String::from_utf8(Host::default().read(real)?).context("it is not UTF-8")
+        .and_then(|directory| fs::canonicalize(directory).ok());
+    let directory = directory.filter(|directory| directory.ends_with(".autorespond"));
+    let directory =
+        directory.with_context(|| format!("{} is not in a directory .autorespond", file.display()))?;
+    read_text(&directory.join(file.file_name().unwrap_or_default()))
+}
+
+/// Follows no link, which a customer could point at a file that only root may read.
+fn read_text(file: &Path) -> anyhow::Result<String> {
+    let mut text = String::new();
+    let opened = Host::default().open(file, OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK);
+    opened
+        .map_err(io::Error::from)
+        .and_then(|opened| opened.take(MAX_TEXT_BYTES).read_to_string(&mut text))
+        .with_context(|| format!("cannot read {}", file.display()))?;
+    Ok(text)
 }

@@ -19,6 +19,8 @@ use crate::{
 const ROUTED_AT_ONCE: usize = 500;
 /// The reason that Exim gives if DNS does not answer.
 const DNS_FAILURE: &str = "host lookup did not complete";
+/// The reason that Exim gives if DNS names this machine for a domain that is not local. It freezes such mail for good.
+const LOOP: &str = "remote host address is the local host";
 
 /// One copy of a message.
 #[derive(Default)]
@@ -182,6 +184,7 @@ impl Exim {
             End::Deferred(reason) if asks_dns && reason == DNS_FAILURE => to_mx,
             End::Transport if asks_dns => to_mx,
             End::Failed => Effect::Bounces,
+            End::Deferred(reason) if reason == LOOP => Effect::Bounces,
             End::Deferred(reason) => Effect::Unknown(reason.clone()),
             End::Discarded => Effect::Reaches(Destination::Discarded),
             End::Named(target) => named_effect(target, &delivery.address),

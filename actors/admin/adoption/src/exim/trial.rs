@@ -4,13 +4,13 @@
 //! rate limits like real ones, which could keep a user from sending. So where there are such limits, a session gets an empty
 //! directory of hints, in a mount namespace of its own.
 
-use std::{net::IpAddr, process::Command};
+use std::{collections::BTreeSet, net::IpAddr, process::Command};
 
 use anyhow::{Context as _, bail};
 
 use super::{Exim, THREADS, routing::Sources};
 use crate::{
-    mta::{Envelope, STRANGER, TrialServer, TrialServers},
+    mta::{Envelope, OUTSIDER, STRANGER, TrialServer, TrialServers},
     program::{self, in_parallel},
 };
 
@@ -37,23 +37,12 @@ pub(super) struct Session {
     debugging: String,
 }
 
-impl Session {
-    pub(super) fn sources(&self) -> Sources {
-        let mut sources = Sources::default();
-        sources.add(&self.debugging);
-        sources
-    }
-
-    /// The zones of the DNS lists in which Exim has looked for the client.
-    pub(super) fn dns_lists(&self) -> impl Iterator<Item = &str> {
-        let checks = self
-            .debugging
-            .lines()
-            .filter_map(|line| line.split_once(" check: "));
-        checks
-            .filter(|(kind, _)| matches!(kind.trim(), "dnslists" | "DNS list"))
-            .map(|(_, zone)| zone)
-    }
+/// What Exim has consulted about the mail of a stranger.
+#[derive(Default)]
+pub(super) struct Checks {
+    pub(super) sources: Sources,
+    /// The zones of the DNS lists in which it has looked for the client.
+    pub(super) dns_lists: BTreeSet<String>,
 }
 
 impl Exim {
@@ -68,13 +57,34 @@ impl Exim {
     /// The extensions that a stranger is offered on a port before TLS, in upper case.
     pub(super) fn extensions(&self, port: u16) -> anyhow::Result<String> {
         let envelope = Envelope {
-            to: crate::mta::OUTSIDER.to_owned(),
+            to: OUTSIDER.to_owned(),
             ..Envelope::default()
         };
         let replies = self.session(port, None, &envelope)?.replies;
         let lines = replies.lines().filter_map(|line| line.strip_prefix("250"));
         let names = lines.filter_map(|line| line.get(1..)?.split(' ').next());
         Ok(Vec::from_iter(names).join(" ").to_uppercase())
+    }
+
+    /// Lists of senders are only consulted if there is a sender, and later checks only if that has passed. So both are tried.
+    pub(super) fn checks_of_strangers(&self, recipient: &str) -> anyhow::Result<Checks> {
+        let mut checks = Checks::default();
+        for sender in [OUTSIDER, ""] {
+            let envelope = Envelope {
+                from: sender.to_owned(),
+                to: recipient.to_owned(),
+                ..Envelope::default()
+            };
+            let debugging = self.session(25, None, &envelope)?.debugging;
+            checks.sources.add(&debugging);
+
+            for (kind, zone) in debugging.lines().filter_map(|line| line.split_once(" check: ")) {
+                if matches!(kind.trim(), "dnslists" | "DNS list") {
+                    checks.dns_lists.insert(without_account_key(zone).to_owned());
+                }
+            }
+        }
+        Ok(checks)
     }
 
     /// `client` takes the place of the envelope's.
@@ -155,6 +165,12 @@ impl Exim {
         command.arg(exim.get_program()).args(exim.get_args());
         command
     }
+}
+
+/// The first label of a zone may be the key of an account, which the plan must not show.
+fn without_account_key(zone: &str) -> &str {
+    let labels = zone.split_once('.').filter(|(first, _)| first.len() > 20);
+    labels.map_or(zone, |(_, rest)| rest)
 }
 
 /// The first refusal, or else the fourth reply: those before it answer the connection, EHLO and MAIL.
