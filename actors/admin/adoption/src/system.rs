@@ -7,7 +7,12 @@ use anyhow::Context as _;
 use crate::{plan::Plan, program};
 
 /// The names under which programs call the mail server.
-const LINKS: [&str; 3] = ["/usr/sbin/sendmail", "/usr/bin/mailq", "/usr/bin/newaliases"];
+const LINKS: [&str; 4] = [
+    "/usr/sbin/sendmail",
+    "/usr/lib/sendmail",
+    "/usr/bin/mailq",
+    "/usr/bin/newaliases",
+];
 
 pub(crate) fn has_systemd() -> bool {
     Path::new("/run/systemd/system").exists()
