@@ -148,7 +148,8 @@ def what_cannot_be_taken_over_is_named(site):
 
 def begin_switch(site, until_line):
     """Returns the running command when it has said this."""
-    switch = subprocess.Popen(site.new.command("adopt", *site.options, "--switch", *WAIVERS), stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    command = site.new.command("adopt", *site.options, "--switch", *WAIVERS)
+    switch = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     assert any(until_line in line.decode() for line in switch.stderr), switch.stdout.read()
     return switch
 
