@@ -212,9 +212,9 @@ def quotas_replies_and_the_smart_host_are_taken_over(site):
     limits = {address: site.new.run(f"account show {address}")["limit_size"] for address in (ALICE, BOB, CAROL, ERIN, FRANK)}
     assert limits == {ALICE: 100 << 20, BOB: None, CAROL: 7 << 20, ERIN: 5 << 20, FRANK: None}, limits
 
-    assert "Grüße, ${Alice}" in site.new.run(f"vacation show {ALICE}")["text"]
+    assert site.new.run(f"vacation show {ALICE}")["lines"] == ["Back on Monday.", "Grüße, ${Alice}"]
     reply = site.new.run(f"vacation show {ERIN}")
-    assert [reply["subject"], reply["text"].strip(), reply["last_day"]] == ["Away", "Ask Frank.", "2099-12-31"], reply
+    assert [reply["subject"], reply["lines"], reply["last_day"]] == ["Away", ["Ask Frank."], "2099-12-31"], reply
 
     route = tomllib.loads(site.new.config.read_text())["routes"]["from:example.net"]
     with open(route["password"].removeprefix("file:")) as password:
