@@ -6,6 +6,7 @@ dkimpy is found by PYTHONPATH, Exim by EXIM.
 """
 
 import contextlib
+import email.policy
 import re
 import signal
 import smtplib
@@ -68,7 +69,8 @@ def is_refused(send, *arguments, **options):
 
 
 def replies_to(site, sender):
-    return [text.decode() for recipients, text in site.hop.received if recipients == [sender]]
+    texts = [text for recipients, text in site.hop.received if recipients == [sender]]
+    return [email.message_from_bytes(text, policy=email.policy.default).get_body(["plain"]).get_content() for text in texts]
 
 
 def is_signed(site, domain, text):
@@ -129,6 +131,7 @@ def what_cannot_be_taken_over_is_named(site):
     configuration = configuration.replace("dkim_selector = mail", "dkim_selector = ${readfile{HERE/missing}}")
     configuration = configuration.replace("host_lookup =", "host_lookup =\nsystem_filter = HERE/home/acme/etc/shop.example/frank/filter")
     by_subject = "by_subject:\n  driver = accept\n  condition = ${if eq{$h_subject:}{x}}\n  transport = nowhere\n"
+    configuration = configuration.replace("  accept  hosts = +office\n", "  accept  hosts = +office\n  deny dnslists = list.example\n")
     archive = "archive:\n  driver = accept\n  local_parts = carol\n  transport = maildir\n  unseen\n"
     configuration = configuration.replace("away:\n", by_subject + archive + "away:\n")
 
@@ -142,6 +145,7 @@ def what_cannot_be_taken_over_is_named(site):
     link.unlink()
 
     expected = [f"reply:{FRANK}", "reply:sales@example.org", "alias:later@shop.example", f"alias:{CAROL}", f"quota:{ERIN}"]
+    expected += ["exim:dnslists"]
     expected += ["dkim:example.org", "exim:system_filter", "exim:router:by_subject", f"exim:list:{site.directory}/etc/blocked"]
     assert set(expected) <= set(found), set(expected) - set(found)
 

@@ -103,7 +103,8 @@ impl Exim {
                     known.insert(address.clone());
                 }
             }
-            known.insert(unknown);
+            // The new server takes mail for a postmaster even if Exim has none, and the plan must say who then gets it.
+            known.extend([unknown, format!("postmaster@{}", domain.name)]);
         }
         known
     }

@@ -233,9 +233,9 @@ impl Exim {
 
     fn plan_scanners(&self, plan: &mut Plan) {
         if self.uses_condition("spam") {
-            plan.changed(
+            plan.impossible(
                 "exim:spam",
-                "SpamAssassin is no longer asked: the built-in filter moves spam to Junk. To keep SpamAssassin, add it as [scanners.NAME]",
+                "SpamAssassin no longer sorts the mail of any user; the built-in filter judges differently. To keep SpamAssassin, add it as [scanners.NAME]",
             );
         }
         if self.uses_condition("malware") {

@@ -109,6 +109,13 @@ fn plan_reply(plan: &mut Plan, address: &str, reply: anyhow::Result<Vacation>, a
         name,
         format!("it is the vacation reply of {address}, which each sender gets once a week"),
     );
+    if reply.subject.is_none() {
+        plan.amend(
+            item,
+            Verdict::Changed,
+            "its subject is \"Auto:\" and that of the message",
+        );
+    }
     if PLACEHOLDERS.iter().any(|it| reply.text.contains(it)) {
         let detail = format!(
             "the automatic reply of {address} would show %subject%, %from% or %email% as they are; reword it on the old site"
