@@ -189,7 +189,8 @@ def nobody_gains_a_right_without_a_word(program):
         strict = "2587 inet n - n - - smtpd -o smtpd_sender_restrictions=reject_sender_login_mismatch,permit_sasl_authenticated,reject\n"
         site.start(VIRTUAL + main, FILE_USERS.replace("passdb {", "passdb {\noverride_fields = allow_nets=local,127.0.0.0/8"), strict)
 
-        site.switch("passdb:0/allow_nets", "senders:ports", "user:alice")
+        site.switch("senders:ports", "user:alice")
+        assert site.new.ask("account", "show", ALICE)["password_networks"] == ["127.0.0.0/8"]
         assert logs_in(ALICE) and not logs_in("alice", "of-another-alice")
         site.new.ask("whatif", "--client=127.0.0.1", f"--to={FRIEND}", fails=True)
         site.new.ask("whatif", f"--login={BOB}", f"--from={ALICE}", f"--to={FRIEND}", fails=True)

@@ -154,8 +154,9 @@ def with_ldap(program):
             site.submit(ALICE)
 
         ask()
-        site.switch(f"user:{BOB}/no-smtp")
+        site.switch()
         ask()
+        assert site.new.ask("account", "show", BOB)["sending"] == "banned"
 
 
 LDAP_OF_2_4 = """ldap_uris = ldap://127.0.0.1

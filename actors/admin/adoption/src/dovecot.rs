@@ -1,17 +1,23 @@
 //! Dovecot 2.3 and 2.4, through `doveconf` and `doveadm`. A plan opens no mailbox, so it makes Dovecot write nothing.
 //!
-//! `users`, `scripts` and `settings` add to the plan; `sessions` reads the mail, and `control` closes the ports.
+//! `lookup`, `userdb`, `owners` and `script_reader` put questions to the running Dovecot.
+//! `users`, `login_names`, `restrictions`, `scripts` and `settings` add to the plan; `sessions` reads the mail, and `control` closes the ports.
 
 mod configuration;
 mod control;
 mod duplicates;
+mod login_names;
 mod lookup;
 mod owners;
 mod password_database;
 mod passwords;
+mod restrictions;
+mod script_places;
+mod script_reader;
 mod scripts;
 mod sessions;
 mod settings;
+mod userdb;
 mod users;
 
 use std::{
@@ -143,12 +149,6 @@ impl Dovecot {
         Some(self.get("auth_default_realm").to_lowercase()).filter(|realm| !realm.is_empty())
     }
 
-    /// Whether it ignores the domain of a login.
-    pub(crate) fn strips_domains(&self) -> bool {
-        let format = self.get("auth_username_format");
-        !format.contains('@') && (format.ends_with('n') || format.contains("username"))
-    }
-
     fn namespaces(&self) -> Vec<Namespace<'_>> {
         let namespace = |name| {
             let get = |key| self.get(&format!("namespace/{name}/{key}"));
@@ -210,14 +210,4 @@ fn parse_rows(output: &[u8]) -> Option<Vec<Row>> {
 
 fn field<'r>(row: &'r Row, name: &str) -> &'r str {
     row.get(name).map_or("", String::as_str)
-}
-
-/// The error that `doveadm` has reported for a user.
-fn error_of<'e>(errors: &'e str, login: &str) -> Option<&'e str> {
-    let start = format!("doveadm({login})");
-    errors
-        .lines()
-        .filter(|line| line.starts_with(&start))
-        .find_map(|line| line.split_once("Error: "))
-        .map(|(_, why)| why)
 }

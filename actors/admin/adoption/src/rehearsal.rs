@@ -3,7 +3,7 @@
 //! | question | the old site | the new server |
 //! |---|---|---|
 //! | what a port offers (`ports`) | a connection | a connection to the listener's twin |
-//! | who can log in (`logins`) | `doveadm auth lookup` | `account show` |
+//! | who can log in, and by which names (`logins`) | `doveadm auth lookup` | `account show` |
 //! | what a port accepts, who may send as whom (`envelopes`), who may relay (`networks`) | its `smtpd` | `whatif` on the twin |
 //! | whether mail is signed and filtered (`messages`) | a held message | `whatif` on the twin |
 //! | where an address leads (`crate::routing`) | its SMTP server, and `sendmail -bv` or `exim -bt` | `whatif` |
@@ -82,7 +82,7 @@ impl OldAnswers {
         let routing = OldRouting::ask(site, survey, &smtp)?;
         let answers = Self {
             ports: Ports::ask(site, &mut survey.plan),
-            logins: Logins::ask(&site.dovecot, survey)?,
+            logins: Logins::of(survey),
             envelopes: Envelopes::ask(&smtp, survey, &routing.of_strangers),
             messages: Messages::ask(&smtp, survey),
             networks: Networks::ask(&smtp, survey),

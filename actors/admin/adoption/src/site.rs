@@ -1,9 +1,6 @@
 //! A site of Postfix and Dovecot: its plan, and its copy.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 
@@ -21,7 +18,6 @@ use crate::{
     program,
     rehearsal::OldAnswers,
     settings::Place,
-    step::Step,
     switch,
     target::Target,
 };
@@ -114,31 +110,6 @@ pub(crate) fn adopt(
     })
 }
 
-/// If Dovecot ignores the domain, `carol` may have logged in as her alias `carol@example.net`.
-fn plan_other_domains(plan: &mut Plan, users: &[User], hostname: &str) {
-    let logins = BTreeMap::from_iter(users.iter().map(|user| (&user.address, user.login.as_str())));
-    let mut details = Vec::new();
-    for (_, step) in &plan.steps {
-        if let Step::AliasDomain { domain, of } = step
-            && domain != hostname
-        {
-            details.push(format!(
-                "{domain} is an alias domain, so its users must log in with {of}, or without a domain"
-            ));
-        }
-        if let Step::Alias { address, targets } = step
-            && let [account] = &targets[..]
-            && logins.get(account).copied() == address.split('@').next()
-        {
-            details.push(format!("{address} is an alias, so its user must log in as {account}; or give that login this address in --logins FILE"));
-        }
-    }
-
-    for detail in details {
-        plan.impossible("logins:unlisted", detail);
-    }
-}
-
 /// A Postfix that was removed has left its configuration behind, so its program decides.
 fn has_exim(adoption: &Adoption, options: &SiteOptions) -> bool {
     let is_named = options.exim.is_some() || options.exim_program.is_some();
@@ -216,7 +187,9 @@ impl Site {
             .map(logins::read)
             .transpose()?
             .unwrap_or_default();
-        self.dovecot.plan_users(plan, &given, self.mta.default_domain())
+        let hosted = |users: &[User]| Ok(self.mta.plan(&mut Plan::default(), users, None)?.1);
+        self.dovecot
+            .plan_users(plan, &given, self.mta.default_domain(), &hosted)
     }
 
     pub(crate) fn survey(&self, adoption: &Adoption) -> anyhow::Result<Survey> {
@@ -232,9 +205,8 @@ impl Site {
         if !plan.items.iter().any(|item| item.name.starts_with("dkim:")) {
             plan.changed("dkim", "no keys were found, so mail is not signed; use --opendkim FILE, domain key import or domain key add");
         }
-        if self.dovecot.strips_domains() {
-            plan_other_domains(&mut plan, &users, self.mta.hostname());
-        }
+        self.dovecot
+            .plan_login_names(&mut plan, &users, &[], self.mta.default_domain())?;
         for port in self
             .options
             .containers

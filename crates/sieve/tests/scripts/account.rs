@@ -42,6 +42,10 @@ impl Alice {
 
     pub(crate) fn run_compiled(&mut self, scripts: impl IntoIterator<Item = Arc<Script>>) -> Plan {
         let scripts = Vec::from_iter(scripts.into_iter().map(|script| ("main".to_owned(), script)));
+        self.run_stages(&[&scripts])
+    }
+
+    pub(crate) fn run_stages(&mut self, stages: &[&[(String, Arc<Script>)]]) -> Plan {
         let (message, sender) = (self.message.clone(), self.sender.parse().ok());
         let delivery = Delivery {
             sender: sender.as_ref(),
@@ -54,7 +58,7 @@ impl Alice {
             is_junk: self.is_junk,
             is_sender_genuine: self.is_genuine,
         };
-        let plan = sieve::run(&scripts, &delivery, self);
+        let plan = sieve::run_stages(stages, &delivery, self);
         self.remembered
             .extend(plan.remembered.iter().map(|it| it.digest.clone()));
         plan

@@ -67,6 +67,27 @@ fn mistakes_are_named_with_their_line() {
 }
 
 #[test]
+fn the_next_stage_runs_while_the_message_is_to_be_kept() {
+    let work = r#"fileinto "Work";"#;
+    for (sources, expected) in [
+        (["keep;", work], "Work"),
+        (["keep;", "discard;"], ""),
+        (["keep;", "keep;"], "INBOX"),
+        (["stop;", work], "Work"),
+        (["discard;", work], ""),
+        ([r#"fileinto "INBOX";"#, work], "INBOX"),
+        ([r#"fileinto "INBOX"; keep;"#, work], "INBOX Work"),
+        ([r#"fileinto "Spam"; keep;"#, ""], "Spam INBOX"),
+    ] {
+        let [first, second] = sources.map(|source| [("main".to_owned(), compile(source).unwrap())]);
+        let plan = Alice::new().run_stages(&[&first, &second]);
+
+        let found = Vec::from_iter(plan.stored.iter().map(|copy| copy.mailbox.as_str()));
+        assert_eq!(found.join(" "), expected, "{sources:?}");
+    }
+}
+
+#[test]
 fn where_the_message_is_stored() {
     for (scripts, expected) in [
         (&[""][..], "INBOX"),

@@ -152,7 +152,6 @@ impl Dovecot {
             }
         }
         self.translate_namespaces(&mut old);
-        self.translate_scripts(&mut old);
         self.values.append(&mut old);
     }
 
@@ -179,50 +178,6 @@ impl Dovecot {
                 format!("{path}/separator"),
                 self.inherited(&path, "namespace_separator").to_owned(),
             );
-        }
-    }
-
-    fn translate_scripts(&self, old: &mut BTreeMap<String, String>) {
-        let mut scripts = Vec::from_iter(
-            self.sections("sieve_script")
-                .map(|name| format!("sieve_script/{name}")),
-        );
-        scripts.sort_by_key(|script| {
-            self.inherited(script, "sieve_script_precedence")
-                .parse()
-                .unwrap_or(u64::MAX)
-        });
-
-        let mut counts = BTreeMap::new();
-        for script in &scripts {
-            let cause = self.inherited(script, "sieve_script_cause");
-            if !cause.is_empty() && !cause.contains("delivery") {
-                continue;
-            }
-
-            let stage = self.inherited(script, "sieve_script_type");
-            let count = counts.entry(stage).or_insert(0);
-            *count += 1;
-            let number = if *count == 1 {
-                String::new()
-            } else {
-                count.to_string()
-            };
-            let location = format!(
-                "{}:{}",
-                self.inherited(script, "sieve_script_driver"),
-                self.inherited(script, "sieve_script_path")
-            );
-            old.insert(format!("plugin/sieve_{stage}{number}"), location);
-        }
-
-        if self
-            .values
-            .iter()
-            .any(|(path, plugins)| path.ends_with("mail_plugins") && plugins.contains("sieve"))
-            || self.has_protocol("sieve")
-        {
-            old.insert("plugin/sieve".to_owned(), String::new());
         }
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Dovecot, User, field};
-use crate::plan::Plan;
+use super::{Dovecot, User, field, login_names::LOST_NAMES, userdb::Entry};
+use crate::{plan::Plan, step::Password};
 
 impl Dovecot {
     pub(super) fn leave_out_duplicates(
@@ -13,20 +13,73 @@ impl Dovecot {
         masters: &BTreeSet<String>,
     ) {
         leave_out_placeholders(plan, users, masters);
+        self.leave_out_unused(plan, users);
 
+        let mut second_names = renamed_logins(users);
         let locations = ["mail_location", "mail_path", "mail_inbox_path"]
             .map(|name| self.get(name))
             .concat();
         let depends_on_name = locations.replace("%h", "").replace("%{home}", "").contains('%');
         if self.has_system_users() && !locations.is_empty() && !depends_on_name {
-            leave_out_second_names(plan, users);
+            second_names.extend(twins_of_system_users(users));
         }
+        merge_second_names(plan, users, &second_names);
+
         leave_out_collisions(plan, users);
+    }
+
+    /// Those who can neither log in nor have mail, such as the user `vmail` who owns the mail of others.
+    fn leave_out_unused(&self, plan: &mut Plan, users: &mut Vec<User>) {
+        let is_unused = |user: &mut User| {
+            if user.entry == Entry::Missing {
+                return user.is_locked() || user.password.is_some() && !user.has_password();
+            }
+            let is_disabled = user.password.is_some() && !user.has_password();
+            let is_of_system = user.fields.contains_key("system_groups_user");
+            is_disabled && is_of_system && has_all_mail_at_home(user) && !self.host.exists(user.home())
+        };
+
+        for user in users.extract_if(.., is_unused) {
+            plan.changed(
+                format!("user:{}", user.login),
+                "the user cannot log in, and Dovecot has no mailbox for them, so they get no account. Any mail of theirs stays on the old disk",
+            );
+        }
     }
 }
 
+fn has_all_mail_at_home(user: &User) -> bool {
+    let location = field(&user.fields, "mail");
+    let paths = ["mail_path", "mail_inbox_path"].map(|name| field(&user.fields, name));
+    if location.is_empty() {
+        return !paths.concat().is_empty()
+            && paths
+                .iter()
+                .all(|path| path.is_empty() || path.starts_with(user.home()));
+    }
+    !location.contains(":/") && !location.contains("=/")
+}
+
+/// The logins that the user database turns into the login of another user, each with that login.
+fn renamed_logins(users: &[User]) -> BTreeMap<String, String> {
+    let logins = BTreeSet::from_iter(
+        users
+            .iter()
+            .filter(|user| !user.fields.contains_key("user"))
+            .map(|user| &user.login),
+    );
+
+    let mut renamed = BTreeMap::new();
+    for user in users {
+        if let Some(owner) = user.fields.get("user").filter(|owner| logins.contains(owner)) {
+            renamed.insert(user.login.clone(), owner.clone());
+        }
+    }
+    renamed
+}
+
 /// Unix users with the same id and home have one mailbox. Virtualmin makes `alice-example.org` beside `alice@example.org`.
-fn leave_out_second_names(plan: &mut Plan, users: &mut Vec<User>) {
+fn twins_of_system_users(users: &[User]) -> BTreeMap<String, String> {
     let mut candidates = Vec::from_iter(
         users
             .iter()
@@ -35,30 +88,51 @@ fn leave_out_second_names(plan: &mut Plan, users: &mut Vec<User>) {
     candidates.sort_by_key(|user| (!user.has_password(), !user.login.contains('@')));
 
     let mut owners = BTreeMap::new();
-    let mut second_names = BTreeSet::new();
+    let mut twins = BTreeMap::new();
     for user in candidates {
-        let login = &user.login;
-        let owner = *owners
-            .entry(["uid", "home", "mail"].map(|name| field(&user.fields, name)))
-            .or_insert(login);
-        if owner == login {
-            continue;
+        let owner = *owners.entry(user.mailbox()).or_insert(&user.login);
+        if *owner != user.login {
+            twins.insert(user.login.clone(), owner.clone());
         }
+    }
+    twins
+}
 
-        second_names.insert(login.clone());
-        if user.has_password() {
-            plan.impossible(
-                "logins:unlisted",
-                format!("{login} is a second name, so its user must log in as {owner}"),
-            );
+/// `second_names` has the login of the owner for each login that is only a second name.
+fn merge_second_names(plan: &mut Plan, users: &mut Vec<User>, second_names: &BTreeMap<String, String>) {
+    let seconds = Vec::from_iter(users.extract_if(.., |user| second_names.contains_key(&user.login)));
+    for second in seconds {
+        let owner = second_names.get(&second.login);
+        let Some(owner) = users.iter_mut().find(|user| Some(&user.login) == owner) else {
+            users.push(second);
+            continue;
+        };
+
+        if second.has_password() && !second.is_locked() {
+            owner.add_login_name(plan, &second.login, second.password.as_ref());
         } else {
             plan.changed(
-                format!("user:{login}"),
-                format!("it is a second name of {owner}, and gets no account"),
+                format!("user:{}", second.login),
+                format!("it is a second name of {}, and gets no account", owner.login),
             );
         }
     }
-    users.retain(|user| !second_names.contains(&user.login));
+}
+
+impl User {
+    /// `password` is the one that Dovecot has for the name, if that is known.
+    pub(super) fn add_login_name(&mut self, plan: &mut Plan, name: &str, password: Option<&Password>) {
+        if password.is_some() && self.password.is_some() && password != self.password.as_ref() {
+            let address = &self.address;
+            plan.impossible(
+                LOST_NAMES,
+                format!(
+                    "{name} had a password of its own, and now needs that of {address}; tell its user, or use account app-password add"
+                ),
+            );
+        }
+        self.login_names.push(name.to_lowercase());
+    }
 }
 
 /// Some sites list master users and catch-alls, so that a lookup finds them.

@@ -254,8 +254,19 @@ impl PasswordDatabase {
             .collect())
     }
 
-    /// Those of the logins that it finds for any of the services. One that is missing for some has the field `no-SERVICE`.
-    pub(super) fn users(&self, logins: &[&str], services: &[&str]) -> anyhow::Result<BTreeMap<String, User>> {
+    /// Whether the query has another result for a connection with TLS. A lookup by `doveadm` never counts as one.
+    pub(super) fn depends_on_tls(&self) -> bool {
+        ["%c", "%Lc", "{secured"]
+            .iter()
+            .any(|variable| self.query.contains(variable))
+    }
+
+    /// Those of the logins that it finds for any of the services, each with the services for which it does not.
+    pub(super) fn users(
+        &self,
+        logins: &[&str],
+        services: &[&'static str],
+    ) -> anyhow::Result<BTreeMap<String, User>> {
         let mut by_query = BTreeMap::new();
         for service in services {
             by_query.insert(for_postfix(&self.query, service)?, service);
@@ -270,7 +281,7 @@ impl PasswordDatabase {
         }
         for (service, found) in found_for {
             for (_, user) in users.iter_mut().filter(|(login, _)| !found.contains(*login)) {
-                user.login_fields.push(format!("no-{service}"));
+                user.refused_services.insert(*service);
             }
         }
         Ok(users)
@@ -285,6 +296,14 @@ impl PasswordDatabase {
                 logins,
             )?;
             users.extend(found.into_keys().map(|login| (login, User::default())));
+
+            let addresses = self
+                .database
+                .ask(&[("query_filter", query), ("result_attribute", "mail")], logins)?;
+            for (login, addresses) in addresses {
+                users.entry(login).or_default().directory_address =
+                    addresses.split(',').next().map(str::to_lowercase);
+            }
         }
 
         for (field, source) in &self.sources {
@@ -293,7 +312,7 @@ impl PasswordDatabase {
                 if field == "password" {
                     user.password = Some(with_scheme(&value, &self.scheme));
                 } else {
-                    user.login_fields.push(field.clone());
+                    user.login_fields.push(format!("{field}={value}"));
                 }
             }
         }

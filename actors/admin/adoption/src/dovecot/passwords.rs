@@ -6,12 +6,12 @@ use std::{
     time::SystemTime,
 };
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
-use super::{Admission, Dovecot, User, password_database::RESTRICTIONS};
+use super::{Dovecot, User, lookup::Misses, password_database::RESTRICTIONS};
 use crate::{
     host::Host,
-    plan::{Plan, Verdict},
+    plan::{ItemId, Plan, Verdict},
     step::Password,
 };
 
@@ -30,19 +30,43 @@ const PLAIN_PAM_MODULES: [&str; 7] = [
     "pam_faildelay.so",
 ];
 
+/// Drivers that can check a password, but may not be able to look a user up.
+const NEEDING_PASSWORDS: [&str; 5] = ["pam", "bsdauth", "imap", "checkpassword", "lua"];
+
+/// How the domain of a login is written in the path of a password file.
+const DOMAIN_VARIABLES: [&str; 7] = [
+    "%d",
+    "%Ld",
+    "%{domain}",
+    "%{user|domain}",
+    "%{user | domain}",
+    "%{user|domain|lower}",
+    "%{user | domain | lower}",
+];
+
+/// The only hashes of `crypt` that can consist of letters alone have this length.
+const DES_HASH_LENGTH: usize = 13;
+
+const NETWORK_FIELDS: [&str; 2] = ["allow_nets", "allow_real_nets"];
+
+const CANNOT_TELL: &str = "Dovecot cannot tell without a password whom this database bars, so those users can log in here; use account suspend for them";
+
 /// What the password databases say. All logins are in lower case.
 #[derive(Default)]
 pub(super) struct Passwords {
     pub(super) known: BTreeMap<String, User>,
     /// Those whose password is from SQL or LDAP.
     pub(super) queried: BTreeSet<String>,
-    /// The addresses that SQL or LDAP has, active or not.
+    /// The names that SQL or LDAP has, active or not.
     pub(super) stored: BTreeSet<String>,
     pub(super) denied: BTreeSet<String>,
     pub(super) masters: BTreeSet<String>,
     /// Whether a query was run, and whether a database could not be read. Without the latter, a login that is not known is barred.
     pub(super) has_query: bool,
     pub(super) is_incomplete: bool,
+    pub(super) misses: Misses,
+    /// The databases whose bans this command cannot read, each with the loss if Dovecot cannot be asked about them either.
+    pub(super) unread: Vec<(ItemId, &'static str)>,
 }
 
 impl Dovecot {
@@ -61,9 +85,8 @@ impl Dovecot {
             let driver = self.get(&format!("{section}/driver"));
             if self.inherited(&section, "passdb_master") == "yes" {
                 if let Some((path, scheme)) = self.password_file_of(&section) {
-                    passwords
-                        .masters
-                        .extend(password_file(&self.host.text(path).unwrap_or_default(), scheme).into_keys());
+                    let masters = self.read_password_files(path, scheme).unwrap_or_default();
+                    passwords.masters.extend(masters.into_keys());
                 }
                 plan.changed(
                     name,
@@ -72,31 +95,35 @@ impl Dovecot {
                 continue;
             }
 
+            if NEEDING_PASSWORDS.contains(&driver) && self.sections("passdb").count() > 1 {
+                passwords.misses = Misses::SayNothing;
+            }
             self.plan_conditions(plan, &name, &section);
             let file = self.password_file_of(&section);
             if self.inherited(&section, "passdb_deny") == "yes" {
                 match file {
                     Some((path, scheme)) => passwords
                         .denied
-                        .extend(password_file(&self.host.text(path)?, scheme).into_keys()),
+                        .extend(self.read_password_files(path, scheme)?.into_keys()),
                     None => {
-                        plan.impossible(
-                            name,
-                            "a list of users that may not log in; use account suspend for them",
-                        );
+                        let item = plan.changed(name, "the users whom this database bars are barred here; a later change in it has no effect");
+                        passwords.unread.push((item, CANNOT_TELL));
                     }
                 }
             } else if let Some((path, scheme)) = file {
-                passwords
-                    .known
-                    .extend(password_file(&self.host.text(path)?, scheme));
+                passwords.known.extend(self.read_password_files(path, scheme)?);
                 plan.kept(name, format!("the password hashes of {path}"));
             } else if matches!(driver, "pam" | "passwd" | "shadow") {
                 self.read_system_passwords(plan, name, &section, &mut passwords)?;
             } else if let Err(error) = self.query_passwords(&section, logins, &mut passwords) {
                 passwords.is_incomplete = true;
                 if has_file {
-                    self.plan_exported(plan, name, logins, &mut passwords)?;
+                    // An export also has the users who may not log in.
+                    let item = plan.changed(
+                        name,
+                        "the passwords come from --logins; a later change in the old database is not seen",
+                    );
+                    passwords.unread.push((item, CANNOT_TELL));
                 } else {
                     plan.impossible(name, format!("{error:#}; give --password-query SQL, or export the logins and hashes as CSV for --logins FILE"));
                 }
@@ -108,14 +135,51 @@ impl Dovecot {
                     "the password hashes of its database; after the switch, a change there has no effect",
                 );
             }
+
+            for user in passwords
+                .known
+                .values_mut()
+                .filter(|user| user.password_database.is_none())
+            {
+                self.add_fields_of_database(user, &section);
+            }
         }
         Ok(passwords)
+    }
+
+    /// Gives a user the networks that a database sets for all its users.
+    fn add_fields_of_database(&self, user: &mut User, section: &str) {
+        user.password_database = Some(section.to_owned());
+        for field in NETWORK_FIELDS {
+            let [default, forced] = self.fixed_field(section, field);
+            if let Some(value) = default {
+                user.login_fields.insert(0, format!("{field}={value}"));
+            }
+            if let Some(value) = forced {
+                user.login_fields.push(format!("{field}={value}"));
+            }
+        }
+    }
+
+    /// The values that a database gives a field: where a user has none, and in any case.
+    fn fixed_field(&self, section: &str, field: &str) -> [Option<&str>; 2] {
+        [("default_fields", ":default"), ("override_fields", "")].map(|(list, suffix)| {
+            let start = format!("{field}=");
+            let of_2_3 = self
+                .sections(&format!("{section}/{list}"))
+                .find_map(|word| word.strip_prefix(&start));
+            let value = of_2_3.unwrap_or(self.get(&format!("{section}/fields_{field}{suffix}")));
+            Some(value).filter(|value| !value.is_empty() && !value.contains('%'))
+        })
     }
 
     /// Settings of a password database that refuse users whom it has.
     fn plan_conditions(&self, plan: &mut Plan, name: &str, section: &str) {
         let mut conditions = Vec::new();
         for field in RESTRICTIONS {
+            if NETWORK_FIELDS.contains(&field) && self.fixed_field(section, field) != [None, None] {
+                continue;
+            }
             let lists =
                 ["default_fields", "override_fields"].map(|list| self.get(&format!("{section}/{list}")));
             let of_2_4 = self.get(&format!("{section}/fields_{field}"));
@@ -135,12 +199,12 @@ impl Dovecot {
         for condition in conditions {
             plan.impossible(
                 format!("{name}/{condition}"),
-                "it no longer restricts logins; use account suspend, or allow_from of a listener",
+                format!("users whom {condition} of this database refused can log in here; use account suspend, or account set --password-networks"),
             );
         }
     }
 
-    /// The path and the usual scheme, if it is one file for all users.
+    /// The path and the usual scheme, if it is one file for all users, or one for each domain.
     fn password_file_of(&self, section: &str) -> Option<(&str, &str)> {
         let mut words = self.get(&format!("{section}/args")).split_whitespace();
         let path = words
@@ -154,8 +218,41 @@ impl Dovecot {
             scheme = self.get("passdb_default_password_scheme");
         }
 
-        let is_file = self.get(&format!("{section}/driver")) == "passwd-file" && !path.contains('%');
+        let can_be_read = !path.contains('%') || around_domain(path).is_some();
+        let is_file = self.get(&format!("{section}/driver")) == "passwd-file" && can_be_read;
         is_file.then_some((path, if scheme.is_empty() { "CRYPT" } else { scheme }))
+    }
+
+    /// A path such as `/etc/exim4/domains/%d/passwd` stands for the file of each domain that has one.
+    fn read_password_files(&self, path: &str, scheme: &str) -> anyhow::Result<BTreeMap<String, User>> {
+        let Some((before, after)) = around_domain(path) else {
+            return Ok(password_file(&self.host.text(path)?, scheme));
+        };
+        let (directory, start) = before.rsplit_once('/').unwrap_or(("", before));
+        let end = after.split('/').next().unwrap_or_default();
+
+        let mut users = BTreeMap::new();
+        let entries = self.host.list(format!("{directory}/"));
+        for entry in entries.with_context(|| format!("cannot read {directory}"))? {
+            let entry = entry.file_name().unwrap_or_default().to_string_lossy();
+            let Some(domain) = entry.strip_prefix(start).and_then(|rest| rest.strip_suffix(end)) else {
+                continue;
+            };
+            let file = format!("{before}{domain}{after}");
+            if !self.host.exists(&file) {
+                continue;
+            }
+
+            // The file of one domain says nothing about the users of another.
+            let suffix = format!("@{}", domain.to_lowercase());
+            for (name, user) in password_file(&self.host.text(&file)?, scheme) {
+                let local = name.strip_suffix(&suffix).unwrap_or(&name);
+                if !local.contains('@') {
+                    users.insert(format!("{local}{suffix}"), user);
+                }
+            }
+        }
+        Ok(users)
     }
 
     fn read_system_passwords(
@@ -209,22 +306,17 @@ impl Dovecot {
         let database = self.password_database(section)?;
         let stored = database.stored_names()?;
 
-        let mut services = vec!["smtp"];
-        services.extend(
-            ["imap", "pop3"]
-                .into_iter()
-                .filter(|protocol| self.has_protocol(protocol)),
-        );
         let users = database.users(
             &Vec::from_iter(logins.union(&stored).map(String::as_str)),
-            &services,
+            &self.login_services(),
         )?;
         ensure!(!users.is_empty(), "its query finds no user");
 
         passwords.has_query = true;
-        passwords
-            .stored
-            .extend(stored.into_iter().filter(|name| name.contains('@')));
+        if database.depends_on_tls() {
+            passwords.misses = Misses::SayNothing;
+        }
+        passwords.stored.extend(stored);
         passwords.queried.extend(
             users
                 .iter()
@@ -234,37 +326,14 @@ impl Dovecot {
         passwords.known.extend(users);
         Ok(())
     }
+}
 
-    /// For a passdb that cannot be read, the hashes come from `--logins`. That export also has disabled users, so
-    /// `doveadm auth lookup` is asked whether each may log in.
-    fn plan_exported(
-        &self,
-        plan: &mut Plan,
-        name: String,
-        logins: &BTreeSet<String>,
-        passwords: &mut Passwords,
-    ) -> anyhow::Result<()> {
-        let item = plan.changed(
-            name,
-            "the passwords come from --logins; a later change in the old database is not seen",
-        );
-        let admissions = self.admissions(&Vec::from_iter(logins.iter().map(String::as_str)))?;
-
-        for login in logins {
-            match admissions.get(login) {
-                Some(Admission::Allowed) => {}
-                Some(Admission::Barred) => {
-                    passwords.denied.insert(login.clone());
-                }
-                None => plan.amend(
-                    item,
-                    Verdict::NotPossible,
-                    "Dovecot cannot tell who may log in; use account suspend for those who may not",
-                ),
-            }
-        }
-        Ok(())
-    }
+/// What comes before and after the domain, in a path whose only variable is the domain.
+fn around_domain(path: &str) -> Option<(&str, &str)> {
+    let parts = DOMAIN_VARIABLES
+        .iter()
+        .find_map(|variable| path.split_once(variable));
+    parts.filter(|(before, after)| !before.contains('%') && !after.contains('%'))
 }
 
 /// The modules that decide about logins to a service of PAM, besides the plain ones.
@@ -323,7 +392,15 @@ pub(super) fn with_scheme(hash: &str, scheme: &str) -> Password {
     } else {
         scheme
     };
-    Password::Hash(format!("{{{scheme}}}{hash}"))
+
+    // A panel locks a user by writing a word such as SUSPENDED in place of the hash.
+    let is_word = hash.len() != DES_HASH_LENGTH && hash.bytes().all(|byte| byte.is_ascii_alphabetic());
+    let lock = if scheme.to_uppercase().ends_with("CRYPT") && is_word {
+        "!"
+    } else {
+        ""
+    };
+    Password::Hash(format!("{{{scheme}}}{lock}{hash}"))
 }
 
 /// Whether it is a mark such as `!`, which no password matches.

@@ -1,107 +1,206 @@
 //! The Sieve scripts of users and of the server.
+//!
+//! Dovecot runs a sequence: the scripts of `sieve_before`, the user's active script or else `sieve_default`, and those of
+//! `sieve_after`. A place in it that is the same for all users becomes a global script. For any other place, each user's script is
+//! stored in that user's account, and a global script includes it. So it runs for that user alone, whichever script is active.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
 };
 
-use anyhow::Context as _;
 use migration::mirror::MirrorReport;
 
-use super::{Dovecot, User, error_of, field, parse_rows};
+use super::{
+    Dovecot, User,
+    script_places::{Location, Places},
+    script_reader::{ListedScript, Source},
+    userdb::Entry,
+};
 use crate::{
     host::Host,
     plan::{ItemId, Plan, Verdict},
-    program,
     step::Step,
 };
 
-/// No plugin is needed to read a script, and that for quotas would write a file.
-const WITHOUT_PLUGINS: [&str; 2] = ["-o", "mail_plugins="];
+/// The most scripts of one user at one place. Each needs a global script, and a server has at most 100.
+const MAX_SCRIPTS_AT_PLACE: usize = 10;
 
-/// The exit code of `doveadm` for a key that a dictionary lacks.
-const NOT_FOUND: i32 = 68;
-const THREADS: usize = 4;
-
-/// An active script, with the folders that must exist for it.
+/// A script that runs, with the folders that must exist for it.
 pub(crate) struct OwnScript {
     item: ItemId,
     address: String,
     folders: BTreeSet<String>,
 }
 
+/// When a script of an account runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Stored,
+    Active,
+    /// A global script of this stage includes it.
+    InStage(&'static str),
+}
+
 impl Dovecot {
     /// Each script is compiled when its step is made.
     pub(crate) fn plan_scripts(&self, plan: &mut Plan, users: &[User]) -> anyhow::Result<Vec<OwnScript>> {
-        self.plan_global_scripts(plan, users);
-        if self.get("managesieve_sieve_capability").is_empty()
-            && !self.values.keys().any(|path| path.starts_with("plugin/sieve"))
-        {
+        let has_plugin = self.plugins()?.contains("sieve")
+            || users.iter().any(|user| {
+                user.fields
+                    .get("mail_plugins")
+                    .is_some_and(|plugins| plugins.contains("sieve"))
+            });
+        if !has_plugin && !self.has_protocol("sieve") {
             return Ok(Vec::new());
         }
 
-        let logins = Vec::from_iter(users.iter().map(|user| user.login.as_str()));
-        let (listed, errors) =
-            self.rows_of_users(&[&WITHOUT_PLUGINS[..], &["sieve", "list"]].concat(), &logins, &[])?;
-        // Most users have a script of the same name, so this takes few processes.
-        let mut owners: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for row in &listed {
-            owners
-                .entry(field(row, "script"))
-                .or_default()
-                .push(field(row, "username"));
-        }
-        let mut sources = BTreeMap::new();
-        for (name, logins) in owners {
-            let (rows, _) = self.rows_of_users(
-                &[&WITHOUT_PLUGINS[..], &["sieve", "get"]].concat(),
-                &logins,
-                &["--", name],
-            )?;
-            sources.extend(rows.iter().map(|row| {
-                (
-                    (field(row, "username").to_owned(), name),
-                    field(row, "sieve script").to_owned(),
-                )
-            }));
+        let users = Vec::from_iter(
+            users
+                .iter()
+                .filter(|user| matches!(user.entry, Entry::FoundFor(_))),
+        );
+        let places = Vec::from_iter(users.iter().map(|user| self.script_places(&user.fields)));
+        let mut running = self.plan_personal_scripts(plan, &users, &places)?;
+
+        let of_site = self.script_places(&BTreeMap::new());
+        for stage in ["before", "after"] {
+            let longest = places.iter().map(|places| places.of_stage(stage).len()).max();
+            for index in 0..longest.unwrap_or(0) {
+                let place = Place {
+                    stage,
+                    number: index + 1,
+                };
+                let locations = Vec::from_iter(places.iter().map(|places| places.of_stage(stage).get(index)));
+                let shared = of_site
+                    .of_stage(stage)
+                    .get(index)
+                    .filter(|shared| locations.iter().all(|own| *own == Some(*shared)));
+
+                match shared.and_then(Location::fixed_path) {
+                    Some(path) => self.plan_global_scripts(plan, &place.setting(), place, path),
+                    None => running.extend(self.plan_place(plan, place, &users, &locations)?),
+                }
+            }
         }
 
-        let mut by_user: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        for row in &listed {
-            by_user
-                .entry(field(row, "username"))
-                .or_default()
-                .push((field(row, "script"), field(row, "active") == "ACTIVE"));
+        for (setting, location) in &of_site.included {
+            match location.fixed_path() {
+                Some(path) => self.plan_global_scripts(
+                    plan,
+                    setting,
+                    Place {
+                        stage: "included",
+                        number: 1,
+                    },
+                    path,
+                ),
+                None => {
+                    plan.impossible(
+                        format!("sieve:{setting}"),
+                        "scripts that include a global script fail, because its location is not one directory for all users; add it with sieve global put",
+                    );
+                }
+            }
         }
-        let default = scripts_at(&self.host, self.get("plugin/sieve_default"))
-            .ok()
-            .and_then(|mut found| found.pop());
-        let mut active = Vec::new();
-        for user in users {
-            let own = by_user.remove(user.login.as_str()).unwrap_or_default();
-            if let Some(why) = error_of(&errors, &user.login) {
+        Ok(running)
+    }
+
+    /// The scripts that users have stored, and the one that runs for each: the active one, a plain file in its place, or the default.
+    fn plan_personal_scripts(
+        &self,
+        plan: &mut Plan,
+        users: &[&User],
+        places: &[Places],
+    ) -> anyhow::Result<Vec<OwnScript>> {
+        let listings = self.list_scripts(users)?;
+
+        // The list has no plain file, and may call the default active although such a file takes its place.
+        let mut active_files = Vec::new();
+        let mut defaults = Vec::new();
+        for (listing, places) in listings.iter().zip(places) {
+            let active = listing.iter().flatten().find(|script| script.is_active);
+            let has_own = active.is_some_and(|script| Some(&script.name) != places.default_name.as_ref());
+            active_files.push(places.active_file.as_ref().filter(|_| !has_own));
+            defaults.push(places.default.as_ref().filter(|_| active.is_none()));
+        }
+        let active_files = self.read_scripts(users, &active_files)?;
+        let defaults = self.read_scripts(users, &defaults)?;
+
+        let mut running = Vec::new();
+        for (((user, listing), active_file), default) in
+            users.iter().zip(listings).zip(active_files).zip(defaults)
+        {
+            let mut scripts = listing.unwrap_or_else(|error| {
                 plan.impossible(
                     format!("sieve:{}", user.login),
-                    format!("its scripts cannot be listed: {why}"),
+                    format!(
+                        "the stored scripts of {} are lost, because Dovecot cannot list them: {error}",
+                        user.address
+                    ),
                 );
-            }
-            if let Some((_, script)) = default
-                .as_ref()
-                .filter(|_| own.iter().all(|(_, is_active)| !is_active))
+                Vec::new()
+            });
+
+            let active_file = active_file.into_iter().next().map(|source| ("dovecot", source));
+            if let Some((name, source)) =
+                active_file.or(default.into_iter().next().map(|source| ("default", source)))
             {
-                active.extend(self.plan_script(plan, user, "default", Some(script), true));
+                activate(&mut scripts, name, source);
             }
-            for (name, is_active) in own {
-                active.extend(self.plan_script(
+            for script in scripts {
+                let role = if script.is_active {
+                    Role::Active
+                } else {
+                    Role::Stored
+                };
+                running.extend(self.plan_script(plan, user, &script.name, script.source, role));
+            }
+        }
+        Ok(running)
+    }
+
+    /// A place in the sequence where users have scripts of their own. `locations` has one entry for each user.
+    fn plan_place(
+        &self,
+        plan: &mut Plan,
+        place: Place,
+        users: &[&User],
+        locations: &[Option<&Location>],
+    ) -> anyhow::Result<Vec<OwnScript>> {
+        let mut running = Vec::new();
+        let mut most_scripts = 0;
+        for (user, sources) in users.iter().zip(self.read_scripts(users, locations)?) {
+            for (index, mut source) in sources.into_iter().enumerate() {
+                if index < MAX_SCRIPTS_AT_PLACE {
+                    most_scripts = most_scripts.max(index + 1);
+                } else {
+                    source = Err(format!(
+                        "its directory has more than {MAX_SCRIPTS_AT_PLACE} scripts"
+                    ));
+                }
+                running.extend(self.plan_script(
                     plan,
                     user,
-                    name,
-                    sources.get(&(user.login.clone(), name)),
-                    is_active,
+                    &place.script_name(index),
+                    source,
+                    Role::InStage(place.stage),
                 ));
             }
         }
-        Ok(active)
+
+        let Place { stage, number } = place;
+        for index in 0..most_scripts {
+            let name = format!("{stage}-{number:02}-of-each-account-{:02}", index + 1);
+            let included = place.script_name(index);
+            let item = plan.kept(
+                format!("sieve:{}", place.setting()),
+                format!("the global script {name} runs the script {included} of each account that has one"),
+            );
+            let script = format!("require \"include\";\ninclude :personal :optional \"{included}\";\n");
+            plan.step(item, Step::GlobalScript { name, stage, script });
+        }
+        Ok(running)
     }
 
     fn plan_script(
@@ -109,31 +208,35 @@ impl Dovecot {
         plan: &mut Plan,
         user: &User,
         name: &str,
-        script: Option<&String>,
-        is_active: bool,
+        source: Source,
+        role: Role,
     ) -> Option<OwnScript> {
-        let item = plan.kept(
-            format!("sieve:{}/{name}", user.login),
-            if is_active {
-                "the active script"
-            } else {
-                "a script"
-            },
-        );
-        let Some(script) = script else {
-            plan.amend(item, Verdict::NotPossible, "doveadm sieve get cannot read it");
-            return None;
+        let detail = match role {
+            Role::Stored => "a script".to_owned(),
+            Role::Active => "the active script".to_owned(),
+            Role::InStage(stage) => format!("a script that runs {stage} the active one"),
         };
-        let script = &with_standard_flags(script);
+        let item = plan.kept(format!("sieve:{}/{name}", user.login), detail);
         let address = user.address.clone();
-        let compiled = match sieve::Script::compile(script) {
-            Ok(compiled) => compiled,
-            Err(why) => {
-                plan.amend(
-                    item,
-                    Verdict::NotPossible,
-                    &format!("{why}; mend it on the old server, or waive it and use sieve put later"),
+
+        let checked = source
+            .map(|source| with_standard_flags(&source))
+            .and_then(|script| {
+                let compiled = sieve::Script::compile(&script).map_err(|error| error.to_string())?;
+                Ok((script, compiled))
+            });
+        let (script, compiled) = match checked {
+            Ok(checked) => checked,
+            Err(error) => {
+                let effect = if role == Role::Stored {
+                    "is not copied"
+                } else {
+                    "no longer runs"
+                };
+                let detail = format!(
+                    "the script {name} of {address} {effect}: {error}; mend it on the old server, or use sieve put later"
                 );
+                plan.amend(item, Verdict::NotPossible, &detail);
                 return None;
             }
         };
@@ -153,16 +256,17 @@ impl Dovecot {
                 "it has bytes that are not UTF-8, which were replaced",
             );
         }
-        if !is_active {
-            return None;
+        match role {
+            Role::Stored => return None,
+            Role::Active => plan.step(
+                item,
+                Step::ActiveScript {
+                    address: address.clone(),
+                    name: name.to_owned(),
+                },
+            ),
+            Role::InStage(_) => {}
         }
-        plan.step(
-            item,
-            Step::ActiveScript {
-                address: address.clone(),
-                name: name.to_owned(),
-            },
-        );
 
         let folders = compiled.references().mailboxes;
         let of_others = Vec::from_iter(
@@ -196,7 +300,7 @@ impl Dovecot {
         scripts: &[OwnScript],
         reports: &BTreeMap<String, MirrorReport>,
     ) {
-        if self.get("lda_mailbox_autocreate") != "yes" {
+        if !self.creates_folders() {
             return;
         }
         for script in scripts {
@@ -217,13 +321,15 @@ impl Dovecot {
         }
     }
 
+    fn creates_folders(&self) -> bool {
+        self.written
+            .iter()
+            .any(|written| written.name == "lda_mailbox_autocreate" && written.value == "yes")
+    }
+
     /// `lmtp_save_to_detail_mailbox`: the tag of an address chooses the folder, unless a script has chosen one.
     pub(super) fn plan_tag_folders(&self, plan: &mut Plan) {
-        let creates = self
-            .written
-            .iter()
-            .any(|written| written.name == "lda_mailbox_autocreate" && written.value == "yes");
-        let action = if creates {
+        let action = if self.creates_folders() {
             r#"fileinto :create "${0}";"#
         } else {
             r#"if mailboxexists "${0}" { fileinto "${0}"; }"#
@@ -250,120 +356,87 @@ impl Dovecot {
         );
     }
 
-    /// Scripts that a database has for each user, and that run before or after the user's own. They are stored, but do not run.
-    fn plan_dictionary(&self, plan: &mut Plan, users: &[User], setting: &str, location: &str) {
-        let dictionary = location.split(';').next().unwrap_or_default();
-        let name = location
-            .split(';')
-            .find_map(|option| option.strip_prefix("name="))
-            .unwrap_or("default");
-        let scripts = program::in_parallel(users, THREADS, |user| {
-            match self.dictionary_value(user, dictionary, &format!("priv/sieve/name/{name}"))? {
-                Some(id) => self.dictionary_value(user, dictionary, &format!("priv/sieve/data/{id}")),
-                None => Ok(None),
+    /// The scripts in a file or directory that is the same for all users.
+    fn plan_global_scripts(&self, plan: &mut Plan, setting: &str, place: Place, path: &str) {
+        let Place { stage, number } = place;
+        let scripts = match scripts_at(&self.host, path) {
+            Ok(scripts) => scripts,
+            Err(error) => {
+                let detail = format!(
+                    "the scripts of {setting} no longer run for anybody: {error}; add them with sieve global put"
+                );
+                plan.impossible(format!("sieve:{setting}"), detail);
+                return;
             }
-        });
+        };
 
-        for (user, script) in users.iter().zip(scripts) {
-            let detail = match script {
-                Ok(None) => continue,
-                Ok(Some(script)) => {
-                    self.plan_script(plan, user, setting, Some(&script), false);
-                    format!(
-                        "that of {} is stored as {setting}, but no longer runs; let the active script include it",
-                        user.login
-                    )
-                }
-                Err(error) => format!("{error:#}; add its scripts with sieve put"),
+        for (file, script) in scripts {
+            let name = if stage == "included" {
+                file.clone()
+            } else {
+                format!("{stage}-{number:02}-{file}")
             };
-            plan.impossible(format!("sieve:{setting}"), detail);
-        }
-    }
-
-    fn dictionary_value(&self, user: &User, dictionary: &str, key: &str) -> anyhow::Result<Option<String>> {
-        let output = program::ask(
-            self.command(
-                "doveadm",
-                &["-f", "json", "dict", "get", "-u", &user.login, dictionary, key],
-            ),
-            Vec::new(),
-        )?;
-        if output.status.code() == Some(NOT_FOUND) {
-            return Ok(None);
-        }
-        let value = parse_rows(&output.stdout).and_then(|mut rows| rows.pop()?.remove("value"));
-        value
-            .map(Some)
-            .with_context(|| program::complaint(&output.stderr))
-    }
-
-    fn plan_global_scripts(&self, plan: &mut Plan, users: &[User]) {
-        let stages = [
-            ("sieve_before", "before"),
-            ("sieve_after", "after"),
-            ("sieve_global", "included"),
-            ("sieve_global_dir", "included"),
-        ];
-        for (setting, stage) in stages {
-            // They are numbered from the second on, and run in that order.
-            let numbered =
-                std::iter::once(setting.to_owned()).chain((2..).map(|number| format!("{setting}{number}")));
-            let locations = numbered
-                .map(|name| (self.get(&format!("plugin/{name}")), name))
-                .take_while(|(location, _)| !location.is_empty());
-
-            for (number, (location, setting)) in (1..).zip(locations) {
-                if let Some(location) = location.strip_prefix("dict:").filter(|_| stage != "included") {
-                    self.plan_dictionary(plan, users, &setting, location);
-                    continue;
-                }
-
-                let scripts = match scripts_at(&self.host, location) {
-                    Ok(scripts) => scripts,
-                    Err(why) => {
-                        plan.impossible(
-                            format!("sieve:{setting}"),
-                            format!("{why}; add its scripts with sieve global put"),
-                        );
-                        continue;
-                    }
-                };
-                for (file, script) in scripts {
-                    let name = if stage == "included" {
-                        file.clone()
-                    } else {
-                        format!("{stage}-{number:02}-{file}")
-                    };
-                    let item = plan.kept(
-                        format!("sieve:{setting}/{file}"),
-                        format!("the global script {name}"),
-                    );
-                    plan.step(
-                        item,
-                        Step::GlobalScript {
-                            name,
-                            stage,
-                            script: with_standard_flags(&script),
-                        },
-                    );
-                }
-            }
+            let item = plan.kept(
+                format!("sieve:{setting}/{file}"),
+                format!("the global script {name}"),
+            );
+            let script = with_standard_flags(&script);
+            plan.step(item, Step::GlobalScript { name, stage, script });
         }
     }
 }
 
-/// The names and texts of the scripts at a location, which is a file or a directory.
-fn scripts_at(host: &Host, location: &str) -> Result<Vec<(String, String)>, String> {
-    let path = location
-        .strip_prefix("file:")
-        .unwrap_or(location)
-        .split(';')
-        .next()
-        .unwrap_or_default();
-    if !path.starts_with('/') || path.contains('%') {
-        return Err(format!("{location} is not one file or directory for all users"));
+/// A place in the sequence of scripts.
+#[derive(Clone, Copy)]
+struct Place {
+    stage: &'static str,
+    /// From 1, within the stage.
+    number: usize,
+}
+
+impl Place {
+    /// The name of its setting in Dovecot 2.3, such as `sieve_before2`.
+    fn setting(self) -> String {
+        match self.number {
+            1 => format!("sieve_{}", self.stage),
+            number => format!("sieve_{}{number}", self.stage),
+        }
     }
 
+    /// The name under which an account has its script with this index at this place.
+    fn script_name(self, index: usize) -> String {
+        match index {
+            0 => self.setting(),
+            _ => format!("{}-{}", self.setting(), index + 1),
+        }
+    }
+}
+
+/// Makes a script the active one, under a name that no stored script has.
+fn activate(scripts: &mut Vec<ListedScript>, name: &str, source: Source) {
+    if scripts
+        .iter()
+        .any(|script| script.is_active && script.source == source)
+    {
+        return;
+    }
+
+    let mut name = name.to_owned();
+    while scripts.iter().any(|script| script.name == name) {
+        name += "-active";
+    }
+    for script in scripts.iter_mut() {
+        script.is_active = false;
+    }
+    scripts.push(ListedScript {
+        name,
+        source,
+        is_active: true,
+    });
+}
+
+/// The names and texts of the scripts in a file or a directory of the administrator.
+fn scripts_at(host: &Host, path: &str) -> Result<Vec<(String, String)>, String> {
     let mut files: Vec<PathBuf> = match host.list(path) {
         Ok(entries) => entries
             .into_iter()

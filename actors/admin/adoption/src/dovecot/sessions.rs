@@ -4,7 +4,8 @@
 use std::{collections::BTreeMap, process::Command};
 
 use anyhow::Context as _;
-use migration::mirror::{MirrorReport, SourceFacts};
+use migration::mirror::{LeftOut, MirrorReport, SourceFacts};
+use parking_lot::Mutex;
 use serde_json::json;
 
 use super::{Dovecot, User, field};
@@ -68,7 +69,11 @@ impl<'d> Sessions<'d> {
         }
         Self {
             dovecot,
-            users: users.iter().map(|user| (user.address.as_str(), user)).collect(),
+            users: users
+                .iter()
+                .filter(|user| user.has_mailbox())
+                .map(|user| (user.address.as_str(), user))
+                .collect(),
             groups,
         }
     }
@@ -81,13 +86,22 @@ impl<'d> Sessions<'d> {
     pub(crate) fn statuses(&self, threads: usize) -> anyhow::Result<Statuses> {
         let users = Vec::from_iter(self.users.values().copied());
         let parts = Vec::from_iter(users.chunks(users.len().div_ceil(threads).max(1)));
+
+        // With the prefix `INBOX.`, the pattern `*` finds no folder at all.
+        let own = self
+            .dovecot
+            .namespaces()
+            .into_iter()
+            .find(|namespace| namespace.has_inbox);
+        let below_prefix = own
+            .map(|own| format!("{}*", own.prefix))
+            .filter(|pattern| pattern != "*");
+        let mut arguments = vec!["uidvalidity uidnext messages highestmodseq", "*"];
+        if let Some(pattern) = &below_prefix {
+            arguments.extend(["INBOX", pattern]);
+        }
         let results = in_parallel(&parts, threads, |users| {
-            let logins = Vec::from_iter(users.iter().map(|user| user.login.as_str()));
-            self.dovecot.rows_of_users(
-                &["mailbox", "status"],
-                &logins,
-                &["uidvalidity uidnext messages highestmodseq", "*"],
-            )
+            self.dovecot.rows_for(&["mailbox", "status"], users, &arguments)
         });
 
         let addresses = BTreeMap::from_iter(
@@ -138,11 +152,25 @@ impl<'d> Sessions<'d> {
     /// Copies the public folders and these accounts.
     pub(crate) fn copy(&self, copy: &mut MailCopy<'_>, accounts: &[String]) -> anyhow::Result<()> {
         self.copy_public(copy)?;
+
+        // The mail is copied even if its UIDLs cannot be read.
+        let without_ids = Mutex::new(Vec::new());
         copy.run(accounts, |address| {
             let mut job = self.job(address, &[])?;
-            job.facts.unique_ids = self.unique_ids(address)?;
+            match self.unique_ids(address) {
+                Ok(ids) => job.facts.unique_ids = ids,
+                Err(error) => without_ids.lock().push((address.to_owned(), error)),
+            }
             Ok(job)
         })?;
+        for (address, error) in without_ids.into_inner() {
+            if let Some(report) = copy.reports.get_mut(&address) {
+                report.left_out.push(LeftOut {
+                    what: "UIDL".to_owned(),
+                    why: format!("a POP3 client of {address} would fetch all mail again, because its UIDLs cannot be read: {error:#}"),
+                });
+            }
+        }
 
         // Read marks need the messages of the owner, who may have come later.
         let sees_others = |address: &&String| {
@@ -173,7 +201,12 @@ impl<'d> Sessions<'d> {
     /// Without the plugin for ACLs, any user sees all of them.
     fn copy_public(&self, copy: &mut MailCopy<'_>) -> anyhow::Result<()> {
         let prefixes = self.prefixes(|kind, _| kind == "public");
-        let Some(user) = self.users.values().next().filter(|_| !prefixes.is_empty()) else {
+        let Some(user) = self
+            .users
+            .values()
+            .find(|user| !user.hidden_from.contains("doveadm"))
+            .filter(|_| !prefixes.is_empty())
+        else {
             return Ok(());
         };
         let plugins = Vec::from_iter(
@@ -247,10 +280,14 @@ impl<'d> Sessions<'d> {
     }
 
     fn session(&self, protocol: &str, user: &User, options: &[&str]) -> Command {
-        let mut command = self.dovecot.command(
-            &format!("{}/{protocol}", self.dovecot.get("libexec_dir")),
-            options,
-        );
+        let program = format!("{}/{protocol}", self.dovecot.get("libexec_dir"));
+        if user.hidden_from.contains(protocol) {
+            let mut command = self.dovecot.command_without_lookup(&program, user);
+            command.args(options);
+            return command;
+        }
+
+        let mut command = self.dovecot.command(&program, options);
         command.args(["-u", &user.login]);
         command
     }
@@ -273,20 +310,26 @@ impl<'d> Sessions<'d> {
         })
     }
 
-    /// The UIDL of each message in the INBOX. `None` if there is no POP3, or if the INBOX has changed between the two lists: the
+    /// The UIDL of each message in the INBOX. `None` if the user has no POP3, or if the INBOX has changed between the two lists: the
     /// switch copies such an account again when nothing can change.
     fn unique_ids(&self, address: &str) -> anyhow::Result<Option<BTreeMap<u32, String>>> {
-        if !self.dovecot.has_protocol("pop3") {
+        let user = self.user(address)?;
+        if !self.dovecot.has_protocol("pop3") || user.hidden_from.contains("pop3") {
             return Ok(None);
         }
-        let user = self.user(address)?;
+
         let hidden = self.dovecot.get("pop3_deleted_flag");
-        let mut query = vec!["fetch", "-u", &user.login, "uid pop3.order", "mailbox", "INBOX"];
+        let mut query = vec!["uid pop3.order", "mailbox", "INBOX"];
         if !hidden.is_empty() {
             query.extend(["not", "keyword", hidden]);
         }
+        let (rows, errors) = self.dovecot.rows_for(&["fetch"], &[user], &query)?;
+        if let Some(error) = errors.values().flatten().next() {
+            anyhow::bail!("doveadm has failed: {error}");
+        }
+
         let mut order = Vec::new();
-        for row in self.dovecot.rows(&query)? {
+        for row in rows {
             // Messages that have come from another POP3 server keep their places, before the others.
             order.push((
                 field(&row, "pop3.order").parse().unwrap_or(u32::MAX),

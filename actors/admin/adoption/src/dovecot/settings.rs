@@ -1,5 +1,6 @@
 //! The ports, certificates, namespaces and other settings of Dovecot.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
 use super::{Dovecot, configuration::Written};
@@ -61,7 +62,7 @@ const SETTINGS: &[Known] = &[
     (
         "auth_username_format auth_username_chars",
         Changed,
-        "a login is an address in any case, or its local part in auth.default_domain",
+        "a login is an address, its local part in auth.default_domain, or a name of account login-name list",
     ),
     ("auth_master_user_separator", Changed, "there are no master users"),
     (
@@ -156,6 +157,11 @@ const PLUGINS: &[Known] = &[
         Changed,
         "a folder has one name; one that had two becomes two folders",
     ),
+    (
+        "push_notification*",
+        Changed,
+        "webhooks and JMAP push tell of new mail",
+    ),
     ("virtual", Changed, "virtual folders are not copied"),
     ("replication", NotPossible, "use a cluster: see cluster init"),
 ];
@@ -170,13 +176,12 @@ impl Dovecot {
                 &self.host,
                 "certificate:dovecot".to_owned(),
                 &["tls"],
-                self.get("ssl_cert"),
-                self.get("ssl_key"),
+                &self.path_of_file(self.get("ssl_cert")),
+                &self.path_of_file(self.get("ssl_key")),
             );
         }
 
         let written = Vec::from_iter(self.written.iter().filter(|written| !written.is_section));
-        let mut plugins = Vec::new();
         for Written {
             section, name, value, ..
         } in &written
@@ -214,25 +219,18 @@ impl Dovecot {
                         &self.host,
                         format!("certificate:{section}"),
                         &["certificates", &table],
-                        value,
-                        key.map_or("", |key| &key.value),
+                        &self.path_of_file(value),
+                        &self.path_of_file(key.map_or("", |key| &key.value)),
                     );
                 }
-                (_, "mail_plugins") => {
-                    let list = match value.strip_prefix('<') {
-                        Some(file) => self.host.text(file.trim())?,
-                        None => value.clone(),
-                    };
-                    plugins.extend(list.replace(',', " ").split_whitespace().map(str::to_owned));
-                }
+                (_, "mail_plugins") => {}
                 (_, "lmtp_save_to_detail_mailbox") if value == "yes" => self.plan_tag_folders(plan),
                 (_, "auth_mechanisms") => self.plan_mechanisms(plan),
                 _ => plan_known(plan, format!("dovecot:{name}"), name, SETTINGS),
             }
         }
 
-        plugins.sort_unstable();
-        plugins.dedup();
+        let mut plugins = self.plugins()?;
         if self.get("plugin/mail_replica").is_empty() {
             // Without a replica it does nothing. A replica of one user has its own item.
             plugins.retain(|plugin| plugin != "replication");
@@ -241,6 +239,38 @@ impl Dovecot {
             plan_known(plan, format!("plugin:{plugin}"), &plugin, PLUGINS);
         }
         Ok(())
+    }
+
+    /// The plugins of all protocols.
+    pub(super) fn plugins(&self) -> anyhow::Result<BTreeSet<String>> {
+        let mut plugins = BTreeSet::new();
+        for written in self
+            .written
+            .iter()
+            .filter(|written| written.name == "mail_plugins")
+        {
+            let list = if written.value.starts_with('<') {
+                self.host.text(self.path_of_file(&written.value))?
+            } else {
+                written.value.clone()
+            };
+            plugins.extend(list.replace(',', " ").split_whitespace().map(str::to_owned));
+        }
+        Ok(plugins)
+    }
+
+    /// The path in a value such as `<cert.pem`. A relative one starts from the file with the setting, which `doveconf` does not name.
+    fn path_of_file(&self, value: &str) -> String {
+        let path = value.trim_start_matches('<').trim();
+        if path.is_empty() {
+            return String::new();
+        }
+
+        let main = self.file.with_file_name(path);
+        let included = self.file.with_file_name("conf.d").join(path);
+        let is_included = !self.host.exists(&main) && self.host.exists(&included);
+        let file = if is_included { included } else { main };
+        file.display().to_string()
     }
 
     fn plan_mechanisms(&self, plan: &mut Plan) {
@@ -406,7 +436,10 @@ impl Dovecot {
                     namespace.name
                 ));
                 if !matches!(age, "" | "0" | "0 secs") {
-                    plan.impossible(format!("namespace:{}/{name}", namespace.name), "no autoexpunge is set; use retention set, or imap.junk_retention and trash_retention");
+                    let detail = format!(
+                        "Dovecot deleted each user's mail in {name} after {age}, and here it stays; use retention set, or imap.junk_retention and trash_retention"
+                    );
+                    plan.impossible(format!("namespace:{}/{name}", namespace.name), detail);
                 }
             }
         }

@@ -4,7 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
 
-use super::{Dovecot, field, passwords::is_disabled};
+use super::{
+    Admission, Dovecot,
+    login_names::{Bearer, LOST_NAMES},
+    passwords::{Passwords, is_disabled},
+    restrictions::plan_restrictions,
+    userdb::Entry,
+};
 use crate::{
     logins::Login,
     plan::{Plan, Verdict},
@@ -12,50 +18,44 @@ use crate::{
     step::{Password, Step},
 };
 
-/// Users that one call of `doveadm` looks up.
-const LOOKED_UP_AT_ONCE: usize = 500;
-
-/// Fields of the user database that only say where and how the mail is stored.
-const STORAGE_FIELDS: [&str; 16] = [
-    "",
-    "uid",
-    "gid",
-    "home",
-    "mail",
-    "system_groups_user",
-    "user",
-    "acl_groups",
-    "mail_location",
-    "mail_path",
-    "mail_driver",
-    "mail_inbox_path",
-    "protocol",
-    "master_user",
-    "quota_storage_size",
-    "quota_message_count",
-];
+/// Finds the domains for which the site takes mail, given its users.
+pub(crate) type HostedDomains<'d> = &'d dyn Fn(&[User]) -> anyhow::Result<Vec<String>>;
 
 #[derive(Clone, Default)]
 pub(crate) struct User {
     pub(crate) login: String,
     pub(crate) address: String,
+    /// The first `mail` of the user's entry in LDAP, which need not be in a domain of the site.
+    pub(super) directory_address: Option<String>,
+    /// Further names from Dovecot's tables that log in as this user, in lower case.
+    pub(super) login_names: Vec<String>,
     pub(super) name: Option<String>,
     pub(super) password: Option<Password>,
-    /// Whether it cannot log in, whatever its password is.
+    /// The section of the password database that has the user, such as `passdb/0`.
+    pub(super) password_database: Option<String>,
+    /// Whether the files and queries that this command has read bar the user, whatever the password is.
     pub(super) is_barred: bool,
+    pub(crate) admission: Admission,
+    /// The services to which the user cannot log in, although others admit the user.
+    pub(super) refused_services: BTreeSet<&'static str>,
     pub(super) uid: Option<u32>,
     /// A user of the machine that belongs to a program, and has no password.
     pub(super) is_service: bool,
-    /// What the password database says.
+    /// What the password database says, each as `name` or `name=value`.
     pub(super) login_fields: Vec<String>,
+    pub(super) entry: Entry,
     /// What the user database says.
     pub(super) fields: BTreeMap<String, String>,
+    /// The services for which the user database does not have the user.
+    pub(super) hidden_from: BTreeSet<&'static str>,
 }
 
 impl User {
     /// Whether its account is to be suspended.
     pub(crate) fn is_locked(&self) -> bool {
         self.is_barred
+            || self.admission == Admission::Barred
+            || self.has_no_network()
             || self
                 .login_fields
                 .iter()
@@ -68,6 +68,20 @@ impl User {
             .as_ref()
             .is_some_and(|password| !is_disabled(password))
     }
+
+    /// Whether the user could log in with a password whose hash this command cannot read.
+    pub(crate) fn lacks_password(&self) -> bool {
+        self.password.is_none() && !self.is_locked()
+    }
+
+    pub(crate) fn is_barred_from(&self, service: &str) -> bool {
+        self.refused_services.contains(service)
+    }
+
+    /// A user without one can only send.
+    pub(super) fn has_mailbox(&self) -> bool {
+        self.entry != Entry::Missing
+    }
 }
 
 impl Dovecot {
@@ -77,158 +91,140 @@ impl Dovecot {
         plan: &mut Plan,
         given: &[Login],
         domain: &str,
+        hosted: HostedDomains<'_>,
     ) -> anyhow::Result<Vec<User>> {
         ensure!(
             self.is_running(),
             "Dovecot is not running; it reads the mail for this command, so start it"
         );
         let listed = program::text(self.command("doveadm", &["user", "*"])).unwrap_or_default();
+        // A panel may list an empty name for an administrator who has no address.
+        let listed = BTreeSet::from_iter(listed.lines().filter(|login| !login.trim().is_empty()));
+        let given = with_short_logins(given, &listed, domain);
+        let passwords = self.passwords_with(plan, &listed, &given)?;
 
-        // A file without the column `login` means Dovecot's short names, too.
-        let names = BTreeSet::from_iter(listed.lines());
-        let mut given = given.to_vec();
-        for row in given.iter_mut().filter(|row| !names.contains(row.login.as_str())) {
-            if let Some(short) = row
-                .login
-                .strip_suffix(&format!("@{domain}"))
-                .filter(|short| names.contains(short))
-            {
-                row.login = short.to_owned();
-            }
-        }
-
-        let named = BTreeSet::from_iter(
-            listed
-                .lines()
-                .chain(given.iter().map(|row| row.login.as_str()))
-                .map(str::to_lowercase),
-        );
-        let mut passwords = self.passwords(plan, &named, !given.is_empty())?;
-        let mut known = passwords.known;
-        if passwords.has_query && !passwords.is_incomplete {
-            passwords
-                .denied
-                .extend(named.iter().filter(|login| !known.contains_key(*login)).cloned());
-        }
-
-        for row in &given {
-            let user = known.entry(row.login.to_lowercase()).or_default();
-            user.is_service = false;
-            user.address.clone_from(&row.address);
-            user.name = row.name.clone().or(user.name.take());
-            if !passwords.queried.contains(&row.login.to_lowercase()) {
-                user.password = row.password.clone().or(user.password.take());
-            }
-        }
-
-        let mut users = Vec::new();
-        for login in self.logins(plan, &listed, &known) {
-            let short = login.split('@').next().unwrap_or_default();
-            let found = known.get(&login.to_lowercase()).or_else(|| known.get(short));
-            let mut user = User {
-                login: login.clone(),
-                ..found.cloned().unwrap_or_default()
-            };
-            user.is_barred |= passwords.denied.contains(&login.to_lowercase());
-            if !user.address.contains('@') {
-                user.address = if login.contains('@') {
-                    login.to_lowercase()
-                } else {
-                    format!("{login}@{domain}").to_lowercase()
-                };
-            }
-            users.push(user);
-        }
+        let logins = logins(plan, &listed, &passwords);
+        let mut users = Vec::from_iter(logins.iter().map(|login| passwords.user(login, domain)));
         ensure!(
             !users.is_empty(),
             "Dovecot lists no users; name them with --logins FILE"
         );
+        self.look_up(&mut users)?;
+        self.ask_admissions(&mut users, passwords.misses)?;
 
-        let mut others = passwords.stored;
+        let mut others = passwords.stored.clone();
         others.extend(given.iter().map(|row| row.login.to_lowercase()));
-        for user in &users {
-            others.remove(&user.login.to_lowercase());
-        }
-        for login in others {
-            if passwords.queried.contains(&login) {
-                plan.impossible("logins:unlisted", format!("{login} could log in, and gets no account. If it is an alias, its user must log in with the account's address; else correct iterate_query"));
-            } else {
-                plan.changed(
-                    format!("user:{login}"),
-                    "Dovecot does not list it, so it gets no account. If it is no alias, but a closed user, its mail stays on the old disk",
-                );
+        self.add_other_names(plan, &mut users, &others, &passwords, domain)?;
+        self.leave_out_duplicates(plan, &mut users, &passwords.masters);
+        take_directory_addresses(&mut users, hosted)?;
+
+        if users
+            .iter()
+            .any(|user| user.admission == Admission::Unknown && !user.is_locked())
+        {
+            for (item, loss) in &passwords.unread {
+                plan.amend(*item, Verdict::NotPossible, loss);
             }
         }
-
-        for part in users.chunks_mut(LOOKED_UP_AT_ONCE) {
-            self.look_up(part)?;
-        }
-        self.leave_out_duplicates(plan, &mut users, &passwords.masters);
         for user in &users {
-            self.plan_user(plan, user, domain);
+            self.plan_user(plan, user);
         }
+        plan_restrictions(plan, &mut users);
         Ok(users)
     }
 
-    /// A user database such as `static` cannot be listed. Then the users are those that have a password.
-    fn logins(&self, plan: &mut Plan, listed: &str, known: &BTreeMap<String, User>) -> Vec<String> {
-        let mut logins = Vec::from_iter(listed.lines().map(str::to_owned));
-        if logins.is_empty() {
-            plan.changed(
-                "userdb:list",
-                "Dovecot cannot list its users, so only those in its password databases and in --logins are copied",
-            );
-            let has_password = |user: &User| !matches!(&user.password, Some(Password::Hash(hash)) if hash.ends_with(['*', '!']));
-            logins.extend(
-                known
+    /// What the password databases say, and then the rows of `--logins`.
+    fn passwords_with(
+        &self,
+        plan: &mut Plan,
+        listed: &BTreeSet<&str>,
+        given: &[Login],
+    ) -> anyhow::Result<Passwords> {
+        let named = BTreeSet::from_iter(
+            listed
+                .iter()
+                .copied()
+                .chain(given.iter().map(|row| row.login.as_str()))
+                .map(str::to_lowercase),
+        );
+        let mut passwords = self.passwords(plan, &named, !given.is_empty())?;
+        if passwords.has_query && !passwords.is_incomplete {
+            passwords.denied.extend(
+                named
                     .iter()
-                    .filter(|(_, user)| has_password(user))
-                    .map(|(login, _)| login.clone()),
+                    .filter(|login| !passwords.known.contains_key(*login))
+                    .cloned(),
             );
         }
 
-        logins.retain(|login| login != "nobody");
-        logins.sort();
-        logins.dedup();
-
-        let is_service = |login: &String| {
-            known
-                .get(&login.to_lowercase())
-                .is_some_and(|user| user.is_service)
-        };
-        let (services, people): (Vec<_>, Vec<_>) = logins.into_iter().partition(is_service);
-        for login in services {
-            plan.changed(
-                format!("user:{login}"),
-                "a system user without a password gets no account; to keep it and its mail, name it in --logins FILE",
-            );
+        for row in given {
+            let user = passwords.known.entry(row.login.to_lowercase()).or_default();
+            user.is_service = false;
+            user.address.clone_from(&row.address);
+            user.name = row.name.clone().or(user.name.take());
+            if row.address.contains('@') {
+                user.directory_address = None;
+            }
+            if !passwords.queried.contains(&row.login.to_lowercase()) {
+                user.password = row.password.clone().or(user.password.take());
+            }
         }
-        people
+        Ok(passwords)
     }
 
-    fn look_up(&self, users: &mut [User]) -> anyhow::Result<()> {
-        let logins = Vec::from_iter(users.iter().map(|user| user.login.as_str()));
-        let rows = self.rows(&[&["user", "--"], logins.as_slice()].concat());
-        // Nothing in the output names the user, but the fields of each begin with the same one.
-        let first = rows
-            .iter()
-            .flatten()
-            .next()
-            .map(|row| field(row, "field").to_owned());
-        let blocks = Vec::from_iter(
-            rows.iter()
-                .flat_map(|rows| rows.chunk_by(|_, next| Some(field(next, "field")) != first.as_deref())),
-        );
+    /// Asks Dovecot about the names that its tables have and its list lacks. Each is a further name, a user of its own, or no login.
+    fn add_other_names(
+        &self,
+        plan: &mut Plan,
+        users: &mut Vec<User>,
+        names: &BTreeSet<String>,
+        passwords: &Passwords,
+        domain: &str,
+    ) -> anyhow::Result<()> {
+        let mut bearers = self.find_bearers(users, names)?;
 
-        if blocks.len() == users.len() {
-            for (user, block) in users.iter_mut().zip(blocks) {
-                user.fields = block
-                    .iter()
-                    .map(|row| (field(row, "field").to_owned(), field(row, "value").to_owned()))
-                    .collect();
+        let mut unlisted = BTreeSet::new();
+        for (name, bearer) in &bearers {
+            if let Bearer::Unlisted(login) = bearer
+                && passwords.queried.contains(name)
+            {
+                unlisted.insert(login.clone());
             }
-        } else if users.len() > 1 {
-            users.chunks_mut(1).try_for_each(|user| self.look_up(user))?;
+        }
+        if !unlisted.is_empty() {
+            let mut more = Vec::from_iter(unlisted.iter().map(|login| passwords.user(login, domain)));
+            self.look_up(&mut more)?;
+            self.ask_admissions(&mut more, passwords.misses)?;
+            users.extend(
+                more.into_iter()
+                    .filter(|user| user.has_mailbox() || user.login.contains('@')),
+            );
+            bearers = self.find_bearers(users, names)?;
+        }
+
+        let logins = BTreeSet::from_iter(users.iter().map(|user| user.login.to_lowercase()));
+        for name in names.difference(&logins) {
+            let own_password = passwords.known.get(name).and_then(|user| user.password.as_ref());
+            match bearers.get(name) {
+                Some(Bearer::User(index)) => {
+                    if let Some(user) = users.get_mut(*index) {
+                        user.add_login_name(plan, name, own_password);
+                    }
+                }
+                Some(Bearer::Unlisted(_)) if passwords.queried.contains(name) => {
+                    plan.impossible(
+                        LOST_NAMES,
+                        format!("{name} could log in, but has no mailbox and no address, so it gets no account; make one with account add, and use account login-name add"),
+                    );
+                }
+                _ if name.contains('@') => {
+                    plan.changed(
+                        format!("user:{name}"),
+                        "Dovecot does not list it, so it gets no account. If it is no alias, but a closed user, its mail stays on the old disk",
+                    );
+                }
+                _ => {}
+            }
         }
         Ok(())
     }
@@ -255,13 +251,15 @@ impl Dovecot {
             .to_owned()
     }
 
-    fn plan_user(&self, plan: &mut Plan, user: &User, domain: &str) {
+    fn plan_user(&self, plan: &mut Plan, user: &User) {
         let address = user.address.clone();
         let is_locked = user.is_locked();
         let detail = match &user.password {
             _ if is_locked => "an account that is suspended, as it could not log in",
             Some(password) if is_disabled(password) => "an account without a password",
-            _ => "an account that may log in; its password hash is copied",
+            Some(_) => "an account that may log in; its password hash is copied",
+            // The rehearsal tells whether the user can log in all the same, as with a directory.
+            None => "an account; the hash of its password cannot be read",
         };
         let item = plan.kept(format!("user:{}", user.login), detail);
 
@@ -286,31 +284,23 @@ impl Dovecot {
                 },
             );
         }
-        match user.password.clone() {
-            Some(password) => plan.step(
+        if let Some(password) = user.password.clone() {
+            plan.step(
                 item,
                 Step::Password {
                     address: address.clone(),
                     password,
                 },
-            ),
-            None if is_locked => {}
-            None => plan.amend(
-                item,
-                Verdict::NotPossible,
-                "its password is not known; give its hash with --logins FILE, or use account invite",
-            ),
-        }
-        if user.fields.is_empty() {
-            plan.amend(
-                item,
-                Verdict::NotPossible,
-                "Dovecot's user database does not have it",
             );
         }
-        let login = user.login.to_lowercase();
-        if login != address && format!("{login}@{domain}") != address {
-            plan.amend(item, Verdict::Changed, &format!("it logs in as {address} now"));
+        match &user.entry {
+            Entry::FoundFor(_) => {}
+            Entry::Missing => plan.amend(item, Verdict::Changed, "it had no mailbox, and now has an empty one"),
+            Entry::Failed(error) => plan.amend(
+                item,
+                Verdict::NotPossible,
+                &format!("the user's quota, scripts and mail cannot be read, because Dovecot's lookup fails: {error}"),
+            ),
         }
 
         let rule = self.quota_rule(user);
@@ -331,27 +321,107 @@ impl Dovecot {
                 &format!("the quota {rule} is not understood; use account limit"),
             ),
         }
+    }
+}
 
-        let of_login = user
-            .login_fields
-            .iter()
-            .filter_map(|field| field.split('=').next())
-            .filter(|name| !name.starts_with("userdb_") && !["nologin", "fail"].contains(name));
-        let of_user = user
-            .fields
-            .keys()
-            .map(String::as_str)
-            .filter(|name| !STORAGE_FIELDS.contains(name) && !name.starts_with("quota_rule"));
-        for name in of_login.chain(of_user) {
-            let detail = match name.strip_prefix("no-") {
-                Some(service) => {
-                    format!("it could not log in to {service}, and now can; account suspend ends all logins")
-                }
-                None => "an account has no such field".to_owned(),
+impl Passwords {
+    /// What the password databases have about a login. `domain` is that of logins without one.
+    fn user(&self, login: &str, domain: &str) -> User {
+        let key = login.to_lowercase();
+        let short = login.split('@').next().unwrap_or_default();
+        let found = self.known.get(&key).or_else(|| self.known.get(short));
+        let mut user = User {
+            login: login.to_owned(),
+            ..found.cloned().unwrap_or_default()
+        };
+
+        user.is_barred |= self.denied.contains(&key);
+        if !user.address.contains('@') {
+            user.address = if login.contains('@') {
+                key
+            } else {
+                format!("{key}@{domain}").to_lowercase()
             };
-            plan.impossible(format!("user:{}/{name}", user.login), detail);
+        }
+        user
+    }
+}
+
+/// A file without the column `login` means Dovecot's short names, too.
+fn with_short_logins(given: &[Login], listed: &BTreeSet<&str>, domain: &str) -> Vec<Login> {
+    let mut given = given.to_vec();
+    for row in given
+        .iter_mut()
+        .filter(|row| !listed.contains(row.login.as_str()))
+    {
+        let short = row.login.strip_suffix(&format!("@{domain}"));
+        if let Some(short) = short.filter(|short| listed.contains(short)) {
+            row.login = short.to_owned();
         }
     }
+    given
+}
+
+/// A user database such as `static` cannot be listed. Then the users are those that have a password.
+fn logins(plan: &mut Plan, listed: &BTreeSet<&str>, passwords: &Passwords) -> Vec<String> {
+    let mut logins = Vec::from_iter(listed.iter().map(|&login| login.to_owned()));
+    if logins.is_empty() {
+        plan.changed(
+            "userdb:list",
+            "Dovecot cannot list its users, so only those in its password databases and in --logins are copied",
+        );
+        let has_password =
+            |user: &User| !matches!(&user.password, Some(Password::Hash(hash)) if hash.ends_with(['*', '!']));
+        let with_password = passwords.known.iter().filter(|(_, user)| has_password(user));
+        logins.extend(with_password.map(|(login, _)| login.clone()));
+
+        // Beside addresses, the other names in a table may be further names. Dovecot is asked about them later.
+        if passwords.queried.iter().any(|login| login.contains('@')) {
+            logins.retain(|login| login.contains('@') || !passwords.queried.contains(login));
+        }
+    }
+    logins.retain(|login| login != "nobody");
+
+    let is_service = |login: &String| {
+        passwords
+            .known
+            .get(&login.to_lowercase())
+            .is_some_and(|user| user.is_service)
+    };
+    let (services, people): (Vec<_>, Vec<_>) = logins.into_iter().partition(is_service);
+    for login in services {
+        plan.changed(
+            format!("user:{login}"),
+            "a system user without a password gets no account; to keep it and its mail, name it in --logins FILE",
+        );
+    }
+    people
+}
+
+/// A user with a short login gets the address that LDAP has, if it is one of this site and of nobody else. A directory that is
+/// connected later finds the account by that address.
+fn take_directory_addresses(users: &mut [User], hosted: HostedDomains<'_>) -> anyhow::Result<()> {
+    let other_address = |user: &User| {
+        let address = user.directory_address.clone();
+        address.filter(|address| !user.login.contains('@') && *address != user.address)
+    };
+    if users.iter().all(|user| other_address(user).is_none()) {
+        return Ok(());
+    }
+
+    let domains = hosted(users)?;
+    let mut taken = BTreeSet::from_iter(users.iter().map(|user| user.address.clone()));
+    for user in users {
+        if let Some(address) = other_address(user)
+            && address
+                .rsplit_once('@')
+                .is_some_and(|(_, domain)| domains.iter().any(|own| own == domain))
+            && taken.insert(address.clone())
+        {
+            user.address = address;
+        }
+    }
+    Ok(())
 }
 
 /// The bytes and the messages of a rule such as `*:storage=5G:messages=1000`. A limit of 0 is none.
