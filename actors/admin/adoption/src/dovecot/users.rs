@@ -74,6 +74,11 @@ impl User {
         self.password.is_none() && !self.is_locked()
     }
 
+    /// Whether Dovecot lets the user log in to send. A trial of the MTA takes any login for granted, so it needs such a user.
+    pub(crate) fn can_send(&self) -> bool {
+        self.has_password() && !self.is_locked() && !self.is_barred_from("smtp")
+    }
+
     pub(crate) fn is_barred_from(&self, service: &str) -> bool {
         self.refused_services.contains(service)
     }

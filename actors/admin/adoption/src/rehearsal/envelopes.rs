@@ -41,7 +41,7 @@ impl Envelopes {
             survey
                 .users
                 .iter()
-                .filter(|user| user.has_password() && !user.is_locked())
+                .filter(|user| user.can_send())
                 .map(|user| (user.address.as_str(), user)),
         );
         let recipient = routing

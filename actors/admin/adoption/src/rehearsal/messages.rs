@@ -47,11 +47,7 @@ struct Incoming {
 
 impl Messages {
     pub(super) fn ask(smtp: &[OldPort<'_>], survey: &mut Survey) -> Self {
-        let active = survey
-            .users
-            .iter()
-            .rev()
-            .filter(|user| user.has_password() && !user.is_locked());
+        let active = survey.users.iter().rev().filter(|user| user.can_send());
         let by_domain =
             BTreeMap::from_iter(active.filter_map(|user| Some((user.address.rsplit_once('@')?.1, user))));
         let plan = &mut survey.plan;

@@ -200,12 +200,7 @@ fn is_refusal(reply: &str) -> bool {
 
 /// The addresses and logins of the users whose mail to the outside is probed. A smart host may depend on the sender.
 fn senders_to_ask(survey: &Survey) -> Vec<(String, String)> {
-    let active = Vec::from_iter(
-        survey
-            .users
-            .iter()
-            .filter(|user| user.has_password() && !user.is_locked()),
-    );
+    let active = Vec::from_iter(survey.users.iter().filter(|user| user.can_send()));
     let step = active.len().div_ceil(MAX_SENDERS).max(1);
 
     let mut domains = BTreeSet::new();
