@@ -144,7 +144,15 @@ impl DirectMail {
         settings: &Settings,
     ) -> Result<Result<Spooled, Refused>, ActorError> {
         parts.refusals = None;
+        let screener = parts.screener.clone().filter(|_| self.peer.is_some());
         let mut session = self.start(parts);
+        // Of the checks of a stranger, only this one needs no lookup about the client.
+        if let Err(reply) = session.screen_sender_with(screener.as_deref(), &self.from) {
+            return Ok(Err(Refused::new(
+                &format!("MAIL FROM:{}", self.from),
+                reply.wire(),
+            )));
+        }
         if let Err(refused) = self.transfer(&mut session, settings).await {
             return Ok(Err(refused));
         }
