@@ -54,6 +54,19 @@ impl Dovecot {
         services
     }
 
+    /// Whether each of these names may log in. All are unknown unless Dovecot admits one of them.
+    pub(crate) fn admissions(&self, names: &[&str]) -> anyhow::Result<BTreeMap<String, Admission>> {
+        let mut users = Vec::from_iter(names.iter().map(|&name| User {
+            login: name.to_owned(),
+            ..User::default()
+        }));
+        self.ask_admissions(&mut users, Misses::CannotLogIn)?;
+        Ok(users
+            .into_iter()
+            .map(|user| (user.login, user.admission))
+            .collect())
+    }
+
     /// Sets the admission of each user, and the services that refuse them.
     pub(super) fn ask_admissions(&self, users: &mut [User], misses: Misses) -> anyhow::Result<()> {
         if !self.answers_lookups(users)? {
