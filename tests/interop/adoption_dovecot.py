@@ -17,7 +17,7 @@ from server import run_checks, until
 from small_site import SmallSite, bare_hash, is_2_4, logs_in
 
 DAVE, ERIN = "dave@example.org", "erin@example.org"
-TWO_DOMAINS = "mydestination =\nvirtual_mailbox_domains = example.org example.net\n"
+TWO_DOMAINS = "myorigin = example.org\nmydestination =\nvirtual_mailbox_domains = example.org example.net\n"
 PREFIX = "namespace inbox {\ninbox = yes\nseparator = .\nprefix = INBOX.\n}\n"
 
 SCRIPTS_OF_2_3 = """protocol lmtp {\nmail_plugins = sieve\n}
@@ -78,7 +78,9 @@ def each_user_keeps_the_scripts_that_ran(program):
         site.write("mail/everybody.sieve", rules(all="All"))
         site.write("mail/bob/.panel.sieve", rules(panel="Panel", kept="keep", stopped="stop"))
         site.write("mail/bob/.dovecot.sieve", rules(own="Plain", kept="keep"))
-        site.write("mail/bob/dictionary", f"priv/sieve/name/last\n1\npriv/sieve/data/1\n{rules(late='Late')}\n")
+        # Dovecot 2.4.1 defers the mail of a user whom the dictionary lacks.
+        for name, script in {"bob": rules(late="Late"), **dict.fromkeys(["alice", "carol"] if is_2_4() else [], "keep;")}.items():
+            site.write(f"mail/{name}/dictionary", f"priv/sieve/name/last\n1\npriv/sieve/data/1\n{script}\n")
         site.write("mail/carol/rules/1.sieve", rules(panel="First"))
         site.write("mail/carol/rules/2.sieve", rules(panel="Second", other="Second"))
         (site.directory / "mail/dave").mkdir()
@@ -209,7 +211,7 @@ def short_logins_keep_their_addresses_from_ldap(program):
         attributes = "pass_attrs = uid=user,userPassword=password\nuser_attrs = =uid=65534\niterate_attrs = uid=user\n"
         site.write("ldap.conf", "uris = ldap://127.0.0.1\nbase = o=mail\n" + filters + attributes)
         dovecot = "".join(f"{role} {{\ndriver = ldap\nargs = HERE/ldap.conf\n}}\n" for role in ("passdb", "userdb"))
-        site.start(TWO_DOMAINS + f"myorigin = example.org\nvirtual_mailbox_maps = inline:{{ {ALICE}=1 {BOB}=1 {CAROL}=1 }}\n", dovecot)
+        site.start(TWO_DOMAINS + f"virtual_mailbox_maps = inline:{{ {ALICE}=1 {BOB}=1 {CAROL}=1 }}\n", dovecot)
 
         def ask():
             assert all(logs_in(name) for name in ("alice", "bob", "carol", ALICE, CAROL, "carol@example.org"))

@@ -125,7 +125,7 @@ const SETTINGS: &[Known] = &[
         "base_dir state_dir instance_name first_valid_* last_valid_* mail_uid mail_gid mail_privileged_group mail_access_groups default_*_user \
          default_*_group mail_fsync mail_nfs_* mmap_disable lock_method mailbox_list_index* mail_prefetch_count mail_cache_* auth_socket_path \
          stats_* doveadm_* default_vsz_limit default_process_limit default_client_limit default_login_user default_internal_user \
-         default_internal_group dovecot_* verbose_proctitle listescape_char replication_* last_login_* sql_driver sqlite_* mysql_* pgsql_* ldap_* passdb_* userdb_* auth_allow_weak_schemes",
+         default_internal_group dovecot_* verbose_proctitle listescape_char replication_* last_login_* sql_driver sqlite_* mysql_* pgsql_* ldap_* passwd_file_path passdb_* userdb_* auth_allow_weak_schemes",
         NotNeeded,
         "it is about Dovecot's own processes and files",
     ),
