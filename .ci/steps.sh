@@ -460,6 +460,7 @@ step_adoption_sites() {
     need_debian_13
     interop interop/adoption_sites.py interop/adoption_rehearsal.py "interop/in_root.sh $CACHE/debian-13 adoption_sites.py"
     interop interop/adoption_dovecot.py "interop/in_root.sh $CACHE/debian-13 adoption_dovecot.py"
+    interop interop/adoption_waivers.py interop/adoption_back.py "interop/in_root.sh $CACHE/debian-13 adoption_back.py"
 }
 
 step_adoption_all() {

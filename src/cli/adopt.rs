@@ -47,6 +47,9 @@ pub(super) struct Adopt {
     /// Copy what is left, and take over the ports and the queue
     #[arg(long, conflicts_with = "copy")]
     switch: bool,
+    /// Undo the switch: give the old site the new mail, flags and folders, the queue and the ports
+    #[arg(long, conflicts_with_all = ["copy", "switch", "imap", "try_login"])]
+    back: bool,
     /// Accept that this line of the plan is not possible; a * at the end stands for any text; may be repeated
     #[arg(long, value_name = "NAME")]
     waive: Vec<String>,
@@ -145,13 +148,23 @@ impl Adopt {
             parallel: self.parallel.into(),
         };
 
-        let outcome = adoption.run_with(&options, &machine);
+        let outcome = if self.back {
+            adoption.go_back(&options, &machine)
+        } else {
+            adoption.run_with(&options, &machine)
+        };
         machine.progress.lock().clear();
         let outcome = outcome?;
         if self.json {
             print(&format!(
                 "{}\n",
                 json!({"done": outcome.is_done, "summary": outcome.summary, "items": outcome.plan.json()})
+            ))?;
+        } else if self.back {
+            print(&findings(
+                &outcome,
+                Verdict::Changed,
+                "The way back is not complete.",
             ))?;
         } else {
             print(&in_words(&outcome, stage))?;
@@ -209,34 +222,31 @@ impl Adopt {
 
 /// A plan has every line. After a copy, what is kept is only counted.
 fn in_words(outcome: &Outcome, stage: Stage) -> String {
+    const WILL_REFUSE: &str = "The switch will refuse.";
+    match stage {
+        Stage::Plan => {
+            findings(outcome, Verdict::Kept, WILL_REFUSE)
+                + "\nNothing was changed. Next: the same command with --copy.\n"
+        }
+        Stage::Copy => {
+            findings(outcome, Verdict::Changed, WILL_REFUSE)
+                + "\nThe old site runs as before. Repeat --copy as often as you like, then use --switch.\n"
+        }
+        Stage::Switch => findings(outcome, Verdict::Changed, "The switch is not complete."),
+    }
+}
+
+/// The items from the verdict `least` on, what was done, and after the sentence `state` the losses that need a waiver.
+fn findings(outcome: &Outcome, least: Verdict, state: &str) -> String {
     let plan = &outcome.plan;
-    let mut text = plan.text(if stage == Stage::Plan {
-        Verdict::Kept
-    } else {
-        Verdict::Changed
-    });
+    let mut text = plan.text(least);
     for line in &outcome.summary {
         text += &format!("done: {line}\n");
     }
-
     if plan.count(Verdict::NotPossible) > 0 {
-        let state = if stage == Stage::Switch {
-            "The switch is not complete."
-        } else {
-            "The switch will refuse."
-        };
-        text += &format!(
-            "\n{state} Mend what is not possible, or accept it with:\n    {}\n",
-            plan.waivers()
-        );
+        text += &format!("\n{state}\n{}", plan.waivers_with_effects());
     }
-    match stage {
-        Stage::Plan => text + "\nNothing was changed. Next: the same command with --copy.\n",
-        Stage::Copy => {
-            text + "\nThe old site runs as before. Repeat --copy as often as you like, then use --switch.\n"
-        }
-        Stage::Switch => text,
-    }
+    text
 }
 
 struct ThisMachine {
@@ -281,10 +291,6 @@ impl ThisMachine {
             progress: Mutex::default(),
         })
     }
-
-    fn is_service(&self) -> bool {
-        self.config.as_deref() == Some(Path::new(INSTALLED)) && Path::new("/run/systemd/system").exists()
-    }
 }
 
 impl Machine for ThisMachine {
@@ -326,6 +332,10 @@ impl Machine for ThisMachine {
             ),
             None => bail!("no server is running on {}", self.data.display()),
         }
+    }
+
+    fn is_service(&self) -> bool {
+        self.config.as_deref() == Some(Path::new(INSTALLED)) && Path::new("/run/systemd/system").exists()
     }
 
     fn rehearse(&self, config: Config) -> anyhow::Result<Rehearsal> {

@@ -20,12 +20,12 @@ from old_site import FRIEND, IMPOSSIBLE, PEOPLE, WAIVERS, Load, NewServer, NextH
 from server import run_checks, until
 
 ALICE, BOB, CAROL, DAVE, ERIN, FRANK = PEOPLE
-BACK = '[listeners.back]\nprotocol = "imap"\nbind = "127.0.0.1:1143"\ntls = "none"\nplaintext_auth = "loopback"\n'
 
 
 class Story:
     def __init__(self, program, directory, storage):
         self.directory = directory
+        self.storage = storage
         self.old = OldSite(directory, storage, Load.ACCOUNTS)
         self.new = NewServer(program, directory)
         self.hops = {"smart host": NextHop(2526), "of Carol": NextHop(2528)}
@@ -255,21 +255,19 @@ def no_secret_is_in_a_log(story):
         assert not re.search(r"-secret|\$6\$|\$2y\$|SSHA\}|PRIVATE KEY", text), text[:2000]
 
 
-def the_way_back_keeps_the_uids(story):
-    """As docs/start/adoption.md describes it."""
-    before = old_site.view(DAVE)["folders"]
-    story.new.stop()
-    story.new.config.write_text(story.new.config.read_text().replace("enabled = true", "enabled = false") + BACK)
-    story.new.start()
-    story.old.start_dovecot()
+def the_way_back_keeps_uids_and_flags(story):
+    with imap(BOB) as client:
+        client.select(story.name("Public.Notices"))
+        client.store("1", "+FLAGS", r"(\Flagged)")
+    before = {address: (old_site.view(address)["folders"], old_site.unique_ids(address)) for address in PEOPLE}
 
-    password = story.new.run(f"account app-password add {DAVE} way-back")["app_password"]
-    settings = ["host=127.0.0.1", "port=1143", f"user={DAVE}", f"password={password}"]
-    story.old.doveadm(*[f"-oimapc_{it}" for it in settings], "sync", "-1", "-R", "-u", DAVE, "imapc:")
-    story.old.start_postfix()
+    story.adopt("--back")
 
     assert b"Dovecot" in imaplib.IMAP4("127.0.0.1").welcome
-    old_site.assert_same(before, old_site.view(DAVE)["folders"])
+    for address, (folders, unique_ids) in before.items():
+        after = old_site.view(address)["folders"]
+        old_site.assert_same(folders, after, address)
+        assert old_site.unique_ids(address) == unique_ids or story.storage != "maildir", address
 
 
 CHECKS = [
@@ -288,7 +286,7 @@ CHECKS = [
     users_and_printers_send_with_the_old_keys_and_routes,
     quotas_and_scripts_are_where_clients_ask_for_them,
     no_secret_is_in_a_log,
-    the_way_back_keeps_the_uids,
+    the_way_back_keeps_uids_and_flags,
 ]
 
 

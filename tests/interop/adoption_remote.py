@@ -72,7 +72,10 @@ def a_master_user_copies_all_accounts_with_their_uids(story):
 
     assert old_site.impossible(story.adopt("--master-user=master", text="master-secret\n")) == []
     assert story.new.run("account list") == []
-    story.adopt("--master-user=master", "--copy", text="master-secret\n")
+    outcome = story.adopt("--master-user=master", "--copy", text="master-secret\n")
+
+    details = {item["name"]: item["detail"] for item in outcome["items"]}
+    assert "BOUNCES" in details["aliases"] and "example.net, example.org" in details["dkim"] and ALICE in details["shared:seen"]
 
     for address in PEOPLE:
         old_site.assert_same(old_site.view(address), story.view(address), address)

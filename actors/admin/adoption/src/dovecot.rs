@@ -19,6 +19,7 @@ mod sessions;
 mod settings;
 mod userdb;
 mod users;
+mod writer;
 
 use std::{
     collections::BTreeMap,
@@ -34,6 +35,7 @@ pub(crate) use self::{
     sessions::{Sessions, Statuses, count_messages, differences},
     settings::{addresses, plan_certificate},
     users::User,
+    writer::{MailWriter, Refused},
 };
 use crate::{
     SiteOptions,

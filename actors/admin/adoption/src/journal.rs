@@ -17,6 +17,7 @@ use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    back,
     plan::{ItemId, Plan, Verdict},
     program::in_parallel,
     server::{Failure, Server},
@@ -39,6 +40,7 @@ pub(crate) struct Journal {
     pub(crate) is_closing: bool,
     /// Set before a switch stops the containers of the old site.
     pub(crate) has_stopped_containers: bool,
+    pub(crate) way_back: back::Progress,
     /// `None` in a rehearsal.
     #[serde(skip)]
     file: Option<PathBuf>,

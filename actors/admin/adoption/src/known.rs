@@ -2,6 +2,8 @@
 
 use crate::plan::Plan;
 
+pub(crate) const UNKNOWN: &str = "adopt does not know this setting, and does not take it over; check config --explain lists those of Angarium";
+
 /// What becomes of a known setting.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handling {
@@ -16,7 +18,8 @@ pub(crate) enum Handling {
 /// Names with spaces between them, what becomes of them, and why. A `*` at either end of a name stands for any text.
 pub(crate) type Known = (&'static str, Handling, &'static str);
 
-/// Adds the item of a setting, with the first row that names it. One that nobody has thought of must not pass unnoticed.
+/// Adds the item of a setting, with the first row that names it. An unknown setting gets a line too, but needs no waiver: a loss that
+/// the rehearsal observes has its own item.
 pub(crate) fn plan_known(plan: &mut Plan, item: String, name: &str, table: &[Known]) {
     match find(name, table) {
         Some(&(_, Handling::Kept, detail)) => plan.kept(item, detail),
@@ -24,10 +27,7 @@ pub(crate) fn plan_known(plan: &mut Plan, item: String, name: &str, table: &[Kno
         Some(&(_, Handling::Changed, detail)) => plan.changed(item, detail),
         Some(&(_, Handling::NotNeeded, reason)) => plan.not_needed(item, reason),
         Some(&(_, Handling::NotPossible, detail)) => plan.impossible(item, detail),
-        None => plan.impossible(
-            item,
-            "there is no counterpart; look for one with check config --explain, or waive it",
-        ),
+        None => plan.changed(item, UNKNOWN),
     };
 }
 

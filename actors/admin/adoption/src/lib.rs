@@ -5,14 +5,15 @@
 //!    `step`s and `settings` that bring it about.
 //! 2. The same steps are made on a throw-away server for a plan, and on the real one for a copy. So the plan has the real refusals,
 //!    and the `rehearsal` asks that server and the old site the same questions.
-//! 3. `mail` has the server mirror the accounts, and `switch` moves the ports.
+//! 3. `mail` has the server mirror the accounts, and `switch` moves the ports. `back` undoes that.
 //!
-//! No file of the old site is changed but the queue of Postfix, where a rehearsal holds and deletes its own messages.
+//! Until the way back, no file of the old site is changed but the queue of Postfix, where a rehearsal holds and deletes its own messages.
 //! Every part can be
 //! repeated after a kill: the server knows which mirrors are finished, and the `journal` which steps were made.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
+mod back;
 mod containers;
 mod database;
 mod dovecot;
@@ -126,6 +127,10 @@ pub trait Machine: Sync {
     /// # Errors
     /// When the administrator must start it.
     fn start_server(&self) -> anyhow::Result<()>;
+    /// Whether the server is the service `angarium` of systemd.
+    fn is_service(&self) -> bool {
+        false
+    }
     /// Starts a throw-away server.
     ///
     /// # Errors
@@ -165,6 +170,16 @@ impl Adoption {
             Some(remote) => remote.adopt(self, machine)?,
             None => site::adopt(self, options, machine)?,
         };
+        outcome.plan.waive(&self.waived);
+        Ok(outcome)
+    }
+
+    /// Undoes a switch: the old site gets what users have done since, and its ports. [`stage`](Self::stage) is ignored.
+    ///
+    /// # Errors
+    /// When the site was not switched, runs in containers, or cannot be reached. The same call continues.
+    pub fn go_back(&self, options: &SiteOptions, machine: &dyn Machine) -> anyhow::Result<Outcome> {
+        let mut outcome = back::run(self, options, machine)?;
         outcome.plan.waive(&self.waived);
         Ok(outcome)
     }

@@ -13,9 +13,12 @@ use crate::{
     mail::FAILED,
     settings::{Listener, Setting, SettingValue},
     step::Step,
+    switch::BLOCKER,
 };
 
 const NOT_CHECKED: &str = "not checked";
+/// How many people or rules a line names.
+const MAX_NAMED: usize = 8;
 
 /// What becomes of something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -233,7 +236,7 @@ impl Plan {
                     item.name.starts_with(start) && !item.name.starts_with(FAILED)
                 })
             };
-            names.iter().any(is_meant)
+            names.iter().any(is_meant) && !item.name.starts_with(BLOCKER)
         };
         for item in &mut self.items {
             if item.verdict == Verdict::NotPossible && is_named(item) {
@@ -301,18 +304,72 @@ impl Plan {
         text
     }
 
-    /// The options that would waive what is not possible.
+    /// The options that would waive what is not possible, except the loss of a whole account's mail.
     #[must_use]
     pub fn waivers(&self) -> String {
-        let impossible = self
+        let losses = self.losses().into_iter().filter(|(name, _)| is_offered(name));
+        Vec::from_iter(losses.map(|(name, _)| format!("--waive {}", shell_word(name)))).join(" ")
+    }
+
+    /// For each loss the option that accepts it, and beside it the effect. Last comes what must be mended.
+    #[must_use]
+    pub fn waivers_with_effects(&self) -> String {
+        let (offered, others): (Vec<_>, Vec<_>) =
+            self.losses().into_iter().partition(|(name, _)| is_offered(name));
+        let mut lines = Vec::new();
+        if !offered.is_empty() {
+            lines.push("Mend each of these losses, or accept it with its option:".to_owned());
+        }
+        for (name, effects) in offered {
+            lines.push(format!(
+                "    --waive {:<36}  # {}",
+                shell_word(name),
+                effects.join("; ")
+            ));
+        }
+        if !others.is_empty() {
+            lines.push("Mend these:".to_owned());
+        }
+        for (name, effects) in others {
+            lines.push(format!("    {name}: {}", effects.join("; ")));
+        }
+        // Names of folders and the like come from users, and must not control the terminal.
+        lines
+            .iter()
+            .map(|line| line.replace(char::is_control, " ") + "\n")
+            .collect()
+    }
+
+    /// The details of what is not possible, by name, in the order of the plan. One waiver accepts all items of a name.
+    fn losses(&self) -> Vec<(&str, Vec<&str>)> {
+        let mut losses: Vec<(&str, Vec<&str>)> = Vec::new();
+        for item in self
             .items
             .iter()
-            .filter(|item| item.verdict == Verdict::NotPossible);
-        let mut options =
-            Vec::from_iter(impossible.map(|item| format!("--waive {}", shell_word(&item.name))));
-        let mut seen = BTreeSet::new();
-        options.retain(|option| seen.insert(option.clone()));
-        options.join(" ")
+            .filter(|item| item.verdict == Verdict::NotPossible)
+        {
+            match losses.iter_mut().find(|(name, _)| *name == item.name) {
+                Some((_, details)) if details.contains(&item.detail.as_str()) => {}
+                Some((_, details)) => details.push(&item.detail),
+                None => losses.push((&item.name, vec![&item.detail])),
+            }
+        }
+        losses
+    }
+}
+
+/// Whoever wants to give up the mail of a whole account must write that waiver themselves.
+fn is_offered(name: &str) -> bool {
+    !name.starts_with(FAILED) && !name.starts_with(BLOCKER)
+}
+
+/// A list for a line of the plan, such as "alice, bob and 12 more".
+pub(crate) fn some_of(names: impl IntoIterator<Item = String>) -> String {
+    let names = BTreeSet::from_iter(names);
+    let named = Vec::from_iter(names.iter().take(MAX_NAMED).map(String::as_str)).join(", ");
+    match names.len().saturating_sub(MAX_NAMED) {
+        0 => named,
+        more => format!("{named} and {more} more"),
     }
 }
 
@@ -351,6 +408,25 @@ mod tests {
         assert_eq!(
             plan.waivers(),
             r"--waive aliases:tickets2 --waive 'mail:a/It'\''s $HOME'"
+        );
+    }
+
+    #[test]
+    fn each_waiver_has_its_effect_and_none_is_offered_for_a_whole_account() {
+        let mut plan = Plan::default();
+        plan.impossible("copy:a", "no mail");
+        plan.impossible("aliases:x", "no command");
+        plan.impossible("switch:folders", "they differ");
+
+        plan.waive(&["switch:folders".into()]);
+
+        assert_eq!(plan.waivers(), "--waive aliases:x");
+        let text = plan.waivers_with_effects();
+        let lines = Vec::from_iter(text.lines().map(str::trim));
+        assert!(lines[1].starts_with("--waive aliases:x ") && lines[1].ends_with("# no command"));
+        assert_eq!(
+            lines[2..],
+            ["Mend these:", "copy:a: no mail", "switch:folders: they differ"]
         );
     }
 

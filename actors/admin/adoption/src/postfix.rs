@@ -3,6 +3,7 @@
 //! `addresses`, `senders`, `routes`, `listeners` and `settings` add to the plan. `routing` asks Postfix where it sends the mail
 //! for an address, and `trial` asks its SMTP server. `control` stops Postfix, and `queue` takes over what waits there.
 
+mod access;
 mod addresses;
 mod control;
 mod databases;

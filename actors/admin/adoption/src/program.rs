@@ -37,6 +37,16 @@ pub(crate) fn find(name: &str) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
+/// Fails if the program of a command line is missing.
+pub(crate) fn check_installed(line: &str) -> anyhow::Result<()> {
+    let (name, _) = split(line)?;
+    ensure!(
+        find(&name).is_some() || PathBuf::from(&name).is_file(),
+        "there is no program {name}"
+    );
+    Ok(())
+}
+
 /// A call of a program, which gets no input unless it is given some.
 pub(crate) fn command<A: AsRef<OsStr>>(name: &str, arguments: impl IntoIterator<Item = A>) -> Command {
     let mut command = Command::new(find(name).unwrap_or_else(|| name.into()));

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | what a port offers (`ports`) | a connection | a connection to the listener's twin |
 //! | who can log in, and by which names (`logins`) | `doveadm auth lookup` | `account show` |
-//! | what a port accepts, who may send as whom (`envelopes`), who may relay (`networks`) | its `smtpd` | `whatif` on the twin |
+//! | what a port accepts, who may send as whom (`envelopes`, `forgery`), who may relay (`networks`) | its `smtpd` | `whatif` on the twin |
 //! | whether mail is signed and filtered (`messages`) | a held message | `whatif` on the twin |
 //! | where an address leads (`crate::routing`) | its SMTP server, and `sendmail -bv` or `exim -bt` | `whatif` |
 //!
@@ -12,6 +12,7 @@
 
 mod dialogue;
 mod envelopes;
+mod forgery;
 mod logins;
 mod messages;
 mod networks;
@@ -176,6 +177,7 @@ fn observe_items(plan: &mut Plan) {
                 format!("routing:no-such-address@{domain}")
             }
             Step::Identity { address, identity } => format!("sender:{address}/{identity}"),
+            Step::SendingBan { address } => format!("sender:{address}/{address}"),
             _ => continue,
         };
         questions.push((plan.name(*item), question));

@@ -2,7 +2,10 @@
 //!
 //! That server keeps its ports, so the switch only ends the mirrors. The administrator then moves the names in DNS.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use anyhow::Context as _;
 use migration::mirror::{SourceFacts, SourceNaming};
@@ -12,7 +15,7 @@ use crate::{
     Adoption, Machine, Outcome, Stage,
     logins::{self, Login},
     mail::{self, Job, MailCopy, PUBLIC},
-    plan::{Plan, Verdict},
+    plan::{Plan, Verdict, some_of},
     program::in_parallel,
     server::{Failure, Server, request, strings},
     step::{Password, Step},
@@ -91,10 +94,8 @@ impl RemoteServer {
             "pop3",
             "IMAP does not tell the UIDLs, so POP3 clients download again what they have left on the server",
         );
-        plan.changed(
-            "rules",
-            "IMAP does not tell aliases, quotas and Sieve scripts; see account import and sieve put",
-        );
+        plan_unseen(&mut plan, &server, &logins)?;
+        plan_read_marks(&mut plan, &copy);
         self.copy_collections(&mut plan, &server, &logins, adoption, &is_finished)?;
 
         let mut summary = Vec::from_iter((!is_plan).then(|| copy.summary()));
@@ -106,7 +107,7 @@ impl RemoteServer {
         if is_done && adoption.stage == Stage::Switch {
             server.ask("mirror finish", json!({"source": self.host}))?;
             summary.push(server.train_filters(&self.host)?);
-            summary.push("users can work here now; point DNS here, and repeat this command to add mail that still arrives there".to_owned());
+            summary.push("users can work here now; add the old server's aliases, or their mail bounces; then point DNS here, and repeat this command to add mail that still arrives there".to_owned());
         }
         Ok(Outcome {
             plan,
@@ -258,6 +259,51 @@ impl RemoteServer {
             }
         }
         Ok(())
+    }
+}
+
+/// What IMAP does not show. These losses need no waiver, because nothing tells whether the old server has any of it.
+fn plan_unseen(plan: &mut Plan, server: &Server, logins: &Logins) -> anyhow::Result<()> {
+    plan.changed(
+        "aliases",
+        "NO alias, catch-all or forwarding is copied: once DNS points here, mail for any address but the accounts' own BOUNCES, until you use alias add and domain catch-all",
+    );
+    plan.changed(
+        "rules",
+        "users lose their filters, automatic replies and quotas, because IMAP does not show them; see sieve put and account limit",
+    );
+
+    let domains = logins.keys().filter_map(|address| address.rsplit_once('@'));
+    let mut unsigned = Vec::new();
+    for domain in BTreeSet::from_iter(domains.map(|(_, domain)| domain)) {
+        let keys = server.look_up("domain key list", json!({"domain": domain}))?;
+        if keys.as_ref().and_then(Value::as_array).is_none_or(Vec::is_empty) {
+            unsigned.push(domain.to_owned());
+        }
+    }
+    if !unsigned.is_empty() {
+        let domains = some_of(unsigned);
+        plan.changed(
+            "dkim",
+            format!("no DKIM key is copied, so mail from {domains} leaves unsigned, and may be refused as spam; use domain key import or domain key add"),
+        );
+    }
+    Ok(())
+}
+
+/// IMAP does not tell whether each reader of a shared folder has their own `\Seen`.
+fn plan_read_marks(plan: &mut Plan, copy: &MailCopy<'_>) {
+    let readers = copy
+        .reports
+        .iter()
+        .filter(|(address, report)| *address != PUBLIC && report.shared_folders > 0);
+    let readers = Vec::from_iter(readers.map(|(address, _)| address.clone()));
+    if !readers.is_empty() {
+        let readers = some_of(readers);
+        plan.changed(
+            "shared:seen",
+            format!("in the folders of others, {readers} see the owner's read marks (\\Seen), and change them by reading; on Cyrus, each reader had their own"),
+        );
     }
 }
 

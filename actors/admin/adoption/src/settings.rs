@@ -1,5 +1,6 @@
 //! Writes the settings of a plan into the configuration file, which keeps its comments and everything else that it has.
 
+mod back;
 mod rehearsal;
 
 use std::{

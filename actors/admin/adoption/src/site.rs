@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 
 use crate::{
-    Adoption, Machine, Outcome, SiteOptions, Stage, USUAL_DOVECOT, USUAL_OPENDKIM, USUAL_POSTFIX,
+    Adoption, Machine, Outcome, SiteOptions, Stage, USUAL_DOVECOT, USUAL_OPENDKIM, USUAL_POSTFIX, back,
     dovecot::{Dovecot, OwnScript, SOURCE, Sessions, Statuses, User, count_messages, source_of},
     exim::Exim,
     host::Host,
@@ -59,6 +59,7 @@ pub(crate) fn adopt(
 
     let _lock = journal::lock(&adoption.data)?;
     let mut target = Target::real(adoption, machine)?;
+    back::refuse_adoption(&target.journal)?;
     // Only the server knows whether users have moved to it.
     if target.journal.is_closing && !target.server.is_running() {
         // After a power cut the old site has its ports again, and twins on them would keep the server from starting.
@@ -101,7 +102,8 @@ pub(crate) fn adopt(
     }
 
     let mut copy = MailCopy::new(&target.server, machine, adoption.parallel);
-    site.copy_all(adoption, &survey, &target, &mut copy, machine)?;
+    let statuses = site.copy_all(adoption, &survey, &target, &mut copy, machine)?;
+    switch::foresee(&site, adoption, &mut survey, &answers, &target, &copy, &statuses)?;
     site.report(&mut survey, &copy);
     Ok(Outcome {
         plan: survey.plan,

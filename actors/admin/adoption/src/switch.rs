@@ -2,12 +2,14 @@
 //!
 //! | step | after a kill or a failure here |
 //! |---|---|
-//! | copy, until little is left | the old site runs |
+//! | copy, run the `checks`, and copy until little is left | the old site runs |
 //! | pause Postfix's deliveries, close all ports, copy what has changed, compare | the next run opens the old site again and starts over |
 //! | save the queue of a container, and stop the containers | the same |
 //! | ask the questions again on the real ports, which serve nobody else yet | the same |
 //! | **finish the mirrors** | from here on, the next run only completes the switch |
 //! | open the ports, take over the queue, stop Dovecot | each of these can be repeated |
+
+mod checks;
 
 use std::{
     thread,
@@ -17,6 +19,7 @@ use std::{
 use anyhow::{Context as _, anyhow, ensure};
 use serde_json::json;
 
+pub(crate) use self::checks::foresee;
 use crate::{
     Adoption, Containers, Machine, Outcome, SiteOptions,
     dovecot::{Sessions, Statuses, differences},
@@ -31,6 +34,9 @@ use crate::{
     system,
     target::Target,
 };
+
+/// How the names of the items begin that would make the switch fail. Nothing waives them.
+pub(crate) const BLOCKER: &str = "switch:";
 
 /// The ports are closed when a round of catching up has taken less than this, or after so many rounds.
 const SHORT_ROUND: Duration = Duration::from_secs(3);
@@ -63,11 +69,11 @@ pub(crate) fn run(
     if has_obstacles(&mut survey.plan, adoption) {
         return Ok(refusal(survey.plan, Vec::new()));
     }
-    target.config_file()?.check_opening(&target.journal)?;
 
     let server = Server::at(&adoption.data);
     let mut copy = MailCopy::new(&server, machine, adoption.parallel);
     let statuses = site.copy_all(adoption, &survey, target, &mut copy, machine)?;
+    foresee(site, adoption, &mut survey, answers, target, &copy, &statuses)?;
     let mut switch = Switch {
         site,
         adoption,
@@ -76,7 +82,7 @@ pub(crate) fn run(
         copy,
         statuses,
     };
-    if switch.has_mail_obstacles() {
+    if switch.has_mail_obstacles() || has_obstacles(&mut switch.survey.plan, adoption) {
         return Ok(switch.refusal());
     }
     for _ in 0..MAX_ROUNDS {

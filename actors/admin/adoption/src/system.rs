@@ -31,6 +31,24 @@ pub(crate) fn disable(plan: &mut Plan, service: &str, is_of_system: bool) {
     };
 }
 
+/// Undoes [`disable`], but does not start the service.
+pub(crate) fn enable(plan: &mut Plan, service: &str, is_of_system: bool) {
+    let name = format!("service:{service}");
+    if !is_of_system || !has_systemd() {
+        plan.changed(name, "see to it that the machine starts it again");
+        return;
+    }
+    match program::text(program::command("systemctl", ["enable", service])) {
+        Ok(_) => plan.agreed(&name, "it is enabled"),
+        Err(error) => {
+            plan.impossible(
+                name,
+                format!("a restart of the machine would not start it: {error:#}"),
+            );
+        }
+    }
+}
+
 /// Lets cron and other programs give their mail to this server. Postfix's files are only renamed, in the way that dpkg knows.
 pub(crate) fn take_sendmail(plan: &mut Plan, is_possible: bool) {
     let name = "sendmail";
@@ -50,10 +68,39 @@ fn divert(link: &str) -> anyhow::Result<()> {
     if fs::read_link(link).is_ok_and(|target| target == program) {
         return Ok(());
     }
-    let old = format!("{link}.postfix");
+    let old = diverted(link);
     program::text(program::command(
         "dpkg-divert",
         ["--local", "--rename", "--divert", &old, "--add", link],
     ))?;
     symlink(program, link).with_context(|| format!("cannot create {link}"))
+}
+
+/// Undoes [`take_sendmail`]. A link that the administrator has made is left alone.
+pub(crate) fn give_sendmail_back(is_of_system: bool) -> anyhow::Result<()> {
+    if !is_of_system || program::find("dpkg-divert").is_none() {
+        return Ok(());
+    }
+    for link in LINKS {
+        let true_name = program::text(program::command("dpkg-divert", ["--truename", link]))?;
+        if true_name.trim() != diverted(link) {
+            continue;
+        }
+
+        // dpkg-divert overwrites nothing. A run that was killed may have removed the link already.
+        let is_ours = fs::read_link(link).is_ok_and(|target| target.ends_with("angarium"));
+        if is_ours || fs::read_link(link).ok() == Some(env::current_exe()?) {
+            fs::remove_file(link).with_context(|| format!("cannot remove {link}"))?;
+        }
+        program::text(program::command(
+            "dpkg-divert",
+            ["--local", "--rename", "--remove", link],
+        ))?;
+    }
+    Ok(())
+}
+
+/// The name that the old program has while its link leads here. The package's `postrm` knows it too.
+fn diverted(link: &str) -> String {
+    format!("{link}.postfix")
 }

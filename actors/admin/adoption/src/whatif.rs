@@ -98,6 +98,11 @@ impl Refusal {
         self.code.code == RefusedAt::Message && matches!(self.code.status, Some(500..))
     }
 
+    /// Whether a recipient's mailbox is full, so that the sender is to try again. RFC 5321 §4.2.2
+    pub(crate) fn is_mailbox_full(&self) -> bool {
+        self.code.code == RefusedAt::Recipient && self.code.status == Some(452)
+    }
+
     pub(crate) fn is_scanner_failure(&self) -> bool {
         self.code.code == RefusedAt::NotScanned
     }

@@ -1,18 +1,18 @@
 //! Closes and opens the ports of Dovecot, while its other services keep running: sessions on a pipe need them.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::ensure;
 
 use super::{Dovecot, field, settings::PROTOCOLS};
 use crate::{
     processes::{self, Process},
-    program,
+    program, system,
 };
 
 /// How long a session may take to end by itself.
 const GRACE: Duration = Duration::from_millis(1500);
-/// The timeout for `doveadm reload` to take effect.
+/// The timeout for a start or `doveadm reload` to take effect.
 const RELOAD_TIME: Duration = Duration::from_secs(60);
 
 impl Dovecot {
@@ -76,6 +76,39 @@ impl Dovecot {
         ensure!(
             processes::wait_until(RELOAD_TIME, || self.is_closed().is_ok_and(|is_closed| !is_closed)),
             "Dovecot has not reloaded its configuration; see its log, and run this command again"
+        );
+        Ok(())
+    }
+
+    /// Fails if [`close`](Self::close) could not find the services and sessions. It disturbs nothing.
+    pub(crate) fn check_closing(&self) -> anyhow::Result<()> {
+        self.is_closed()?;
+        self.rows(&["process", "status"]).map(drop)
+    }
+
+    /// Starts it with none of its protocols, so that only sessions on a pipe reach the mail. A running one is stopped first.
+    pub(crate) fn start_without_ports(&self) -> anyhow::Result<()> {
+        self.stop()?;
+        self.start_with(self.command("dovecot", &["-o", "protocols="]))
+    }
+
+    /// Starts it as the machine would, unless it runs.
+    pub(crate) fn start(&self) -> anyhow::Result<()> {
+        if self.is_running() {
+            return Ok(());
+        }
+        self.start_with(if self.is_of_system() && system::has_systemd() {
+            program::command("systemctl", ["restart", "dovecot"])
+        } else {
+            self.command("dovecot", &[])
+        })
+    }
+
+    fn start_with(&self, command: Command) -> anyhow::Result<()> {
+        program::start_daemon(command)?;
+        ensure!(
+            processes::wait_until(RELOAD_TIME, || self.is_running()),
+            "Dovecot has not started; see its log"
         );
         Ok(())
     }

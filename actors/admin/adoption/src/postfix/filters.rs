@@ -41,6 +41,18 @@ impl Postfix {
         Some(line.split_once("argv=")?.1.to_owned())
     }
 
+    /// Whether postsrsd answers for all these maps, which are like `tcp:localhost:10001` or `socketmap:unix:srs:forward`.
+    pub(super) fn are_of_postsrsd(&self, maps: &str) -> bool {
+        words(maps).iter().all(|map| {
+            let address = match map.split_once(':') {
+                Some(("tcp", address)) => Some(address),
+                Some(("socketmap", named)) => named.rsplit_once(':').map(|(address, _)| address),
+                _ => None,
+            };
+            address.and_then(|address| self.program_at(address)).as_deref() == Some("postsrsd")
+        })
+    }
+
     /// Whether a policy service only checks quotas or SPF, or greylists.
     pub(super) fn is_policy_built_in(&self, address: &str) -> bool {
         self.program_at(address).is_some_and(|program| {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::SocketAddr};
 
-use super::{Postfix, maps::words};
+use super::{Postfix, maps::words, settings::is_loss};
 use crate::{
     containers::UNPUBLISHED,
     dovecot::{addresses, plan_certificate},
@@ -16,7 +16,7 @@ use crate::{
 /// What a service may set for itself, besides restrictions.
 const OVERRIDES: &[Known] = &[(
     "*_restrictions smtpd_tls_* smtpd_sasl_* syslog_name smtpd_reject_unlisted_recipient milter_macro_daemon_name smtpd_milters \
-     smtpd_sender_login_maps tls_* smtpd_client_* smtpd_helo_required smtpd_discard_ehlo_keywords smtpd_delay_reject",
+     smtpd_sender_login_maps tls_* smtpd_client_* smtpd_helo_required smtpd_discard_ehlo_keywords smtpd_delay_reject smtpd_enforce_tls",
     Handling::Kept,
     "",
 )];
@@ -149,7 +149,10 @@ impl Postfix {
         for service in self.services()? {
             let name = format!("port:{}", service.name);
             if service.host_and_port().1.is_none() {
-                plan.impossible(name, "its number is not known; add its listener by hand");
+                plan.impossible(
+                    name,
+                    "its number is not known, so its clients cannot connect; add its listener by hand",
+                );
             } else if service.is_return_port(self) {
                 plan.changed(name, "it stays closed, because no content filter hands mail back");
             } else if self.host.is_container() && self.addresses_of(&service).is_empty() {
@@ -178,7 +181,10 @@ impl Postfix {
     pub(super) fn plan_listeners(&self, plan: &mut Plan, services: &[Service], dkim: Option<&OpenDkim>) {
         let mut milters = BTreeMap::new();
         for service in services {
-            let level = service.get(self, "smtpd_tls_security_level");
+            let level = match service.get(self, "smtpd_tls_security_level") {
+                "" if service.get(self, "smtpd_enforce_tls") == "yes" => "encrypt",
+                level => level,
+            };
             let has_tls = matches!(level, "may" | "encrypt")
                 || level.is_empty() && service.get(self, "smtpd_use_tls") == "yes";
             let tls = match service.get(self, "smtpd_tls_wrappermode") {
@@ -247,10 +253,18 @@ impl Postfix {
                         format!("postfix:{name}")
                     };
                     self.plan_content_filter(plan, item, service.get(self, name));
-                } else {
+                } else if is_loss(name) {
+                    let item = format!("port:{}/{name}", service.name);
+                    self.plan_parameter(plan, item, name, service.get(self, name));
+                } else if name == "mynetworks" {
                     plan.impossible(
                         format!("port:{}/{name}", service.name),
-                        "a listener has no such setting",
+                        format!("{} no longer decides who may relay on this port, but mynetworks of main.cf; see [relays.NAME]", service.get(self, name)),
+                    );
+                } else {
+                    plan.changed(
+                        format!("port:{}/{name}", service.name),
+                        "a listener has no such setting, so this port behaves like the others",
                     );
                 }
             }
@@ -286,7 +300,10 @@ impl Postfix {
             return None;
         }
         if program.contains("opendkim") {
-            plan.impossible(name, "its keys were not found; give --opendkim FILE");
+            plan.impossible(
+                name,
+                "its keys were not found, so all mail leaves unsigned; give --opendkim FILE",
+            );
             return None;
         }
 
@@ -307,7 +324,7 @@ impl Postfix {
                 format!("{}/{}", self.get("queue_directory"), path.trim_start_matches('/'))
             }
             _ => {
-                plan.impossible(name, "add it as [scanners.NAME] with protocol = \"milter\"");
+                plan.impossible(name, "mail no longer passes through this milter; add it as [scanners.NAME] with protocol = \"milter\"");
                 return None;
             }
         };

@@ -110,6 +110,15 @@ impl Postfix {
         })
     }
 
+    /// The lines of these maps; `None` if one cannot be listed.
+    pub(super) fn all_entries(&self, maps: &str) -> Option<Vec<MapEntry>> {
+        let mut entries = Vec::new();
+        for map in words(maps) {
+            entries.extend(self.listed(&self.readable(&map), false).ok()?);
+        }
+        Some(entries)
+    }
+
     fn listed(&self, map: &str, has_aliases: bool) -> Result<Vec<MapEntry>, String> {
         let (kind, path) = map.split_once(':').unwrap_or(("hash", map));
         if is_database(map) {

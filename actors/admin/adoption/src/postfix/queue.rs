@@ -53,13 +53,13 @@ struct QueuedRecipient {
 }
 
 impl Queued {
-    /// Whether a rehearsal has put it there.
+    /// Whether a rehearsal has put it there. `sender_bcc_maps` and `always_bcc` add recipients to such a message too.
     fn is_trial(&self) -> bool {
         self.queue_name == "hold"
             && self
                 .recipients
-                .first()
-                .is_some_and(|first| first.address == OUTSIDER)
+                .iter()
+                .any(|recipient| recipient.address == OUTSIDER)
     }
 }
 

@@ -74,7 +74,7 @@ impl Postfix {
                 plan.amend(
                     item,
                     NotPossible,
-                    "a route is for one whole domain; add one for each, or an alias to a domain that has one",
+                    &format!("mail for {} no longer goes to {}; a route is for one whole domain, so add one for each, or an alias to a domain that has one", entry.key, entry.value),
                 );
             } else {
                 self.plan_transport(plan, site, item, &entry.key, &entry.value, &credentials);
@@ -89,7 +89,7 @@ impl Postfix {
                 plan.amend(
                     item,
                     NotPossible,
-                    "a route is for one address or domain: [routes.\"from:example.org\"]",
+                    &format!("mail from {} no longer goes by {}; a route is for one address or domain: [routes.\"from:example.org\"]", entry.key, entry.value),
                 );
                 continue;
             }
@@ -149,7 +149,7 @@ impl Postfix {
                 plan.set(item, &["routes", domain, "host"], hop.host);
                 plan.set(item, &["routes", domain, "port"], i64::from(hop.port));
             }
-            _ => plan.amend(item, NotPossible, &format!("the transport {transport} is a service of Postfix; add a route of the kind smarthost, lmtp or maildir")),
+            _ => plan.amend(item, NotPossible, &format!("mail for {domain} no longer goes to {transport}, which is a service of Postfix; add a route of the kind smarthost, lmtp or maildir")),
         }
     }
 
@@ -162,7 +162,7 @@ impl Postfix {
         login: Option<&String>,
     ) {
         let Some(hop) = NextHop::parse(next_hop, 25) else {
-            return plan.amend(item, NotPossible, "a route has one host and port");
+            return plan.amend(item, NotPossible, &format!("mail no longer goes by {next_hop}, because a route has one host and port; add [routes.\"{route}\"]"));
         };
         let mut tls = match self.get("smtp_tls_security_level") {
             "encrypt" => "encrypted",
@@ -249,7 +249,7 @@ impl Postfix {
         for entry in recipients.iter().filter(|entry| entry.is_pattern) {
             plan.impossible(
                 format!("relay_recipient:{}", entry.key),
-                "domain recipients takes a list of addresses",
+                format!("mail for the addresses that match {} is refused; domain recipients takes a list of addresses", entry.key),
             );
         }
     }

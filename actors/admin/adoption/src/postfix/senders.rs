@@ -7,6 +7,7 @@ use toml_edit::Value;
 
 use super::{
     Postfix, Site,
+    access::{action_of, decides_nothing},
     listeners::Service,
     maps::{MapEntry, words},
 };
@@ -20,15 +21,15 @@ use crate::{
 
 const RESTRICTIONS: &[Known] = &[
     (
-        "permit reject permit_mynetworks permit_sasl_authenticated reject_unauth_destination defer_unauth_destination permit_auth_destination \
+        "permit reject permit_mynetworks permit_inet_interfaces permit_sasl_authenticated reject_unauth_destination defer_unauth_destination permit_auth_destination \
          reject_unlisted_recipient reject_unauth_pipelining reject_non_fqdn_recipient reject_unknown_recipient_domain",
         Kept,
         "only users and trusted networks send to other servers, and unknown recipients are refused",
     ),
     (
-        "*_sender_login_mismatch reject_unlisted_sender",
+        "*_sender_login_mismatch reject_unlisted_sender check_sasl_access",
         Elsewhere,
-        "see the senders",
+        "see the lines senders, senders:forged and sending:ADDRESS",
     ),
     (
         "reject_unknown_client_hostname reject_unknown_reverse_client_hostname reject_unknown_client",
@@ -56,14 +57,19 @@ const RESTRICTIONS: &[Known] = &[
         "names are no longer looked up in this list; [dns_lists.NAME] can do that for the links in a message",
     ),
     (
-        "check_client_access",
+        "permit_tls_clientcerts permit_tls_all_clientcerts check_ccert_access",
         NotPossible,
-        "its clients are no longer refused, or spared the DNS lists; use ban add to refuse a network, and inbound.trusted to spare one the checks",
+        "clients that relay with a certificate are refused; give them an account, or a network in [relays.NAME]",
     ),
     (
-        "check_recipient_access",
+        "permit_mx_backup",
         NotPossible,
-        "its rules no longer apply; use account suspend --refuse-mail, or a route of the kind reject",
+        "mail for the domains that name this server as a backup MX is refused; give each a route with relay = true",
+    ),
+    (
+        "check_*",
+        Changed,
+        "its map is no longer asked, so mail that it has refused is left to the spam filter",
     ),
 ];
 
@@ -82,6 +88,9 @@ impl Postfix {
                 "check_sender_access" => self.plan_access(plan, argument),
                 _ if name.ends_with("_access") && self.are_empty(argument) => {
                     plan.not_needed(format!("restriction:{name}"), "its map is empty");
+                }
+                "check_client_access" | "check_recipient_access" => {
+                    self.plan_access_map(plan, name, argument)
                 }
                 "permit_dnswl_client" => plan_dns_list(plan, &format!("{argument}*-10")),
                 "reject_rbl_client" if of_postscreen.is_empty() => plan_dns_list(plan, argument),
@@ -115,12 +124,24 @@ impl Postfix {
         } in self.entries_of(plan, &self.readable(map), false)
         {
             let name = format!("sender_access:{key}");
-            let action = value.split_whitespace().next().unwrap_or_default().to_uppercase();
+            let action = action_of(&value);
             let sender = key.trim_start_matches('.').to_owned();
-            if is_pattern || key.ends_with('@') || !key.contains('.') {
+            let is_address = !is_pattern && !key.ends_with('@') && key.contains('.');
+            if decides_nothing(&action) {
+                plan.not_needed(name, "it decides nothing");
+            } else if action == "FILTER" && !self.get("content_filter").is_empty() {
+                plan.kept_elsewhere(name, "it chooses a content filter; see postfix:content_filter");
+            } else if action == "FILTER" {
+                self.plan_content_filter(plan, name, value.split_whitespace().nth(1).unwrap_or_default());
+            } else if !is_address && matches!(action.as_str(), "OK" | "PERMIT") {
+                plan.changed(
+                    name,
+                    "mail from these senders gets the same checks as all other mail",
+                );
+            } else if !is_address {
                 plan.impossible(
                     name,
-                    "sender deny takes an address or a domain; a global Sieve script can test more",
+                    format!("mail from {key} no longer gets {action}, and is taken like any other; sender deny takes an address or a domain, and a global Sieve script can test more"),
                 );
             } else if action == "REJECT" || action.starts_with('5') {
                 let item = plan.kept(name, "its mail is refused");
@@ -137,10 +158,10 @@ impl Postfix {
                     "its mail is not junk if its address is proven; DMARC still applies",
                 );
                 plan.step(item, Step::AllowedSender { sender });
-            } else if action != "DUNNO" {
+            } else {
                 plan.impossible(
                     name,
-                    format!("{action} has no counterpart; a sender can be allowed or denied"),
+                    format!("mail from {key} no longer gets {action}, and is taken like any other; use sender deny, or a global Sieve script"),
                 );
             }
         }
@@ -186,7 +207,7 @@ impl Postfix {
             }
             plan.impossible(
                 name,
-                "an identity is an address or a domain; use account identity add",
+                format!("{} can no longer send from the addresses that match {}; account identity add takes an address or a domain", entry.value, entry.key),
             );
             return;
         }
@@ -230,7 +251,7 @@ impl Postfix {
     fn plan_networks(&self, plan: &mut Plan) {
         let networks = match self.list("mynetworks") {
             Ok(networks) if networks.iter().any(|network| network.starts_with('!')) => {
-                Err("a relay has no exceptions; list its networks in [relays.NAME]".to_owned())
+                Err("the clients in mynetworks can no longer send without a login, because a relay has no exceptions; list their networks in [relays.NAME]".to_owned())
             }
             listed => listed,
         };

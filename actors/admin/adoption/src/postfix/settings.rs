@@ -4,7 +4,7 @@ use super::Postfix;
 use crate::{
     known::{Handling::*, Known, find, plan_known},
     mta::plan_message_size,
-    plan::{Plan, Verdict},
+    plan::{Plan, Verdict, some_of},
     step::Step,
 };
 
@@ -35,7 +35,7 @@ const PARAMETERS: &[Known] = &[
         "see the routes",
     ),
     (
-        "inet_interfaces inet_protocols smtpd_tls_security_level smtpd_use_tls smtpd_tls_auth_only mynetworks_style",
+        "inet_interfaces inet_protocols smtpd_tls_security_level smtpd_use_tls smtpd_enforce_tls smtpd_tls_auth_only mynetworks_style",
         Elsewhere,
         "see the ports",
     ),
@@ -100,6 +100,11 @@ const PARAMETERS: &[Known] = &[
         "see the sections limits, smtp and outbound",
     ),
     (
+        "*_upstream_proxy_protocol",
+        NotPossible,
+        "clients that come through the proxy cannot connect; set proxy_from of the listeners",
+    ),
+    (
         "postscreen_*",
         Changed,
         "see smtp.greeting_delay and the section inbound",
@@ -107,7 +112,7 @@ const PARAMETERS: &[Known] = &[
     (
         "smtp_bind_address smtp_bind_address6 smtp_helo_name",
         NotPossible,
-        "set outbound.sources, so that mail leaves from the same address, and waive this",
+        "all users' mail may leave from another address or name, which SPF and receivers may refuse; set outbound.sources, and waive this",
     ),
     (
         "smtpd_banner mail_name biff append_dot_mydomain disable_vrfy_command smtpd_helo_required strict_rfc821_envelopes smtpd_delay_reject smtputf8_enable \
@@ -125,27 +130,37 @@ const PARAMETERS: &[Known] = &[
     (
         "smtpd_proxy_filter",
         NotPossible,
-        "add the filter as [scanners.NAME]: rspamd, SpamAssassin, ClamAV or a milter",
+        "mail no longer passes through this filter; add it as [scanners.NAME]: rspamd, SpamAssassin, ClamAV or a milter",
     ),
     (
         "*header_checks body_checks",
         NotPossible,
-        "its rules no longer apply; a global Sieve script can refuse, discard and edit incoming mail",
+        "mail that its rules have refused, held or redirected is delivered; a global Sieve script can refuse, discard and edit incoming mail",
     ),
     (
         "smtp_generic_maps *canonical_maps masquerade_*",
         NotPossible,
-        "addresses are not rewritten; let the program send from the address that it is to have",
+        "mail keeps the addresses that it was written with; let the program send from the address that it is to have",
     ),
     (
         "sender_bcc_maps",
         NotPossible,
-        "archive copy sends a copy of all mail",
+        "the copies of the mail that these users send end; archive copy can send one address a copy of everybody's mail",
     ),
     (
         "sender_dependent_default_transport_maps",
         NotPossible,
-        "add [routes.\"from:ADDRESS\"] for each sender",
+        "the mail of these senders takes the usual way out; add [routes.\"from:ADDRESS\"] for each",
+    ),
+    (
+        "mailbox_command mailbox_command_maps mailbox_transport_maps",
+        NotPossible,
+        "the mail of the machine's users goes straight into their INBOX, without this program's filters; use Sieve scripts",
+    ),
+    (
+        "authorized_submit_users",
+        NotPossible,
+        "every user of the machine may send mail with sendmail; see smtp.check_local_senders",
     ),
 ];
 
@@ -223,7 +238,7 @@ impl Postfix {
                 name if is_lost_map(name) && self.are_empty(&value) => {
                     plan.not_needed(item, "its maps are empty");
                 }
-                name if name.ends_with("header_checks") && self.all_values(&value, refuses_nothing) => {
+                name if name.ends_with("_checks") && self.all_values(&value, refuses_nothing) => {
                     plan.changed(item, "its fields are no longer removed or rewritten; the address of a user's client is hidden anyway");
                 }
                 "sender_dependent_default_transport_maps"
@@ -231,10 +246,31 @@ impl Postfix {
                 {
                     plan.not_needed(item, "all senders have the usual transport");
                 }
-                _ => plan_known(plan, item, &name, PARAMETERS),
+                name if name.ends_with("canonical_maps") && self.are_of_postsrsd(&value) => {
+                    plan.changed(item, "the work of postsrsd is built in; only bounces of the mail that it has rewritten in the last days are refused");
+                }
+                name => self.plan_parameter(plan, item, name, &value),
             }
         }
         Ok(())
+    }
+
+    /// The item of a map that is lost names the addresses or patterns that it has.
+    pub(super) fn plan_parameter(&self, plan: &mut Plan, item: String, name: &str, value: &str) {
+        if let Some((_, NotPossible, effect)) = find(name, PARAMETERS)
+            && is_lost_map(name)
+            && let Some(mut entries) = self.all_entries(value)
+        {
+            entries.retain(|entry| !name.ends_with("_checks") || !refuses_nothing(&entry.value));
+            let lines = some_of(
+                entries
+                    .iter()
+                    .map(|entry| format!("{} ({})", entry.key, entry.value)),
+            );
+            plan.impossible(item, format!("{lines}: {effect}"));
+        } else {
+            plan_known(plan, item, name, PARAMETERS);
+        }
     }
 }
 
@@ -249,6 +285,11 @@ fn refuses_nothing(action: &str) -> bool {
         "", "DUNNO", "OK", "IGNORE", "STRIP", "REPLACE", "PREPEND", "INFO", "WARN",
     ]
     .contains(&word.as_str())
+}
+
+/// Whether mail or protection is lost with a parameter.
+pub(super) fn is_loss(name: &str) -> bool {
+    matches!(find(name, PARAMETERS), Some((_, NotPossible, _)))
 }
 
 fn is_lost_map(name: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{NewServer, OldPort, THREADS};
+use super::{NewServer, OldPort, THREADS, forgery::Forgeries};
 use crate::{
     dovecot::User,
     mta::{Envelope, OUTSIDER},
@@ -23,6 +23,16 @@ pub(super) struct Envelopes {
     of_senders: Vec<Question>,
     /// The aliases that lead to one account, with its address. This server lets that send from them.
     own_aliases: BTreeMap<String, String>,
+    /// The users who may send from no address to other servers.
+    barred: BTreeMap<String, Ban>,
+    forgeries: Forgeries,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ban {
+    AllMail,
+    /// The user may still write to the site's own addresses.
+    OutsideMail,
 }
 
 struct Question {
@@ -54,16 +64,42 @@ impl Envelopes {
         for old in smtp {
             of_ports.extend(ask_port(old, recipient, users.values().next().copied(), plan));
         }
+        let of_senders = ask_senders(smtp, &users, routing, plan);
+        let addresses = Vec::from_iter(users.keys().copied());
         Self {
             of_ports,
-            of_senders: ask_senders(smtp, &users, routing, plan),
+            barred: ask_barred(smtp, &users, &of_senders, recipient, plan),
+            forgeries: Forgeries::ask(smtp, &addresses, recipient, plan),
+            of_senders,
             own_aliases: own_aliases(routing),
+        }
+    }
+
+    pub(super) fn correct(&self, plan: &mut Plan) {
+        self.correct_identities(plan);
+        self.forgeries.correct(plan);
+
+        for (address, ban) in &self.barred {
+            let name = format!("sending:{address}");
+            let item = match ban {
+                Ban::AllMail => plan.kept(name, "it is barred from sending, until account set --sending allowed"),
+                Ban::OutsideMail => plan.impossible(
+                    name,
+                    format!("{address} could write only to the site's own addresses, and now cannot send at all; account set --sending allowed lifts the whole ban"),
+                ),
+            };
+            plan.step(
+                item,
+                Step::SendingBan {
+                    address: address.clone(),
+                },
+            );
         }
     }
 
     /// A policy service or a pattern may decide about senders. If the old site refuses a user another's address, this server checks senders
     /// too, and each one that the old site has accepted becomes an identity.
-    pub(super) fn correct(&self, plan: &mut Plan) {
+    fn correct_identities(&self, plan: &mut Plan) {
         let (own, foreign): (Vec<_>, Vec<_>) = self.of_senders.iter().partition(|question| question.is_own());
         // A user or an address that cannot send at all says nothing about a check.
         let able = BTreeSet::from_iter(
@@ -110,6 +146,8 @@ impl Envelopes {
             compare_port(questions, new, plan)?;
         }
 
+        self.forgeries.compare(new, plan)?;
+
         let due = new.due(self.of_senders.iter());
         let differences = in_parallel(&due, THREADS, |question| question.difference(new));
         let mut same = 0;
@@ -150,7 +188,7 @@ impl Envelopes {
         {
             plan.impossible(
                 of_owner.name(),
-                format!("{from} could not send, and can here; account suspend ends all its logins"),
+                format!("no user could send from {from}, and here one can; account set {from} --sending banned bars its owner"),
             );
         } else {
             plan.impossible(
@@ -229,6 +267,38 @@ fn ask_senders(
         plan.impossible("senders:ports", "one port has accepted senders that another has refused, and now all refuse them; see account identity add");
     }
     strictest.into_values().collect()
+}
+
+/// Finds the users for whom each sender was refused. That is only a ban if the old site has accepted the mail of another user.
+fn ask_barred(
+    smtp: &[OldPort<'_>],
+    users: &BTreeMap<&str, &User>,
+    of_senders: &[Question],
+    recipient: Option<&str>,
+    plan: &mut Plan,
+) -> BTreeMap<String, Ban> {
+    let accepted = of_senders.iter().filter(|question| question.is_accepted);
+    let able = BTreeSet::from_iter(accepted.filter_map(|question| question.account.as_ref()));
+    let mut barred = BTreeMap::new();
+    for question in of_senders.iter().filter(|question| question.is_own()) {
+        if !able.is_empty() && !able.contains(&question.envelope.from) {
+            barred.insert(question.envelope.from.clone(), Ban::AllMail);
+        }
+    }
+
+    let (Some(old), Some(recipient)) = (smtp.iter().find(|old| old.is_for_users), recipient) else {
+        return barred;
+    };
+    let questions = barred.keys().filter_map(|address| {
+        let user = users.get(address.as_str())?;
+        Some(Question::new(old, Some(user), address, recipient))
+    });
+    for question in ask(old, questions.collect(), "senders:others", plan) {
+        if question.is_accepted {
+            barred.insert(question.envelope.from, Ban::OutsideMail);
+        }
+    }
+    barred
 }
 
 fn compare_port(questions: &[Question], new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
@@ -356,7 +426,8 @@ impl Question {
 
         // Only the replies to MAIL FROM and RCPT TO count: a milter may reject the empty test message after DATA.
         Ok(match answer.envelope_refusal() {
-            Some(refusal) if self.is_accepted => Some(format!(
+            // A full mailbox says nothing about the port.
+            Some(refusal) if self.is_accepted && !refusal.is_mailbox_full() => Some(format!(
                 "the old site accepts {mail}, and Angarium refuses it ({refusal})"
             )),
             None if !self.is_accepted => {

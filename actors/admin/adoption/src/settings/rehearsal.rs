@@ -21,9 +21,12 @@ pub(crate) const PROBER: Ipv4Addr = Ipv4Addr::new(127, 86, 86, 86);
 /// How the name of a twin begins. The port of its listener follows.
 const TWIN: &str = "rehearsal-";
 
+const FIRST_UNPRIVILEGED_PORT: u16 = 1024;
+
 /// The sections of a throw-away server. It has nothing else of the real one.
-const REHEARSED: [&str; 10] = [
+const REHEARSED: [&str; 11] = [
     "server",
+    "inbound",
     "auth",
     "smtp",
     "imap",
@@ -128,6 +131,37 @@ impl ConfigFile<'_> {
         Ok(twins)
     }
 
+    /// Adds a twin on a free port that needs the same privilege as the adopted ones. Returns false if they need none.
+    pub(crate) fn add_low_twin(&mut self, journal: &Journal) -> bool {
+        let adopted = self.addresses(&journal.listeners);
+        let is_free = |port: &u16| TcpListener::bind((PROBER, *port)).is_ok();
+        let Some(port) = (1..FIRST_UNPRIVILEGED_PORT).rev().find(is_free) else {
+            return false;
+        };
+        if adopted
+            .iter()
+            .all(|address| address.port() >= FIRST_UNPRIVILEGED_PORT)
+        {
+            return false;
+        }
+
+        let name = format!("{TWIN}{port}");
+        for (key, value) in [
+            ("protocol", Value::from("imap")),
+            ("bind", format!("{PROBER}:{port}").into()),
+            ("tls", "none".into()),
+            ("plaintext_auth", "loopback".into()),
+            ("allow_from", Value::from_iter([PROBER.to_string()])),
+        ] {
+            set(
+                &mut self.document,
+                &["listeners", &name, key].map(str::to_owned),
+                value,
+            );
+        }
+        true
+    }
+
     pub(crate) fn remove_twins(&mut self) {
         retain(self.document.get_mut("listeners"), |name| !is_twin(name));
     }
@@ -137,6 +171,7 @@ impl ConfigFile<'_> {
         let mut document = self.document.clone();
         document.retain(|section, _| REHEARSED.contains(&section));
         retain(document.get_mut("server"), |key| key == "hostname");
+        retain(document.get_mut("inbound"), |key| key == "refuse_local_senders");
         retain(document.get_mut("listeners"), is_twin);
         for (_, route) in document
             .get_mut("routes")

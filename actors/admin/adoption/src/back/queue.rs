@@ -1,0 +1,205 @@
+//! Hands the queue of the new server to the old MTA.
+//!
+//! Messages are first put on hold, so that none is delivered into a mailbox that has already gone back. Each is deleted here after the
+//! old MTA has taken it. A kill between the two sends that one message twice.
+
+use std::{collections::BTreeSet, env, fs};
+
+use anyhow::{Context as _, ensure};
+use base64ct::{Base64, Encoding as _};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::{
+    mta::Mta,
+    plan::{Plan, some_of},
+    program,
+    server::{Failure, Server},
+};
+
+/// The most messages that `queue list` shows at once.
+const PAGE: u64 = 100_000;
+/// Messages that one request names.
+const NAMED_AT_ONCE: usize = 200;
+
+/// The ids of messages in the queue of the new server.
+pub(super) type MessageIds = BTreeSet<String>;
+
+/// The answer of `queue list`.
+#[derive(Deserialize)]
+struct Page {
+    items: Vec<Row>,
+    next: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Row {
+    message: String,
+    state: String,
+}
+
+/// The answer of `queue export`.
+#[derive(Deserialize)]
+struct Exported {
+    from: String,
+    to: Vec<String>,
+    is_held: bool,
+    is_scheduled: bool,
+    needs_this_server: bool,
+    base64: String,
+}
+
+fn rows(server: &Server) -> anyhow::Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    let mut after: Option<String> = None;
+    loop {
+        let answer = server.ask("queue list", json!({"limit": PAGE, "after": after}))?;
+        let page: Page = serde_json::from_value(answer)?;
+        rows.extend(page.items);
+        after = page.next;
+        if after.is_none() {
+            return Ok(rows);
+        }
+    }
+}
+
+fn waiting(server: &Server) -> anyhow::Result<MessageIds> {
+    Ok(rows(server)?.into_iter().map(|row| row.message).collect())
+}
+
+/// Whether no message is being delivered, or is about to be.
+pub(super) fn is_idle(server: &Server) -> bool {
+    rows(server).is_ok_and(|rows| rows.iter().all(|row| row.state != "due"))
+}
+
+/// `None` if the message has left the queue meanwhile.
+fn export(server: &Server, id: &str, no_text: bool) -> anyhow::Result<Option<Exported>> {
+    match server.ask("queue export", json!({"message": id, "no_text": no_text})) {
+        Err(Failure::Refused(_)) if !waiting(server)?.contains(id) => Ok(None),
+        answer => Ok(Some(serde_json::from_value(answer?)?)),
+    }
+}
+
+/// The messages that can go to the old MTA. The others become items. `held` are those that an earlier run has put on hold.
+pub(super) fn movable(server: &Server, held: &MessageIds, plan: &mut Plan) -> anyhow::Result<MessageIds> {
+    let mut movable = MessageIds::new();
+    let (mut on_hold, mut scheduled, mut special) = (Vec::new(), Vec::new(), Vec::new());
+    for id in waiting(server)? {
+        let Some(message) = export(server, &id, true)? else {
+            continue;
+        };
+        if message.is_held && !held.contains(&id) {
+            on_hold.extend(message.to);
+        } else if message.is_scheduled {
+            scheduled.extend(message.to);
+        } else if message.needs_this_server {
+            special.extend(message.to);
+        } else {
+            movable.insert(id);
+        }
+    }
+
+    for (name, recipients, cause) in [
+        (
+            "queue:hold",
+            on_hold,
+            "on hold or in quarantine; use queue release or queue delete",
+        ),
+        (
+            "queue:scheduled",
+            scheduled,
+            "to be sent later; queue release sends it now",
+        ),
+        (
+            "queue:special",
+            special,
+            "for a webhook, a list, an archive or a connected account; see queue why",
+        ),
+    ] {
+        if !recipients.is_empty() {
+            let people = some_of(recipients);
+            plan.impossible(
+                name,
+                format!("mail for {people} would stay in Angarium's queue, because it is {cause}"),
+            );
+        }
+    }
+    Ok(movable)
+}
+
+/// Runs `queue hold` or `queue release` for those of these messages that still wait.
+pub(super) fn change(server: &Server, operation: &str, ids: &MessageIds) -> anyhow::Result<()> {
+    let mut due = waiting(server)?;
+    due.retain(|id| ids.contains(id));
+    for part in Vec::from_iter(due).chunks(NAMED_AT_ONCE) {
+        if server.look_up(operation, json!({"message": part}))?.is_some() {
+            continue;
+        }
+        // One message that has just been delivered fails the whole request.
+        for id in part {
+            server.look_up(operation, json!({"message": [id]}))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of messages that the old MTA has taken. One that it refuses stays on hold, and becomes an item.
+pub(super) fn hand_over(
+    server: &Server,
+    mta: &dyn Mta,
+    ids: &MessageIds,
+    plan: &mut Plan,
+) -> anyhow::Result<usize> {
+    let mut count = 0;
+    for id in waiting(server)?.intersection(ids) {
+        match hand_over_one(server, mta, id) {
+            Ok(is_taken) => count += usize::from(is_taken),
+            Err(error) if !server.is_running() => return Err(error),
+            Err(error) => {
+                plan.impossible(
+                    format!("queue:{id}"),
+                    format!("it stays in Angarium's queue: {error:#}"),
+                );
+            }
+        }
+    }
+    Ok(count)
+}
+
+fn hand_over_one(server: &Server, mta: &dyn Mta, id: &str) -> anyhow::Result<bool> {
+    let Some(message) = export(server, id, false)? else {
+        return Ok(false);
+    };
+    let mut sendmail = mta.sendmail();
+    ensure!(
+        fs::canonicalize(sendmail.get_program()).ok() != Some(env::current_exe()?),
+        "{} is a link to angarium; give it back to {}",
+        sendmail.get_program().display(),
+        mta.name()
+    );
+
+    if !message.to.is_empty() {
+        let text = Base64::decode_vec(&message.base64).ok();
+        let text = text.context("the server has sent no base64")?;
+        let from = if message.from.is_empty() {
+            "<>"
+        } else {
+            &message.from
+        };
+        sendmail.args(["-oi", "-f", from, "--"]).args(&message.to);
+        program::bytes(sendmail, &with_local_line_ends(&text))?;
+    }
+    server.ask("queue delete", json!({"message": [id]}))?;
+    Ok(!message.to.is_empty())
+}
+
+fn with_local_line_ends(text: &[u8]) -> Vec<u8> {
+    let mut local = Vec::with_capacity(text.len());
+    for line in text.split_inclusive(|byte| *byte == b'\n') {
+        match line.strip_suffix(b"\r\n") {
+            Some(content) => local.extend(content.iter().chain(b"\n")),
+            None => local.extend(line),
+        }
+    }
+    local
+}
