@@ -145,6 +145,12 @@ impl Postfix {
         self.values.get(name).map_or("", String::as_str)
     }
 
+    /// Panels copy the `sendmail_path` of other distributions into `main.cf`.
+    fn sendmail_program(&self) -> &str {
+        let path = self.get("sendmail_path");
+        if self.host.exists(path) { path } else { "sendmail" }
+    }
+
     fn read_text(&self, path: &str) -> Result<String, String> {
         self.host.text(path).map_err(|error| format!("{error:#}"))
     }
@@ -290,7 +296,7 @@ impl Mta for Postfix {
 
     fn sendmail(&self) -> Command {
         self.host
-            .command_with(&[("MAIL_CONFIG", &self.directory)], self.get("sendmail_path"))
+            .command_with(&[("MAIL_CONFIG", &self.directory)], self.sendmail_program())
     }
 }
 

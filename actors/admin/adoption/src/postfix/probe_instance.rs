@@ -172,7 +172,7 @@ impl<'p> ProbeInstance<'p> {
 
     /// Queues one probe. The answers appear in the [log](Self::log).
     pub(super) fn submit(&self, sender: &str, recipients: &[String]) -> anyhow::Result<()> {
-        let mut sendmail = self.command(self.postfix.get("sendmail_path"));
+        let mut sendmail = self.command(self.postfix.sendmail_program());
         sendmail.arg("-C").arg(&self.scratch.path);
         sendmail.args(["-bv", "-f", sender, "--"]).args(recipients);
 

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// These let one client ask many questions at once, without TLS.
-const OPTIONS: [&str; 15] = [
+const OPTIONS: [&str; 16] = [
     "syslog_name=angarium-rehearsal",
     "smtpd_authorized_xclient_hosts=static:all",
     "smtpd_client_event_limit_exceptions=static:all",
@@ -25,6 +25,8 @@ const OPTIONS: [&str; 15] = [
     "smtpd_soft_error_limit=100000000",
     "smtpd_junk_command_limit=100000000",
     "smtpd_proxy_filter=",
+    // With `noplaintext` and no TLS, smtpd finds no mechanism and ends.
+    "smtpd_sasl_security_options=noanonymous",
     "smtpd_tls_auth_only=no",
     "smtpd_tls_security_level=none",
     "smtpd_tls_wrappermode=no",
