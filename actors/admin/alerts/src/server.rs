@@ -51,6 +51,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
     add_dns_providers(report, context).await?;
     crate::blocked::add_to(report, context).await?;
     crate::authentication::add_to(report, context).await?;
+    crate::adoption::add_to(report, context).await;
     add_scanners(report, context).await?;
     add_actors(report, context.running()?).await
 }

@@ -41,13 +41,15 @@ pub(crate) fn serve(context: &AdminContext, refusals: &Refusals) {
 /// Removes what has expired or was erased, on this node.
 pub(crate) async fn sweep(context: &AdminContext, refusals: &Refusals) -> Result<(), Problem> {
     let expiry = expiry(context);
-    let now = context.clock.timestamp();
+    let clock = context.clock;
+    let now = clock.timestamp();
     let refusals = refusals.clone();
 
     let of_all_tenants = context.of_tenant(None);
     let work = of_all_tenants.read(move |store| {
         let erased = Erased::read(&store.snapshot(), now)?;
         refusals.forget(|refusal, seen| seen.last < expiry || erased.has(refusal, seen))?;
+        refusals.0.watch.sweep(clock, &erased)?;
         Ok::<_, Problem>(())
     });
     work.await
@@ -78,6 +80,16 @@ impl Erased {
             }
         }
         Ok(erased)
+    }
+
+    /// Whether an address that was recorded at a time, in a tenant if that is known, has been erased since.
+    pub(crate) fn covers(&self, tenant: Option<TenantId>, address: &str, recorded: Timestamp) -> bool {
+        if tenant.is_some_and(|tenant| !self.remaining_tenants.contains(&tenant)) {
+            return true;
+        }
+
+        let erasures = lookup_keys(address).filter_map(|key| self.accounts.get(&key));
+        erasures.flatten().any(|(_, finished)| recorded <= *finished)
     }
 
     /// An erasure covers what was refused before its end. It leaves the refusals of other tenants alone.

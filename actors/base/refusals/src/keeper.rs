@@ -2,7 +2,7 @@
 //!
 //! Supervised by the root. If it dies, nothing is lost: the table belongs to the process, and is saved after the restart.
 
-use std::time::Duration;
+use std::{io, time::Duration};
 
 use runtime::admin::AdminContext;
 use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer};
@@ -16,6 +16,9 @@ const SAVE_DELAY: Duration = Duration::from_millis(500);
 /// After a save the next one waits so long for each line written, but at most until the next tick. This limits what a flood
 /// writes to the disk.
 const PAUSE_PER_LINE: Duration = Duration::from_millis(10);
+
+/// So many bytes of the watch after an adoption count as one such line.
+const WATCH_BYTES_PER_LINE: usize = 4096;
 
 const TICK: Duration = Duration::from_secs(60);
 const SWEEP_EVERY: Duration = Duration::from_secs(60 * 60);
@@ -59,6 +62,10 @@ impl Actor for RefusalKeeper {
         let loaded = refusals.clone();
         if let Err(why) = context.reads.run(move || loaded.load()).await? {
             tracing::warn!(target: "angarium::store", %why, "cannot read the refusals of earlier runs");
+        }
+        let loaded = refusals.clone();
+        if let Err(error) = context.reads.run(move || loaded.0.watch.load()).await? {
+            tracing::warn!(target: "angarium::store", %error, "cannot read the watch after the adoption");
         }
 
         Ok(State {
@@ -109,8 +116,13 @@ impl State {
     async fn save(&mut self) -> Result<(), ActorError> {
         self.save = None;
         let refusals = self.refusals.clone();
+        let save = move || {
+            let lines = refusals.save();
+            let bytes = refusals.0.watch.save();
+            Ok::<_, io::Error>(lines? + bytes? / WATCH_BYTES_PER_LINE)
+        };
 
-        let pause = match self.context.reads.run(move || refusals.save()).await? {
+        let pause = match self.context.reads.run(save).await? {
             Ok(lines) => PAUSE_PER_LINE.saturating_mul(u32::try_from(lines).unwrap_or(u32::MAX)),
             Err(why) => {
                 tracing::warn!(target: "angarium::store", %why, "cannot save the refusals");

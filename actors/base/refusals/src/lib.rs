@@ -3,6 +3,8 @@
 //! Anybody can cause a refusal, so refusals are kept out of the store: there each would cost a sync, and in a cluster a round of
 //! replication. Each node has its own in a bounded table in memory (`table.rs`), which [`RefusalKeeper`] copies to a file
 //! (`file.rs`). A search asks all nodes (`query.rs`).
+//!
+//! After an adoption, `watch.rs` picks out the refusals of what worked on the old site.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -13,6 +15,7 @@ mod log_limit;
 mod query;
 mod refusal;
 mod table;
+mod watch;
 
 use std::{
     io,
@@ -20,6 +23,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+use directory::Directory;
 use message::Timestamp;
 use operation_schema::Problem;
 use parking_lot::Mutex;
@@ -31,11 +35,13 @@ pub use self::{
     keeper::{Msg, RefusalKeeper},
     query::{RefusalList, RefusalPage, RefusalRow},
     refusal::{Owner, Refusal, Stage, escaped},
+    watch::{Finding, MirrorWatch, WatchReport},
 };
 use self::{
     file::RefusalFile,
     log_limit::LogLimit,
     table::{Seen, Table},
+    watch::{Watch, WatchedLogins},
 };
 
 /// The refusals of this node. Copies share everything.
@@ -48,6 +54,7 @@ struct Shared {
     file: Mutex<RefusalFile>,
     log_limit: Mutex<LogLimit>,
     keeper: OnceLock<Address<Msg>>,
+    watch: Watch,
 }
 
 impl Refusals {
@@ -59,6 +66,7 @@ impl Refusals {
             file: Mutex::new(RefusalFile::new(data)),
             log_limit: Mutex::default(),
             keeper: OnceLock::new(),
+            watch: Watch::new(data),
         }))
     }
 
@@ -69,7 +77,13 @@ impl Refusals {
         table.add(refusal, node.ids.id(), node.clock.latest());
         drop(table);
 
-        if was_saved && let Some(keeper) = self.0.keeper.get() {
+        if was_saved {
+            self.ask_for_save();
+        }
+    }
+
+    fn ask_for_save(&self) {
+        if let Some(keeper) = self.0.keeper.get() {
             // A keeper that is restarting saves at its next tick.
             let _ = keeper.cast(Msg::Changed);
         }
@@ -81,10 +95,17 @@ impl Refusals {
         self.0.log_limit.lock().admit(refusal)
     }
 
-    /// Answers the other nodes of a cluster.
+    /// Answers the other nodes of a cluster, and listens to the logins of this one.
     pub fn serve(&self, context: &AdminContext) {
         query::serve(context, self);
         erasure::serve(context, self);
+
+        if let Ok(directory) = context.service::<Directory>() {
+            directory.login_observer.set(WatchedLogins {
+                refusals: self.clone(),
+                clock: context.clock,
+            });
+        }
     }
 
     /// Those of the running server, or else those that it has left in its file.

@@ -1,0 +1,198 @@
+//! For two weeks after `angarium adopt --switch`, notes the refusals of logins and recipients that worked on the old site.
+//!
+//! `adopt` says what has worked (`operation.rs`). Sessions and the authenticator report refusals (`record.rs`). `today` asks which of
+//! them still have their cause (`findings.rs`), so a finding ends as soon as the directory is mended.
+//!
+//! The watch belongs to the node that has taken over the ports. It is kept in the file `adoption-watch` of the data directory, which
+//! the [keeper](crate::RefusalKeeper) writes after a change, and deletes at the end of the two weeks.
+
+mod findings;
+mod operation;
+mod record;
+
+use std::{
+    fs, io,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+
+use directory::{DirectorySnapshot, authenticator::LoginAttempt, login_observer::LoginObserver};
+use message::Timestamp;
+use parking_lot::Mutex;
+use runtime::{clock::Clock, file::read_file};
+
+use self::record::Record;
+pub use self::{
+    findings::{Finding, WatchReport},
+    operation::MirrorWatch,
+};
+use crate::{Refusals, erasure::Erased};
+
+/// How long the watch lasts.
+const PERIOD: Duration = Duration::from_hours(14 * 24);
+
+/// The limit for what `adopt` sends. The file may have twice as much, because it also has the refusals.
+const MAX_BYTES: u64 = 64 << 20;
+
+/// The watch of a node, which may not have begun, or be over.
+pub(crate) struct Watch {
+    /// Held while the disk is used. Taken before `record`.
+    file: Mutex<WatchFile>,
+    record: Mutex<Option<Record>>,
+    has_changes: AtomicBool,
+}
+
+struct WatchFile {
+    path: PathBuf,
+    was_read: bool,
+}
+
+impl Watch {
+    pub(crate) fn new(data: &Path) -> Self {
+        Self {
+            file: Mutex::new(WatchFile {
+                path: data.join("adoption-watch"),
+                was_read: false,
+            }),
+            record: Mutex::default(),
+            has_changes: AtomicBool::new(false),
+        }
+    }
+
+    /// Reads the file, unless that has succeeded before. Blocks.
+    pub(crate) fn load(&self) -> io::Result<()> {
+        let mut file = self.file.lock();
+        if file.was_read {
+            return Ok(());
+        }
+
+        let read = read_file(&file.path, 2 * MAX_BYTES).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        match read {
+            Ok(record) => *self.record.lock() = Some(record),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(file.name_in(&error)),
+        }
+        file.was_read = true;
+        Ok(())
+    }
+
+    /// Replaces any earlier watch, and returns when the new one is durable. Blocks.
+    fn begin(&self, record: Record) -> io::Result<()> {
+        let mut file = self.file.lock();
+        file.write(&serde_json::to_vec(&record)?)?;
+
+        file.was_read = true;
+        *self.record.lock() = Some(record);
+        Ok(())
+    }
+
+    /// Writes the file if the record has changed, and returns the number of bytes written. Blocks.
+    pub(crate) fn save(&self) -> io::Result<usize> {
+        let file = self.file.lock();
+        if !self.has_changes.swap(false, Ordering::Relaxed) {
+            return Ok(0);
+        }
+        let Some(bytes) = self.record.lock().as_ref().map(serde_json::to_vec).transpose()? else {
+            return Ok(0);
+        };
+
+        let written = file.write(&bytes);
+        if written.is_err() {
+            self.has_changes.store(true, Ordering::Relaxed);
+        }
+        written.map(|()| bytes.len())
+    }
+
+    /// Ends a watch that is over, and otherwise removes what was erased. Blocks.
+    pub(crate) fn sweep(&self, clock: Clock, erased: &Erased) -> io::Result<()> {
+        // Nobody can tell what a damaged file has about erased people. `today` asks for its deletion.
+        if self.load().is_err() {
+            return Ok(());
+        }
+
+        let file = self.file.lock();
+        let is_over = |record: &mut Record| record.end() <= clock.earliest();
+        if self.record.lock().take_if(is_over).is_some() {
+            return file.delete();
+        }
+        drop(file);
+
+        self.change(|record| {
+            // The clock was ahead at the switch, and has been corrected since.
+            let is_postdated = record.started > clock.latest();
+            if is_postdated {
+                record.started = clock.latest();
+            }
+            record.forget_erased(erased) || is_postdated
+        });
+        self.save().map(drop)
+    }
+
+    /// Applies `edit`, which says whether it has changed the record. Returns whether that is the first change since the last save.
+    fn change(&self, edit: impl FnOnce(&mut Record) -> bool) -> bool {
+        let is_changed = self.record.lock().as_mut().is_some_and(edit);
+        is_changed && !self.has_changes.swap(true, Ordering::Relaxed)
+    }
+}
+
+impl WatchFile {
+    fn write(&self, bytes: &[u8]) -> io::Result<()> {
+        store::disk::write_file(&self.path, 0o600, bytes).map_err(|error| self.name_in(&error))
+    }
+
+    fn delete(&self) -> io::Result<()> {
+        match fs::remove_file(&self.path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.name_in(&error)),
+            _ => Ok(()),
+        }
+    }
+
+    fn name_in(&self, error: &io::Error) -> io::Error {
+        io::Error::new(error.kind(), format!("{}: {error}", self.path.display()))
+    }
+}
+
+impl Refusals {
+    /// Notes for the watch after an adoption that a recipient was refused.
+    pub fn watch_recipient(
+        &self,
+        address: &str,
+        client: IpAddr,
+        directory: &DirectorySnapshot,
+        now: Timestamp,
+    ) {
+        self.change_watch(|record| record.note_recipient(address, client, directory, now));
+    }
+
+    /// Notes for the watch after an adoption that a client on port 25 was refused something that needs a login. `sender` is the
+    /// address of its MAIL.
+    pub fn watch_port_25(&self, client: IpAddr, sender: Option<&str>, now: Timestamp) {
+        self.change_watch(|record| record.note_port_25(client, sender, now));
+    }
+
+    fn change_watch(&self, edit: impl FnOnce(&mut Record) -> bool) {
+        if self.0.watch.change(edit) {
+            self.ask_for_save();
+        }
+    }
+}
+
+/// Passes the logins of the authenticator on to the watch.
+pub(crate) struct WatchedLogins {
+    pub(crate) refusals: Refusals,
+    pub(crate) clock: Clock,
+}
+
+impl LoginObserver for WatchedLogins {
+    fn login_failed(&self, attempt: &LoginAttempt, directory: &DirectorySnapshot) {
+        self.refusals
+            .change_watch(|record| record.note_failed_login(attempt, directory, self.clock.timestamp()));
+    }
+
+    fn login_succeeded(&self, attempt: &LoginAttempt, directory: &DirectorySnapshot) {
+        self.refusals
+            .change_watch(|record| record.note_login(attempt, directory));
+    }
+}
