@@ -6,11 +6,11 @@ pub(crate) mod codes;
 
 use std::{io::ErrorKind, net::IpAddr, path::PathBuf};
 
-use auth::Login;
+use auth::{Login, LoginName};
 use bytes::Bytes;
 use config::{Config, Protocol, RelayConfig};
 use directory::{Directory, DirectorySnapshot, Resolution};
-use message::address::{EmailAddress, ReversePath};
+use message::address::{Domain, EmailAddress, LocalPart, ReversePath};
 use operation_schema::{Exit, Problem, Server, Spec};
 use queue::remote::{
     RouteFacts,
@@ -41,8 +41,10 @@ pub(crate) struct WhatIf {
     to: Vec<Arg<EmailAddress>>,
     /// The IP address of a client that does not log in, such as a printer
     client: Option<Arg<IpAddr>>,
-    /// The account that logs in (default: the one that may use the sender)
-    login: Option<Arg<EmailAddress>>,
+    /// The account that logs in, by any of its login names (default: the one that may use the sender)
+    login: Option<String>,
+    /// The user of this machine whose program submits it, such as www-data
+    user: Option<String>,
     /// The listener that gets it, whatever its allow_from is (default: the first that fits the client)
     listener: Option<String>,
     /// File with the message, if its content matters
@@ -58,6 +60,9 @@ pub(crate) struct WhatIf {
 pub(crate) struct Decisions {
     /// Who would send it.
     client: String,
+    /// The address of the account that would log in.
+    #[schemars(extend("x-json-only" = true))]
+    account: Option<String>,
     /// The reply to the client, if the message is refused.
     refused: Option<String>,
     /// The refusal as a code, for programs.
@@ -134,12 +139,27 @@ impl Operation for WhatIf {
         let config = context.config();
         let snapshot = context.service::<Directory>()?.snapshot();
         let peer = self.client.map(|client| client.0);
+        let listeners = context.service::<ListenerParts>()?;
+        let local_user = match &self.user {
+            Some(_) if self.login.is_some() || peer.is_some() => {
+                return Err(Problem::usage(
+                    "--user cannot be combined with --login or --client",
+                ));
+            }
+            Some(name) => Some(local_login(listeners, &config, &snapshot, name)?),
+            None => None,
+        };
         let login = match &self.login {
-            Some(address) => Some(named_login(&snapshot, &address.0)?),
+            Some(name) => Some(named_login(&config, &snapshot, name)?),
+            None if local_user.is_some() => local_user.clone(),
             None => login(&snapshot, &from).filter(|_| peer.is_none()),
         };
         let relay = peer.and_then(|peer| RelayConfig::find(&config.relays, peer));
         let (protocols, mut client): (&[Protocol], _) = match (&login, relay) {
+            (Some(login), _) if local_user.is_some() => (
+                &[Protocol::Submission],
+                format!("{}, a user of this machine", login.name),
+            ),
             (Some(login), _) => (&[Protocol::Submission], format!("{}, logged in", login.name)),
             (None, Some((name, account))) => (
                 &[Protocol::Smtp, Protocol::Submission],
@@ -152,10 +172,9 @@ impl Operation for WhatIf {
         let has_listener =
             |protocol: &&Protocol| config.listeners.values().any(|it| it.protocol == **protocol);
         let open = protocols.iter().find(has_listener);
-        if open.is_none() {
+        if open.is_none() && local_user.is_none() {
             client += ", if a listener took its mail";
         }
-        let listeners = context.service::<ListenerParts>()?;
         let parts = match &self.listener {
             Some(name) => {
                 let (config, protocol) = with_only_listener(&config, name)?;
@@ -170,11 +189,17 @@ impl Operation for WhatIf {
                 .or(protocols.first())
                 .and_then(|protocol| (listeners.0)(&config, *protocol)),
         };
-        let parts = parts.ok_or_else(|| Problem::failed(format!("no listener takes mail from {client}")))?;
+        let mut parts =
+            parts.ok_or_else(|| Problem::failed(format!("no listener takes mail from {client}")))?;
+        parts.local_user = local_user;
         let text = match self.file {
             Some(path) => read(context, path, config.smtp.max_message_size.as_bytes()).await?,
             None => Bytes::from("\r\n"),
         };
+        let account = login
+            .as_ref()
+            .and_then(|login| snapshot.address(login.account))
+            .map(EmailAddress::lookup_key);
         let mail = DirectMail {
             parameters: Vec::new(),
             login,
@@ -190,6 +215,7 @@ impl Operation for WhatIf {
             .map_err(|why| Problem::failed(why.0))?;
         let mut decisions = Decisions {
             client,
+            account,
             refused: None,
             refused_code: None,
             signed_by: Vec::new(),
@@ -235,16 +261,39 @@ fn with_only_listener(config: &Config, name: &str) -> Result<(Config, Protocol),
     Ok((config, protocol))
 }
 
-fn named_login(directory: &DirectorySnapshot, address: &EmailAddress) -> Result<Login, Problem> {
-    let name = address.to_string();
+fn named_login(config: &Config, directory: &DirectorySnapshot, name: &str) -> Result<Login, Problem> {
+    let default_domain = config.auth.default_domain.clone().map(Domain::Name);
+    let name = LoginName::new(name, default_domain.as_ref());
     let account = directory
-        .account(&name)
+        .account_of_login(&name)
         .ok_or_else(|| Problem::failed(format!("there is no account {name}")))?;
+
+    let address = directory.address(account).map(EmailAddress::lookup_key);
     Ok(Login {
         account,
-        name: name.into(),
+        name: address.as_deref().unwrap_or(name.key()).into(),
         mechanism: "whatif",
     })
+}
+
+/// The login that `sendmail` gives to the user of this machine with a name.
+fn local_login(
+    listeners: &ListenerParts,
+    config: &Config,
+    directory: &DirectorySnapshot,
+    name: &str,
+) -> Result<Login, Problem> {
+    // The number only tells apart the limits of users without an account.
+    const NOBODY: u32 = 65_534;
+
+    let parts = (listeners.0)(config, Protocol::Submission)
+        .ok_or_else(|| Problem::failed("the listener for submission is not open"))?;
+    let users = parts.local_users(directory);
+    let address = LocalPart::from_content(name)
+        .ok()
+        .and_then(|name| users.sender(&name));
+    let address = address.ok_or_else(|| Problem::usage("expected the name of a user").in_field("user"))?;
+    Ok(users.login(NOBODY, &address))
 }
 
 /// The account that can send as this address.
