@@ -279,19 +279,6 @@ impl<'d> Sessions<'d> {
             .context("Dovecot has no such user")
     }
 
-    fn session(&self, protocol: &str, user: &User, options: &[&str]) -> Command {
-        let program = format!("{}/{protocol}", self.dovecot.get("libexec_dir"));
-        if user.hidden_from.contains(protocol) {
-            let mut command = self.dovecot.command_without_lookup(&program, user);
-            command.args(options);
-            return command;
-        }
-
-        let mut command = self.dovecot.command(&program, options);
-        command.args(["-u", &user.login]);
-        command
-    }
-
     fn job(&self, address: &str, options: &[&str]) -> anyhow::Result<Job> {
         // By default, one message that cannot be read ends the session.
         let options = [&["-o", "imap_fetch_failure=no-after"], options].concat();
@@ -306,7 +293,7 @@ impl<'d> Sessions<'d> {
                 has_own_seen: self.has_own_seen(),
                 ..SourceFacts::default()
             },
-            session: Some(self.session("imap", self.user(address)?, &options)),
+            session: Some(self.dovecot.session("imap", self.user(address)?, &options)),
         })
     }
 
@@ -347,7 +334,7 @@ impl<'d> Sessions<'d> {
             "-o",
             "pop3_save_uidl=no",
         ];
-        let output = program::bytes(self.session("pop3", user, &options), b"UIDL\r\nQUIT\r\n")?;
+        let output = program::bytes(self.dovecot.session("pop3", user, &options), b"UIDL\r\nQUIT\r\n")?;
         let text = String::from_utf8_lossy(&output);
         let lines = text
             .lines()
@@ -360,6 +347,22 @@ impl<'d> Sessions<'d> {
         );
 
         Ok((ids.len() == order.len()).then(|| order.into_iter().map(|(_, uid)| uid).zip(ids).collect()))
+    }
+}
+
+impl Dovecot {
+    /// `imap` or `pop3` on a pipe, for a user.
+    pub(super) fn session(&self, protocol: &str, user: &User, options: &[&str]) -> Command {
+        let program = format!("{}/{protocol}", self.get("libexec_dir"));
+        if user.hidden_from.contains(protocol) {
+            let mut command = self.command_without_lookup(&program, user);
+            command.args(options);
+            return command;
+        }
+
+        let mut command = self.command(&program, options);
+        command.args(["-u", &user.login]);
+        command
     }
 }
 

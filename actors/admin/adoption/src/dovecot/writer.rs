@@ -31,7 +31,7 @@ pub(crate) struct Refused(String);
 /// An IMAP session of one user, without quotas and without ACLs.
 pub(crate) struct MailWriter<'d> {
     dovecot: &'d Dovecot,
-    login: &'d str,
+    user: &'d User,
     child: Child,
     /// `None` once the session has ended.
     commands: Option<ChildStdin>,
@@ -51,10 +51,7 @@ impl Dovecot {
     pub(crate) fn writer<'d>(&'d self, user: &'d User) -> anyhow::Result<MailWriter<'d>> {
         let log = tempfile::tempfile()?;
         let mut child = self
-            .command(
-                &format!("{}/imap", self.get("libexec_dir")),
-                &["-o", &self.plugins_for_writing(), "-u", &user.login],
-            )
+            .session("imap", user, &["-o", &self.plugins_for_writing()])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log.try_clone()?)
@@ -63,7 +60,7 @@ impl Dovecot {
 
         let mut writer = MailWriter {
             dovecot: self,
-            login: &user.login,
+            user,
             commands: child.stdin.take(),
             responses: BufReader::new(child.stdout.take().context("no pipe")?),
             child,
@@ -73,11 +70,32 @@ impl Dovecot {
         Ok(writer)
     }
 
+    /// Runs a command of `doveadm` that changes something of a user.
+    fn doveadm_for(
+        &self,
+        user: &User,
+        options: &[&str],
+        command: &[&str],
+        arguments: &[&str],
+    ) -> anyhow::Result<()> {
+        let mut doveadm;
+        if user.hidden_from.contains("doveadm") {
+            doveadm = self.command_without_lookup("doveadm", user);
+            doveadm.args(options).args(command);
+            doveadm.args(self.is_2_4.then_some("--no-userdb-lookup"));
+        } else {
+            doveadm = self.command("doveadm", options);
+            doveadm.args(command).args(["-u", &user.login]);
+        }
+        doveadm.args(arguments);
+        program::text(doveadm).map(drop)
+    }
+
     /// Updates what the plugins have missed while a [`MailWriter`] ran without them.
     pub(crate) fn recalculate(&self, user: &User) -> anyhow::Result<()> {
         for plugin in ["quota", "acl"] {
             if self.sections("mail_plugins").any(|loaded| loaded == plugin) {
-                program::text(self.command("doveadm", &[plugin, "recalc", "-u", &user.login]))?;
+                self.doveadm_for(user, &[], &[plugin, "recalc"], &[])?;
             }
         }
         Ok(())
@@ -96,7 +114,7 @@ impl Dovecot {
         if ids.is_empty() || !self.has_protocol("pop3") {
             return Ok(true);
         }
-        let rows = self.rows(&["mailbox", "path", "-u", &user.login, "-t", "control", "INBOX"])?;
+        let (rows, _) = self.rows_for(&["mailbox", "path"], &[user], &["-t", "control", "INBOX"])?;
         let path = rows.first().map_or("", |row| field(row, "path"));
         if path.is_empty() || !self.host.exists(Path::new(path).join(UID_LIST)) {
             return Ok(false);
@@ -121,17 +139,8 @@ impl Dovecot {
         )?;
 
         let uids = format!("{}:*", ids.keys().next().unwrap_or(&1));
-        let query = [
-            "fetch",
-            "-u",
-            &user.login,
-            "uid pop3.uidl",
-            "mailbox",
-            "INBOX",
-            "uid",
-            &uids,
-        ];
-        let rows = self.rows(&query)?;
+        let query = ["uid pop3.uidl", "mailbox", "INBOX", "uid", &uids];
+        let (rows, _) = self.rows_for(&["fetch"], &[user], &query)?;
         let stored = rows.iter().filter(|row| {
             let wanted = field(row, "uid")
                 .parse::<u32>()
@@ -213,11 +222,9 @@ impl MailWriter<'_> {
     /// Runs `doveadm mailbox update` with one of its options, such as `--min-next-uid`. The folder's name is in UTF-8.
     pub(crate) fn update_folder(&self, folder: &str, option: &str, value: u64) -> anyhow::Result<()> {
         let plugins = self.dovecot.plugins_for_writing();
-        let value = value.to_string();
-        let arguments = [
-            "-o", &plugins, "mailbox", "update", "-u", self.login, option, &value, "--", folder,
-        ];
-        program::text(self.dovecot.command("doveadm", &arguments)).map(drop)
+        let arguments = [option, &value.to_string(), "--", folder];
+        self.dovecot
+            .doveadm_for(self.user, &["-o", &plugins], &["mailbox", "update"], &arguments)
     }
 
     /// Runs a command for a set of UIDs, in parts that fit on a line. `{}` in the command stands for the set.
