@@ -449,7 +449,7 @@ step_adoption() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     need_clients
     need_exim
-    interop 'interop/adoption.py maildir' interop/adoption_remote.py interop/adoption_exim.py
+    interop 'interop/adoption.py maildir' interop/adoption_remote.py interop/adoption_exim.py interop/adoption_logs.py
 }
 
 step_adoption_sites() {

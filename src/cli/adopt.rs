@@ -80,6 +80,9 @@ pub(super) struct Adopt {
     /// Log in as this user on each port of both sites; the password is asked for, or read from standard input
     #[arg(long, value_name = "NAME", conflicts_with = "imap")]
     try_login: Option<String>,
+    /// Also take questions from this log of the old site, which may be compressed with gzip; may be repeated
+    #[arg(long, value_name = "FILE", conflicts_with = "imap")]
+    log: Vec<PathBuf>,
     /// The command that runs a program in the container, such as "docker exec -i mailserver"; {} stands for postfix, dovecot or rspamd
     #[arg(long, value_name = "COMMAND", requires = "publish", conflicts_with = "imap")]
     exec: Option<String>,
@@ -181,6 +184,7 @@ impl Adopt {
         options.password_query.clone_from(&self.password_query);
         options.exim.clone_from(&self.exim);
         options.exim_program.clone_from(&self.exim_program);
+        options.logs.clone_from(&self.log);
         if let Some(name) = &self.try_login {
             options.trial_login = Some((name.clone(), password::ask("password")?));
         }

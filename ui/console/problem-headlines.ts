@@ -39,6 +39,7 @@ const HEADLINES: Record<Kind, string> = {
   authentication: t('Other servers cannot verify your mail, and refuse it'),
   clock: t('The system clock has jumped'),
   root_mail: t('Mail for root waits, and nobody is named to get it'),
+  adoption: t('Something that worked on the old server is refused'),
 };
 
 /** Nothing in English, where the server's own headline says more, and for a kind that only a newer node knows. */

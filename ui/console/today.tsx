@@ -73,7 +73,7 @@ const AcceptTime = () => (
   />
 );
 
-function ProblemLine({ level, kind, what, why, object }: Problem) {
+function ProblemLine({ level, kind, what, why, command, object }: Problem) {
   const remedy = REMEDIES[kind];
   const query = remedy?.parameter ? { [remedy.parameter]: object } : {};
   const headline = translatedHeadline(kind);
@@ -87,6 +87,11 @@ function ProblemLine({ level, kind, what, why, object }: Problem) {
         <h2>{headline ?? serverPhrase(what)}</h2>
         {headline && <p>{serverSentence(what)}</p>}
         <p class="secondary">{why && serverSentence(why)}</p>
+        {kind === 'adoption' && (
+          <p>
+            <code dir="ltr">angarium {command}</code>
+          </p>
+        )}
       </div>
       {remedy && can(remedy.scope) && (
         <a class="button" href={withQuery(remedy.page, query)}>

@@ -92,6 +92,7 @@ const STATES: Words = {
 
 /** The routine checks of Today, by the name that the server gives them. */
 const CHECKS: Words = {
+  Adoption: t('Adoption'),
   Alerts: t('Alerts'),
   Backup: t('Backup'),
   'Block lists': t('Block lists'),

@@ -30,6 +30,7 @@ use std::{
 use anyhow::Context as _;
 
 pub(crate) use self::{
+    login_names::LOST_NAMES,
     lookup::Admission,
     scripts::OwnScript,
     sessions::{Sessions, Statuses, count_messages, differences},
@@ -39,6 +40,7 @@ pub(crate) use self::{
 };
 use crate::{
     SiteOptions,
+    history::LogPlaces,
     host::Host,
     program::{self, complaint},
 };
@@ -149,6 +151,16 @@ impl Dovecot {
     /// The domain of logins that have none.
     pub(crate) fn realm(&self) -> Option<String> {
         Some(self.get("auth_default_realm").to_lowercase()).filter(|realm| !realm.is_empty())
+    }
+
+    /// Where it logs logins.
+    pub(crate) fn log_places(&self) -> LogPlaces {
+        let paths = ["info_log_path", "log_path"].map(|name| self.get(name));
+        LogPlaces {
+            host: self.host.clone(),
+            destinations: vec![LogPlaces::first_or_syslog(paths)],
+            ..LogPlaces::default()
+        }
     }
 
     fn namespaces(&self) -> Vec<Namespace<'_>> {

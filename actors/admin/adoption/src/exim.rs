@@ -38,6 +38,7 @@ use self::{addresses::Accounts, options::Options};
 use crate::{
     SiteOptions,
     dovecot::User,
+    history::LogPlaces,
     mta::{KnownAddresses, Mta, Probe, Routed, TrialServers},
     opendkim::OpenDkim,
     plan::Plan,
@@ -193,6 +194,28 @@ impl Mta for Exim {
             return name.to_lowercase();
         }
         format!("{name}@{}", self.options.get("qualify_recipient")).to_lowercase()
+    }
+
+    fn log_places(&self) -> anyhow::Result<LogPlaces> {
+        let destination = |path: &str| match path.trim() {
+            "" => self.spool().join("log/mainlog").display().to_string(),
+            // A name with a date is found like a rotation.
+            path => path
+                .replace("%s", "main")
+                .replace("%D", "")
+                .replace("%M", "")
+                .trim_end_matches(['-', '.'])
+                .to_owned(),
+        };
+        Ok(LogPlaces {
+            destinations: self
+                .options
+                .get("log_file_path")
+                .split(':')
+                .map(destination)
+                .collect(),
+            ..LogPlaces::default()
+        })
     }
 
     fn trial_servers(&self) -> anyhow::Result<TrialServers<'_>> {

@@ -4,7 +4,7 @@
 //! 1. `postfix` or `exim`, `dovecot`, `opendkim` and `signers`, or `remote` for any IMAP server, fill a [`Plan`]: items for people, and for each the
 //!    `step`s and `settings` that bring it about.
 //! 2. The same steps are made on a throw-away server for a plan, and on the real one for a copy. So the plan has the real refusals,
-//!    and the `rehearsal` asks that server and the old site the same questions.
+//!    and the `rehearsal` asks that server and the old site the same questions. The `history` in the logs adds to them.
 //! 3. `mail` has the server mirror the accounts, and `switch` moves the ports. `back` undoes that.
 //!
 //! Until the way back, no file of the old site is changed but the queue of Postfix, where a rehearsal holds and deletes its own messages.
@@ -18,6 +18,7 @@ mod containers;
 mod database;
 mod dovecot;
 mod exim;
+mod history;
 mod host;
 mod journal;
 mod known;
@@ -109,6 +110,8 @@ pub struct SiteOptions {
     pub exim: Option<PathBuf>,
     /// The program of Exim, if it is not `exim4` or `exim` in a usual place.
     pub exim_program: Option<PathBuf>,
+    /// Logs of the old site on this machine, besides those that are found.
+    pub logs: Vec<PathBuf>,
 }
 
 /// A server that runs for as long as this exists.

@@ -11,7 +11,9 @@ use std::{
 pub(crate) use self::planning::{
     plan_local_senders, plan_message_size, plan_trusted_networks, plan_unchecked_senders,
 };
-use crate::{dovecot::User, opendkim::OpenDkim, plan::Plan, postfix::Postfix, server::Server};
+use crate::{
+    dovecot::User, history::LogPlaces, opendkim::OpenDkim, plan::Plan, postfix::Postfix, server::Server,
+};
 
 /// The client of all trials. RFC 5737
 pub(crate) const STRANGER: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 86);
@@ -91,6 +93,8 @@ pub(crate) trait Mta: Sync {
     fn local_names(&self, _users: &[User]) -> anyhow::Result<BTreeMap<String, String>> {
         Ok(BTreeMap::new())
     }
+    /// Where it logs the messages that it takes and delivers.
+    fn log_places(&self) -> anyhow::Result<LogPlaces>;
     /// Empty unless the MTA runs.
     fn trial_servers(&self) -> anyhow::Result<TrialServers<'_>>;
     /// Deletes the messages of [`TrialServer::hold`], including those of an interrupted run.

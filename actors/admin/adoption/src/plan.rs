@@ -20,6 +20,9 @@ const NOT_CHECKED: &str = "not checked";
 /// How many people or rules a line names.
 const MAX_NAMED: usize = 8;
 
+/// The item that sums up the things from the logs. The text of a plan ends with it, whatever else is shown.
+pub(crate) const HISTORY_ITEM: &str = "history";
+
 /// What becomes of something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -259,7 +262,7 @@ impl Plan {
             .items
             .iter()
             .enumerate()
-            .filter(|(_, item)| item.verdict >= least);
+            .filter(|(_, item)| item.verdict >= least && item.name != HISTORY_ITEM);
         for (index, item) in shown {
             let group = self.groups.get(&index).copied();
             let detail = match group {
@@ -301,6 +304,9 @@ impl Plan {
             }
         }
         let _ = writeln!(text, "\n{}", sums.join(", "));
+        for item in self.items.iter().filter(|item| item.name == HISTORY_ITEM) {
+            let _ = writeln!(text, "{}", item.detail.replace(char::is_control, " "));
+        }
         text
     }
 

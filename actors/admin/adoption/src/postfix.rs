@@ -33,6 +33,7 @@ pub(crate) use self::queue::import_saved;
 use crate::{
     Containers,
     dovecot::User,
+    history::LogPlaces,
     host::Host,
     mta::{KnownAddresses, Mta, Probe, Routed, TrialServers},
     opendkim::OpenDkim,
@@ -256,6 +257,28 @@ impl Mta for Postfix {
 
     fn local_names(&self, users: &[User]) -> anyhow::Result<BTreeMap<String, String>> {
         Ok(self.other_names(users, &self.homes()?))
+    }
+
+    fn log_places(&self) -> anyhow::Result<LogPlaces> {
+        let mut ports = BTreeMap::<_, Vec<_>>::new();
+        for service in self.open_services(&mut Plan::default())? {
+            if let Some(address) = self.addresses_of(&service).first()
+                && service.has_logins(self)
+            {
+                let of_name = ports
+                    .entry(service.get(self, "syslog_name").to_owned())
+                    .or_default();
+                if !of_name.contains(&address.port()) {
+                    of_name.push(address.port());
+                }
+            }
+        }
+
+        Ok(LogPlaces {
+            host: self.host.clone(),
+            destinations: vec![LogPlaces::first_or_syslog([self.get("maillog_file")])],
+            ports,
+        })
     }
 
     fn trial_servers(&self) -> anyhow::Result<TrialServers<'_>> {

@@ -8,26 +8,34 @@
 //! | whether mail is signed and filtered (`messages`) | a held message | `whatif` on the twin |
 //! | where an address leads (`crate::routing`) | its SMTP server, and `sendmail -bv` or `exim -bt` | `whatif` |
 //!
+//! The logs add logins, senders and recipients to those from the tables, and `history` sums up what becomes of them.
+//!
 //! The old answers are kept, so the switch can ask the new server again when the old site has closed.
 
 mod dialogue;
 mod envelopes;
 mod forgery;
+mod history;
+mod logged_logins;
 mod logins;
 mod messages;
 mod networks;
 mod ports;
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use serde_json::json;
 
-pub(crate) use self::ports::answers;
-use self::{envelopes::Envelopes, logins::Logins, messages::Messages, networks::Networks, ports::Ports};
+use self::{
+    envelopes::Envelopes, logged_logins::LoggedLogins, logins::Logins, messages::Messages,
+    networks::Networks, ports::Ports,
+};
+pub(crate) use self::{history::OldAnswer, ports::answers};
 use crate::{
+    history::History,
     mta::{Envelope, STRANGER, TrialServer},
     plan::Plan,
-    routing::OldRouting,
+    routing::{LoggedRecipients, OldRouting},
     server::{Failure, Server},
     settings::{Place, Twin},
     site::{Site, Survey},
@@ -44,10 +52,13 @@ pub(crate) const THREADS: usize = 4;
 pub(crate) struct OldAnswers {
     ports: Ports,
     logins: Logins,
+    logged_logins: LoggedLogins,
     envelopes: Envelopes,
     messages: Messages,
     networks: Networks,
     routing: OldRouting,
+    recipients: LoggedRecipients,
+    history: Arc<History>,
 }
 
 /// An SMTP port of the old site.
@@ -80,14 +91,20 @@ impl OldAnswers {
             });
         }
 
-        let routing = OldRouting::ask(site, survey, &smtp)?;
+        let mut routing = OldRouting::ask(site, survey, &smtp)?;
+        let recipients = routing.set_aside(&survey.logged_addresses, &survey.plan);
+        let logged_logins = LoggedLogins::ask(site, survey)?;
+        let logged_senders = survey.history.senders_by_account(&logged_logins.accounts);
         let answers = Self {
             ports: Ports::ask(site, &mut survey.plan),
             logins: Logins::of(survey),
-            envelopes: Envelopes::ask(&smtp, survey, &routing.of_strangers),
+            envelopes: Envelopes::ask(&smtp, survey, &routing.of_strangers, &logged_senders),
             messages: Messages::ask(&smtp, survey),
             networks: Networks::ask(&smtp, survey),
             routing,
+            logged_logins,
+            recipients,
+            history: Arc::clone(&survey.history),
         };
         if !smtp.is_empty() {
             site.mta.delete_trials()?;
@@ -104,6 +121,16 @@ impl OldAnswers {
         self.networks.correct(plan);
     }
 
+    /// The address of the account for each name that could log in to the old site. The names are in lower case.
+    pub(crate) const fn working_logins(&self) -> &BTreeMap<String, String> {
+        &self.logged_logins.accounts
+    }
+
+    /// The addresses for which the old site took mail, each with those who got it.
+    pub(crate) fn working_recipients(&self) -> BTreeMap<&str, Vec<&str>> {
+        self.recipients.working(&self.routing)
+    }
+
     /// Asks the new server. Each difference becomes an item, and what both agree on is observed.
     pub(crate) fn compare(&self, target: &Target<'_>, place: Place, plan: &mut Plan) -> anyhow::Result<()> {
         target.with_twins(place, |twins| {
@@ -117,7 +144,15 @@ impl OldAnswers {
             self.envelopes.compare(&new, plan)?;
             self.messages.compare(&new, plan)?;
             self.networks.compare(&new, plan)?;
-            self.routing.compare(&new, plan)
+            self.routing.compare(&new, plan)?;
+
+            // The logs can have thousands of things, and must not keep the ports closed.
+            if place == Place::Beside {
+                self.logged_logins.compare(&new, plan)?;
+                self.recipients.compare(&self.routing, new.server, plan)?;
+                history::compare(self, &new, plan)?;
+            }
+            Ok(())
         })?;
 
         observe_items(plan);

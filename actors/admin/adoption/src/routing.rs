@@ -1,9 +1,10 @@
 //! Where mail goes. `old` asks the old site, `learn` makes the plan follow its answers, `new` asks the new server, and `compare`
-//! reports the differences.
+//! reports the differences. `logged` handles the recipients that only the logs name.
 
 mod aliases;
 mod compare;
 mod learn;
+mod logged;
 mod new;
 mod old;
 
@@ -11,11 +12,12 @@ use std::fmt;
 
 pub(crate) use self::{
     aliases::{plan_alias, plan_catch_all},
+    logged::LoggedRecipients,
     old::OldRouting,
 };
 
 /// The item about the mail that programs of the machine send to root.
-const ROOT_ITEM: &str = "root";
+pub(crate) const ROOT_ITEM: &str = "root";
 
 /// What becomes of a copy of a message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,6 +1,10 @@
 //! A site of Postfix and Dovecot: its plan, and its copy.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::{Arc, OnceLock},
+};
 
 use anyhow::Context as _;
 
@@ -8,6 +12,7 @@ use crate::{
     Adoption, Machine, Outcome, SiteOptions, Stage, USUAL_DOVECOT, USUAL_OPENDKIM, USUAL_POSTFIX, back,
     dovecot::{Dovecot, OwnScript, SOURCE, Sessions, Statuses, User, count_messages, source_of},
     exim::Exim,
+    history::History,
     host::Host,
     journal, logins,
     mail::{self, MailCopy},
@@ -17,6 +22,7 @@ use crate::{
     postfix::Postfix,
     program,
     rehearsal::OldAnswers,
+    routing::domain_of,
     settings::Place,
     switch,
     target::Target,
@@ -27,6 +33,8 @@ pub(crate) struct Site {
     pub(crate) dovecot: Dovecot,
     dkim: Option<OpenDkim>,
     pub(crate) options: SiteOptions,
+    /// Read by the first survey. A switch makes another one while the ports are closed.
+    history: OnceLock<Arc<History>>,
 }
 
 /// What the site has at one time.
@@ -34,6 +42,9 @@ pub(crate) struct Survey {
     pub(crate) plan: Plan,
     pub(crate) users: Vec<User>,
     pub(crate) addresses: KnownAddresses,
+    pub(crate) history: Arc<History>,
+    /// Those of `addresses` that only the logs name.
+    pub(crate) logged_addresses: BTreeSet<String>,
     scripts: Vec<OwnScript>,
 }
 
@@ -146,6 +157,7 @@ impl Site {
                 dovecot,
                 dkim: None,
                 options: options.clone(),
+                history: OnceLock::new(),
             });
         }
 
@@ -179,6 +191,7 @@ impl Site {
             dovecot,
             dkim,
             options: options.clone(),
+            history: OnceLock::new(),
         })
     }
 
@@ -194,21 +207,33 @@ impl Site {
             .plan_users(plan, &given, self.mta.default_domain(), &hosted)
     }
 
+    fn history(&self, addresses: &KnownAddresses) -> anyhow::Result<Arc<History>> {
+        if let Some(history) = self.history.get() {
+            return Ok(Arc::clone(history));
+        }
+        let domains = addresses.iter().map(|address| domain_of(address).to_owned());
+        let history = Arc::new(History::read(self, domains.collect())?);
+        Ok(Arc::clone(self.history.get_or_init(|| history)))
+    }
+
     pub(crate) fn survey(&self, adoption: &Adoption) -> anyhow::Result<Survey> {
         let mut plan = Plan::default();
         let users = self.users(adoption, &mut plan)?;
         let scripts = self.dovecot.plan_scripts(&mut plan, &users)?;
         self.dovecot.plan_settings(&mut plan)?;
 
-        let (addresses, domains) = self.mta.plan(&mut plan, &users, self.dkim.as_ref())?;
+        let (mut addresses, domains) = self.mta.plan(&mut plan, &users, self.dkim.as_ref())?;
+        let history = self.history(&addresses)?;
+        let logged_addresses = history.add_recipients(&mut addresses);
         if let Some(dkim) = &self.dkim {
             dkim.plan(&mut plan, &domains);
         }
         if !plan.items.iter().any(|item| item.name.starts_with("dkim:")) {
             plan.changed("dkim", "no keys were found, so mail is not signed; use --opendkim FILE, domain key import or domain key add");
         }
+        let logged_names = Vec::from_iter(history.login_names());
         self.dovecot
-            .plan_login_names(&mut plan, &users, &[], self.mta.default_domain())?;
+            .plan_login_names(&mut plan, &users, &logged_names, self.mta.default_domain())?;
         for port in self
             .options
             .containers
@@ -239,6 +264,8 @@ impl Site {
             plan,
             users,
             addresses,
+            history,
+            logged_addresses,
             scripts,
         })
     }

@@ -23,6 +23,7 @@ pub(crate) use self::checks::foresee;
 use crate::{
     Adoption, Containers, Machine, Outcome, SiteOptions,
     dovecot::{Sessions, Statuses, differences},
+    history::begin_watch,
     mail::{MailCopy, PUBLIC},
     plan::{Plan, Verdict},
     postfix::import_saved,
@@ -110,6 +111,8 @@ pub(crate) fn run(
         }
     };
 
+    // Before the point of no return, because a run that only completes the switch has no answers of the old site.
+    let watch = begin_watch(&target.server, &switch.survey, answers);
     let readers = switch.readers();
     site.report(&mut switch.survey, &switch.copy);
     let mut outcome = Outcome {
@@ -122,6 +125,7 @@ pub(crate) fn run(
         "the ports were closed for {:.1} s",
         closed_at.elapsed().as_secs_f64()
     ));
+    outcome.summary.push(watch);
 
     if site.options.containers.is_some() {
         return finish_containers(adoption, &site.dovecot.source(), target, outcome);

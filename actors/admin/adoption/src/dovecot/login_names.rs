@@ -17,7 +17,7 @@ use crate::{
 const MAX_NAMES: usize = 20;
 
 /// The item for names that stop working.
-pub(super) const LOST_NAMES: &str = "logins:unlisted";
+pub(crate) const LOST_NAMES: &str = "logins:unlisted";
 
 /// Whose name a name is.
 pub(super) enum Bearer {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{NewServer, OldPort, THREADS, forgery::Forgeries};
+use super::{NewServer, OldAnswer, OldPort, THREADS, forgery::Forgeries};
 use crate::{
     dovecot::User,
     mta::{Envelope, OUTSIDER},
@@ -26,6 +26,8 @@ pub(super) struct Envelopes {
     /// The users who may send from no address to other servers.
     barred: BTreeMap<String, Ban>,
     forgeries: Forgeries,
+    /// The pairs of account and sender that only the logs suggest.
+    only_logged: BTreeSet<(String, String)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,7 +48,12 @@ struct Question {
 }
 
 impl Envelopes {
-    pub(super) fn ask(smtp: &[OldPort<'_>], survey: &mut Survey, routing: &BTreeMap<String, Fates>) -> Self {
+    pub(super) fn ask(
+        smtp: &[OldPort<'_>],
+        survey: &mut Survey,
+        routing: &BTreeMap<String, Fates>,
+        logged: &BTreeSet<(String, String)>,
+    ) -> Self {
         let users = BTreeMap::from_iter(
             survey
                 .users
@@ -64,13 +71,18 @@ impl Envelopes {
         for old in smtp {
             of_ports.extend(ask_port(old, recipient, users.values().next().copied(), plan));
         }
-        let of_senders = ask_senders(smtp, &users, routing, plan);
+
+        let mut pairs = senders_to_try(&users, plan, routing);
+        let only_logged = logged - &pairs;
+        pairs.extend(logged.iter().cloned());
+        let of_senders = ask_senders(smtp, &users, &pairs, plan);
         let addresses = Vec::from_iter(users.keys().copied());
         Self {
             of_ports,
             barred: ask_barred(smtp, &users, &of_senders, recipient, plan),
             forgeries: Forgeries::ask(smtp, &addresses, recipient, plan),
             of_senders,
+            only_logged,
             own_aliases: own_aliases(routing),
         }
     }
@@ -172,8 +184,31 @@ impl Envelopes {
         Ok(())
     }
 
+    /// By account and sender.
+    pub(super) fn old_answers(&self) -> BTreeMap<(&str, &str), OldAnswer> {
+        let mut answers = BTreeMap::new();
+        for question in &self.of_senders {
+            let pair = (
+                question.account.as_deref().unwrap_or_default(),
+                question.envelope.from.as_str(),
+            );
+            let answer = if question.is_accepted {
+                OldAnswer::does(question.name())
+            } else {
+                OldAnswer::Refuses
+            };
+            answers.insert(pair, answer);
+        }
+        answers
+    }
+
     fn plan_difference(&self, plan: &mut Plan, question: &Question, difference: &str) {
         let from = &question.envelope.from;
+        let pair = (question.account.clone().unwrap_or_default(), from.clone());
+        if !question.is_accepted && self.only_logged.contains(&pair) {
+            return;
+        }
+
         if question.is_accepted {
             plan.impossible(question.name(), format!("{difference}; use account identity add"));
         } else if self.own_aliases.get(from) == question.account.as_ref() {
@@ -244,10 +279,9 @@ fn ask_port(
 fn ask_senders(
     smtp: &[OldPort<'_>],
     users: &BTreeMap<&str, &User>,
-    routing: &BTreeMap<String, Fates>,
+    pairs: &BTreeSet<(String, String)>,
     plan: &mut Plan,
 ) -> Vec<Question> {
-    let pairs = senders_to_try(users, plan, routing);
     let mut strictest = BTreeMap::<_, Question>::new();
     let mut ports_differ = false;
     for old in smtp.iter().filter(|old| old.is_for_users) {

@@ -127,7 +127,7 @@ fn compare_account(plan: &mut Plan, user: &User, account: &Value) {
     plan.impossible(name, difference);
 }
 
-fn can_log_in(account: &Value) -> bool {
+pub(super) fn can_log_in(account: &Value) -> bool {
     let password = account.get("password").and_then(Value::as_str);
     account.get("suspended").is_none_or(Value::is_null)
         && password.is_some_and(|password| !password.starts_with("none"))

@@ -8,7 +8,7 @@ use std::{
 use anyhow::Context as _;
 
 use super::{
-    NewServer,
+    NewServer, OldAnswer,
     dialogue::{Client, Offer, Protocol},
 };
 use crate::{plan::Plan, program::in_parallel, settings::PROBER, site::Site};
@@ -147,6 +147,15 @@ impl Ports {
             plan.observe("certificate:dovecot");
             plan.observe("certificate:postfix");
             plan.observe("certificate:exim");
+        }
+    }
+
+    pub(super) fn old_answer(&self, number: u16) -> OldAnswer {
+        let has_answered = |port: &Port| port.address.port() == number && port.old.is_some();
+        if self.ports.iter().any(has_answered) {
+            OldAnswer::does(format!("offers:{number}"))
+        } else {
+            OldAnswer::Unknown
         }
     }
 

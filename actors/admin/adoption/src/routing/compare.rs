@@ -190,7 +190,7 @@ fn unless_refused(
 }
 
 /// The fates in order, without the differences that nobody notices.
-fn comparable(fates: &Fates) -> Fates {
+pub(super) fn comparable(fates: &Fates) -> Fates {
     let mut comparable = Fates::new();
     for fate in fates {
         match fate {
