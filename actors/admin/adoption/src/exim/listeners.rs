@@ -54,13 +54,14 @@ impl Exim {
         let is_for_users = |port: u16| has_logins && matches!(port, 465 | 587);
         let has_submission = ports.keys().any(|port| is_for_users(*port));
         let has_certificate = self.options.has("tls_certificate");
+        let can_use_tls = has_certificate || plan.content_of(&["tls", "certificate"]).is_some();
 
         for (port, addresses) in ports {
             let extensions = self.extensions(port)?;
             let is_implicit = implicit
                 .iter()
                 .any(|it| *it == port.to_string() || port == 465 && it.starts_with('s'));
-            let tls = match (is_implicit, has_certificate && extensions.contains("STARTTLS")) {
+            let tls = match (is_implicit, can_use_tls && extensions.contains("STARTTLS")) {
                 (true, _) => "implicit",
                 (false, true) => "starttls",
                 (false, false) => "none",
@@ -90,6 +91,11 @@ impl Exim {
 
         if has_certificate {
             self.plan_certificates(plan, domains)?;
+        } else if can_use_tls {
+            plan.changed(
+                "certificate:exim",
+                "Exim has no certificate file, so its ports with TLS get Dovecot's",
+            );
         }
         Ok(())
     }

@@ -11,7 +11,12 @@ use super::{
     NewServer, OldAnswer,
     dialogue::{Client, Offer, Protocol},
 };
-use crate::{plan::Plan, program::in_parallel, settings::PROBER, site::Site};
+use crate::{
+    plan::{Plan, Verdict},
+    program::in_parallel,
+    settings::PROBER,
+    site::Site,
+};
 
 pub(super) struct Ports {
     ports: Vec<Port>,
@@ -89,11 +94,17 @@ impl Ports {
             }
             Some(_) => {}
         }
+
+        let mta = site.mta.name().to_lowercase();
+        let of_mta = format!("certificate:{mta}");
+        let is_replaced = plan
+            .items
+            .iter()
+            .any(|item| item.name == of_mta && item.verdict == Verdict::Changed);
         Self {
             ports,
-            has_two_certificates: plan
-                .content_of(&["certificates", &site.mta.name().to_lowercase(), "certificate"])
-                .is_some(),
+            has_two_certificates: is_replaced
+                || plan.content_of(&["certificates", &mta, "certificate"]).is_some(),
         }
     }
 
