@@ -117,11 +117,11 @@ def what_has_succeeded_is_put_to_both_servers(program):
         deliver("nobody@example.org", "bounces")
         with smtplib.SMTP("127.0.0.1", 25, "mx.outside.example", source_address=(GUESSER, 0)) as client:
             client.ehlo()
-            assert client.docmd("MAIL FROM:<> AUTH=x,+20sasl_method+3DPLAIN,+20sasl_username+3Dforged")[0] == 250
-            assert client.docmd('RCPT TO:<"x>, orig_to=<forged>, dsn=2.0.0, status=sent (a"@example.net>')[0] == 250
-            client.data(letter("forged"))
+            assert client.docmd("MAIL FROM:<> AUTH=x,+20sasl_method+3DPLAIN,+20sasl_username+3Dsmuggled")[0] == 250
+            assert client.docmd('RCPT TO:<"x>, orig_to=<smuggled>, dsn=2.0.0, status=sent (a"@example.net>')[0] == 250
+            client.data(letter("smuggled"))
         site.wait_for_deliveries(10)
-        assert "orig_to=<forged>" in site.log()
+        assert "orig_to=<smuggled>" in site.log()
 
         site.write("virtual", ALIASES)
         site.run_postfix("postfix", "reload")
@@ -134,7 +134,7 @@ def what_has_succeeded_is_put_to_both_servers(program):
         assert impossible(plan) == ["port:25"], plan
         assert CAROL in lines(plan, "port:25")[0] and ALICE not in lines(plan, "port:25")[0]
         assert lines(plan, "history:different") == [f"would not be the same (see port:25): {CAROL} logging in on port 25"]
-        assert not lines(plan, "routing:former@example.org") and "forged" not in str(plan)
+        assert not lines(plan, "routing:former@example.org") and "smuggled" not in str(plan)
 
         # The new server is really asked, and the rehearsal itself has added nothing to the history.
         site.new.start_for(site)
@@ -197,9 +197,9 @@ def syslog_and_the_journal_are_read(program):
         journal = site.enter_context(subprocess.Popen("/lib/systemd/systemd-journald", stderr=subprocess.DEVNULL))
         site.callback(journal.terminate)
         until("the journal listens", lambda: os.path.exists("/run/systemd/journal/dev-log"), 30)
-        forged = f"postfix/smtpd[1]: warning: x\n{now.isoformat()} mail dovecot: imap-login: {login.replace(ALICE, CAROL)}"
+        smuggled = f"postfix/smtpd[1]: warning: x\n{now.isoformat()} mail dovecot: imap-login: {login.replace(ALICE, CAROL)}"
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as client:
-            for line in *of_postfix, forged:
+            for line in *of_postfix, smuggled:
                 client.sendto(f"<22>{line}".encode(), "/run/systemd/journal/dev-log")
         until("the journal has the lines", lambda: "warning: x" in run("journalctl", "--quiet"), 30)
         assert counts(site.plan()) == ("3", "3")
@@ -216,13 +216,13 @@ def the_main_log_of_exim_is_read(program):
         deliver(["orders@store.example", "anything@example.net"], "for two")
         with smtplib.SMTP("127.0.0.1", 25, "mx.outside.example", source_address=(GUESSER, 0)) as client:
             client.ehlo()
-            assert client.docmd('MAIL FROM:<"x P=esmtpa A=plain:forged S=1 "@outside.example>')[0] == 250
-            assert client.docmd('RCPT TO:<"x <forged@example.net> R=a"@example.net>')[0] == 250
-            client.data(letter("forged"))
+            assert client.docmd('MAIL FROM:<"x P=esmtpa A=plain:smuggled S=1 "@outside.example>')[0] == 250
+            assert client.docmd('RCPT TO:<"x <smuggled@example.net> R=a"@example.net>')[0] == 250
+            client.data(letter("smuggled"))
         until("the deliveries are logged", lambda: (site.directory / "queue/mainlog").read_text().count("Completed") >= 3, 60)
 
         plan = site.plan()
-        assert counts(plan)[1] == "6" and "forged" not in str(lines(plan, "history:different")), plan
+        assert counts(plan)[1] == "6" and "smuggled" not in str(lines(plan, "history:different")), plan
         [port] = [it for it in plan["items"] if it["name"] == "port:25"]
         assert port["verdict"] == "not-possible" and "carol@example.net" in port["detail"] and BOB not in port["detail"], port
 
@@ -278,7 +278,7 @@ def today_names_what_has_worked_and_is_refused(program):
         assert list(site.findings()) == ["recipient/anything@example.net"], site.findings()
         assert is_taken("sales@example.org") and logs_in(BOB, password_of(BOB))
 
-        site.new.run(f"account erase {CAROL} --yes")
+        site.new.run(f"account erase {CAROL}")
         until("the erased account has left the watch", lambda: CAROL not in watch.read_text() and scanner not in watch.read_text(), 30)
 
         # A clock that jumps does not end the watch. Two weeks do.
@@ -289,7 +289,7 @@ def today_names_what_has_worked_and_is_refused(program):
             with moved_clock(FAKETIME="+15d"):
                 site.new.start()
             assert bool(site.findings()) != is_believed
-        site.new.run(f"account erase {ALICE} --yes")
+        site.new.run(f"account erase {ALICE}")
         assert not watch.exists()
 
 
