@@ -95,6 +95,7 @@ def users_and_printers_send_as_they_may(site):
         submit(address, address, FRIEND, subject)
         assert is_signed(site, address.split("@")[1], site.hop.gets(subject)[1]), address
     assert is_refused(submit, ALICE, ERIN, FRIEND, "is forged")
+    assert is_refused(deliver, BOB, "is of a stranger", ALICE)
 
     subject = site.subject()
     deliver(FRIEND, subject, "scanner@example.org", source=PRINTER)

@@ -57,6 +57,7 @@ recipient:
   accept  authenticated = *
   accept  hosts = +office
   deny    condition = ${if !eq{$received_port}{25}}
+  deny    sender_domains = +local_domains : *.invalid
   accept  domains = branch.example
   require domains = +local_domains
           verify = recipient

@@ -160,6 +160,15 @@ impl Plan {
         ));
     }
 
+    /// The start of a plan for a repeated comparison. A difference that a known loss explains must not count as a new one.
+    pub(crate) fn with_losses_only(&self) -> Self {
+        let losses = self.items.iter().filter(|item| item.verdict >= Verdict::Waived);
+        Self {
+            items: losses.cloned().collect(),
+            ..Self::default()
+        }
+    }
+
     /// Takes over what is not possible in a later plan of the same site.
     pub(crate) fn add_obstacles_of(&mut self, later: Self) {
         let is_known = |items: &[Item], name: &str| {

@@ -218,15 +218,7 @@ impl Switch<'_> {
         }
 
         machine.say("asking the questions again, on the real ports");
-        // A difference that a waived loss explains must not count as a new one.
-        let mut again = Plan::default();
-        let losses = self
-            .survey
-            .plan
-            .items
-            .iter()
-            .filter(|item| item.verdict == Verdict::Waived);
-        again.items.extend(losses.cloned());
+        let mut again = self.survey.plan.with_losses_only();
         self.answers.compare(target, Place::RealPorts, &mut again)?;
         self.survey.plan.add_obstacles_of(again);
         Ok((!has_obstacles(&mut self.survey.plan, self.adoption)).then_some(closed_at))

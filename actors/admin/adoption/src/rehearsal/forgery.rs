@@ -9,6 +9,9 @@ use crate::{
 
 const ITEM: &str = "senders:forged";
 
+/// A site that looks senders up in DNS refuses the made-up outside address, but not the empty sender of a bounce.
+const HONEST_SENDERS: [&str; 2] = [OUTSIDER, ""];
+
 /// What the port for other servers has answered to a client without a login.
 #[derive(Default)]
 pub(super) struct Forgeries {
@@ -28,7 +31,7 @@ impl Forgeries {
         let (Some(old), Some(recipient)) = (smtp.iter().find(|old| !old.is_for_users), recipient) else {
             return Self::default();
         };
-        let senders = std::iter::once(OUTSIDER).chain(users.iter().copied());
+        let senders = HONEST_SENDERS.into_iter().chain(users.iter().copied());
         let envelopes = Vec::from_iter(senders.map(|from| Envelope {
             from: from.to_owned(),
             to: recipient.to_owned(),
@@ -43,15 +46,21 @@ impl Forgeries {
         };
 
         // A refusal says nothing about the sender unless the same mail from an outside address is accepted.
-        let mut answered = envelopes.into_iter().zip(replies);
-        if let Some((_, reply)) = answered.next().filter(|(_, reply)| !reply.starts_with('2')) {
+        let mut honest = replies.iter().take(HONEST_SENDERS.len());
+        if let Some(reply) = replies
+            .first()
+            .filter(|_| !honest.any(|reply| reply.starts_with('2')))
+        {
             plan.not_checked(
                 ITEM,
                 format!("the old site has answered an honest stranger with {reply}"),
             );
             return Self::default();
         }
-        let answers = answered
+        let answers = envelopes
+            .into_iter()
+            .zip(replies)
+            .skip(HONEST_SENDERS.len())
             .filter(|(_, reply)| !reply.starts_with('4'))
             .map(|(envelope, reply)| (envelope, reply.starts_with('2')));
         Self {

@@ -31,7 +31,7 @@ pub(crate) fn foresee(
     // The rehearsal has come before the copy, and a mailbox that is full now refuses mail.
     let has_new_mail = copy.reports.values().any(|report| report.copied > 0);
     if has_new_mail && plan.steps.iter().any(|(_, step)| is_limit(step)) {
-        let mut again = Plan::default();
+        let mut again = plan.with_losses_only();
         answers.compare(target, Place::Beside, &mut again)?;
         plan.add_obstacles_of(again);
     }
