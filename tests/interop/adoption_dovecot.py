@@ -16,7 +16,7 @@ from old_site import FRIEND, OUTSIDE, count, deliver, folders, imap, impossible,
 from server import run_checks, until
 from small_site import SmallSite, bare_hash, is_2_4, logs_in
 
-DAVE, ERIN = "dave@example.org", "erin@example.org"
+DAVE, ERIN, FRANK = "dave@example.org", "erin@example.org", "frank@example.org"
 TWO_DOMAINS = "myorigin = example.org\nmydestination =\nvirtual_mailbox_domains = example.org example.net\n"
 PREFIX = "namespace inbox {\ninbox = yes\nseparator = .\nprefix = INBOX.\n}\n"
 
@@ -122,6 +122,7 @@ def start_panel(site):
         (CAROL, CAROL, "", "127.0.0.1/24,local"),
         (DAVE, DAVE, "imap", None),
         (ERIN, ERIN, "doveadm", None),
+        (FRANK, "web7_frank", "", None),
     ]
     with contextlib.closing(sqlite3.connect(site.directory / "db")) as database, database:
         database.execute("create table people(address, login, off, networks, secret)")
@@ -130,15 +131,22 @@ def start_panel(site):
 
     service = "%{protocol}" if is_2_4() else "%Ls"
     found = f"from people where (login = '%{{user}}' or address = '%{{user}}') and address != '' and off != '{service}'"
-    password = f"select address as user, secret as password, networks as allow_nets {found}"
+    password = f"select address as user, secret as password, networks as allow_nets {found} and '%{{user}}' != '{FRANK}'"
+    # Only the user database takes the name carol, so that is no login.
+    found = found.replace("where (", f"where ('%{{user}}' = 'carol' and address = '{CAROL}' or ")
     user = f"select address as user, 65534 as uid, 'red' as colour {found}\niterate_query = select address as user from people"
+    # Only Dovecot knows what these files mean.
+    for name in "imap", "pop3", "smtp":
+        site.write(f"deny.{name}", f"{ERIN}:\n" if name == "smtp" else "")
     if is_2_4():
         dovecot = "sql_driver = sqlite\nsqlite_path = HERE/db\nsqlite_journal_mode = delete\n"
+        dovecot += f"passdb passwd-file {{\ndeny = yes\npasswd_file_path = HERE/deny.{service}\n}}\n"
         dovecot += f"passdb sql {{\nquery = {password}\n}}\nuserdb sql {{\nquery = {user}\n}}\n"
         dovecot += "ssl = yes\nssl_server_cert_file = cert.pem\nssl_server_key_file = key.pem\n"
     else:
         site.write("sql.conf", f"driver = sqlite\nconnect = HERE/db\npassword_query = {password}\nuser_query = {user}\n")
-        dovecot = "".join(f"{role} {{\ndriver = sql\nargs = HERE/sql.conf\n}}\n" for role in ("passdb", "userdb"))
+        dovecot = f"passdb {{\ndriver = passwd-file\ndeny = yes\nargs = HERE/deny.{service}\n}}\n"
+        dovecot += "".join(f"{role} {{\ndriver = sql\nargs = HERE/sql.conf\n}}\n" for role in ("passdb", "userdb"))
         dovecot += "ssl = yes\nssl_cert = <cert.pem\nssl_key = <key.pem\ndisable_plaintext_auth = no\n"
 
     certificate = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mail.example.org -keyout key.pem -out cert.pem"
@@ -165,7 +173,8 @@ def names_and_restrictions_of_a_panel(program):
 
         def ask():
             assert logs_in("web7_bob", password_of(BOB)) and not logs_in("web7_bob", password_of(ALICE))
-            assert logs_in(ALICE) and [can_send(ALICE), can_send(BOB)] == [False, True]
+            assert logs_in("web7_frank", password_of(FRANK))
+            assert logs_in(ALICE) and [can_send(ALICE), can_send(BOB), can_send(ERIN)] == [False, True, False]
             assert [can_send(CAROL, "127.0.0.1"), can_send(CAROL)] == [True, False]
             return unique_ids(DAVE), unique_ids(ERIN)
 
@@ -188,7 +197,7 @@ def names_and_restrictions_of_a_panel(program):
             with contextlib.closing(sqlite3.connect(site.directory / "db")) as database, database:
                 database.execute("update people set login = ? where address = ?", (name, BOB))
             site.plan("--copy")
-            assert [row["name"] for row in site.new.ask("account", "login-name", "list")] == [name]
+            assert {row["name"] for row in site.new.ask("account", "login-name", "list")} == {name, "web7_frank"}
 
         site.plan("--switch", *(f"--waive={name}" for name in losses))
         assert ask() == before

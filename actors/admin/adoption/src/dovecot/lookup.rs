@@ -167,16 +167,13 @@ impl Dovecot {
         for part in names.chunks(LOOKED_UP_AT_ONCE) {
             let arguments = [&["auth", "lookup", "-x", &service, "-x", &client, "--"], part].concat();
             let output = program::ask(self.command("doveadm", &arguments), Vec::new())?;
-            answers.extend(parse(
-                &String::from_utf8_lossy(&output.stdout),
-                &String::from_utf8_lossy(&output.stderr),
-            ));
+            answers.extend(parse(&String::from_utf8_lossy(&output.stdout)));
         }
         Ok(answers)
     }
 }
 
-fn parse(output: &str, errors: &str) -> Vec<(String, Answer)> {
+fn parse(output: &str) -> Vec<(String, Answer)> {
     let mut answers = Vec::new();
     for (name, fields) in found_names(output, "passdb") {
         let answer = if fields.contains_key("nologin") {
@@ -187,7 +184,7 @@ fn parse(output: &str, errors: &str) -> Vec<(String, Answer)> {
         answers.push((name.to_owned(), answer));
     }
 
-    for line in errors.lines() {
+    for line in output.lines() {
         let rest = line.strip_prefix("passdb lookup: user ");
         if let Some(name) = rest.and_then(|rest| rest.strip_suffix(" doesn't exist")) {
             answers.push((name.to_owned(), Answer::Missing));

@@ -7,6 +7,7 @@ use anyhow::ensure;
 use super::{
     Admission, Dovecot,
     login_names::{Bearer, LOST_NAMES},
+    lookup::Misses,
     passwords::{Passwords, is_disabled},
     restrictions::plan_restrictions,
     userdb::Entry,
@@ -213,6 +214,9 @@ impl Dovecot {
             match bearers.get(name) {
                 Some(Bearer::User(index)) => {
                     if let Some(user) = users.get_mut(*index) {
+                        if user.password.is_none() && own_password.is_some() {
+                            self.take_login_of(user, passwords.user(name, domain), passwords.misses)?;
+                        }
                         user.add_login_name(plan, name, own_password);
                     }
                 }
@@ -231,6 +235,18 @@ impl Dovecot {
                 _ => {}
             }
         }
+        Ok(())
+    }
+
+    /// A site may list a user by the address, and take only another name at a login. The account gets what that name has.
+    fn take_login_of(&self, user: &mut User, mut other: User, misses: Misses) -> anyhow::Result<()> {
+        self.ask_admissions(std::slice::from_mut(&mut other), misses)?;
+
+        user.password = other.password;
+        user.is_barred = other.is_barred;
+        user.admission = other.admission;
+        user.refused_services = other.refused_services;
+        user.login_fields = other.login_fields;
         Ok(())
     }
 
