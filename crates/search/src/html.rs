@@ -122,9 +122,7 @@ pub(crate) fn for_preview(html: &str, hidden_text: HiddenText, quoted_text: Quot
                 hidden.follow(tag, &sheet);
             }
             if name(tag.trim_start_matches('/')).eq_ignore_ascii_case("a") {
-                // A link to a mail address is a person's name, as in the mentions of Outlook.
-                let tag = tag.to_ascii_lowercase();
-                is_in_link = tag.contains("href") && !tag.contains("mailto:");
+                is_in_link = tag.to_ascii_lowercase().contains("href");
             }
         }
         Piece::Style(rules) => sheet.add(rules),
@@ -134,7 +132,10 @@ pub(crate) fn for_preview(html: &str, hidden_text: HiddenText, quoted_text: Quot
         }
         Piece::End(name) if is_removed_quote(name) => quotes = quotes.saturating_sub(1),
         _ if quotes > 0 || hidden.depth > 0 => {}
-        Piece::Text(text) if is_in_link && !text.trim().is_empty() => lines.add_link(text),
+        // A link that begins with `@` is a person's name, as in the mentions of Outlook.
+        Piece::Text(text) if is_in_link && !text.trim().is_empty() && !text.starts_with('@') => {
+            lines.add_link(text)
+        }
         Piece::Start(name) if name.eq_ignore_ascii_case("td") => lines.separate_cells(),
         _ => lines.add(&piece),
     });
