@@ -458,7 +458,7 @@ step_adoption_sites() {
     need_clients
     need_debian {postfix,dovecot}-{ldap,mysql,pgsql,sqlite} mariadb-server postgresql slapd procmail opendmarc amavisd-new redis-server socat procps
     need_debian_13
-    interop interop/adoption_sites.py interop/adoption_rehearsal.py "interop/in_root.sh $CACHE/debian-13 adoption_sites.py"
+    interop interop/adoption_sites.py interop/adoption_rehearsal.py interop/adoption_routing.py "interop/in_root.sh $CACHE/debian-13 adoption_sites.py"
     interop interop/adoption_dovecot.py "interop/in_root.sh $CACHE/debian-13 adoption_dovecot.py"
     interop interop/adoption_waivers.py interop/adoption_back.py "interop/in_root.sh $CACHE/debian-13 adoption_back.py"
 }

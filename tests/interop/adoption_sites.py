@@ -85,7 +85,8 @@ def adopt_panel(site, kind, of_postfix, of_dovecot):
     assert any(name.startswith("passdb:") for name in impossible(one_for_all))
 
     stale = site.write("export", f"sales@example.org {ALICE}\n")
-    assert "routing:sales@example.org" in impossible(site.plan("--map", f"{kind}:{site.directory}/leads.cf=texthash:{stale}"))
+    corrected = site.plan("--map", f"{kind}:{site.directory}/leads.cf=texthash:{stale}")["items"]
+    assert any(item["name"] == "virtual:sales@example.org" and CAROL in item["detail"] for item in corrected), corrected
     plan = site.switch()
     ask()
     assert "stays on the old disk" in plan[f"user:{CLOSED}"] and "no logins" in plan["port:25"]

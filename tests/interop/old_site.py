@@ -33,8 +33,6 @@ IMPOSSIBLE = [
     "postfix:smtp_generic_maps",
     "routing:info@example.com",
     "routing:invoice-1@example.org",
-    "routing:tickets@example.org",
-    "routing:tickets@mail.example.org",
 ]
 WAIVERS = [f"--waive={name}" for name in IMPOSSIBLE]
 TLS = ssl.create_default_context()

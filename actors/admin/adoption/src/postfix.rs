@@ -98,6 +98,8 @@ impl Postfix {
         postfix.values = postfix.parameters(&["-x"])?.into_iter().collect();
 
         postfix.local_domains = postfix.list("mydestination").unwrap_or_default();
+        // An address literal such as `[::1]` is no domain.
+        postfix.local_domains.retain(|domain| !domain.starts_with('['));
         let public = Vec::from_iter(
             postfix
                 .local_domains

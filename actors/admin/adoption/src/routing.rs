@@ -33,6 +33,8 @@ pub(crate) enum Fate {
     Discarded,
     /// A program or a file.
     Command(String),
+    /// The sender is told to try again, because the mailbox is full.
+    Postponed,
     /// Anything else, in words.
     Other(String),
 }
@@ -47,7 +49,7 @@ impl Fate {
             Self::Account(address) | Self::SystemMailbox(address) | Self::Sent { to: address, .. } => {
                 Some(address)
             }
-            Self::Discarded | Self::Command(_) | Self::Other(_) => None,
+            Self::Discarded | Self::Postponed | Self::Command(_) | Self::Other(_) => None,
         }
     }
 }
@@ -63,6 +65,7 @@ impl fmt::Display for Fate {
                 by: Some((host, port)),
             } => write!(f, "{to} by {host}, port {port}"),
             Self::Discarded => f.write_str("nowhere"),
+            Self::Postponed => f.write_str("a full mailbox"),
             Self::Command(text) | Self::Other(text) => f.write_str(text),
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! What the tables show is only a proposal. `crate::routing` asks Postfix about each address, and corrects the plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{
     Postfix, Site, domain_of,
@@ -135,7 +135,7 @@ impl Postfix {
             // A name without a dot in the map of aliases is a user.
             for domain in domains
                 .into_iter()
-                .filter(|domain| domain.contains('.') && !is_localhost(domain))
+                .filter(|domain| domain.contains('.') && !domain.starts_with('[') && !is_localhost(domain))
             {
                 let item = plan.kept(
                     format!("domain:{domain}"),

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Fate, Fates, OldRouting, ROOT_ITEM, in_words, is_made_up, new::fates, old::UserMail};
+use super::{
+    Fate, Fates, OldRouting, ROOT_ITEM, in_words, is_made_up,
+    new::{Sender, fates},
+    old::UserMail,
+};
 use crate::{
     mta::OUTSIDER,
     plan::{Plan, Verdict},
@@ -21,7 +25,9 @@ impl OldRouting {
 
     fn compare_strangers(&self, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
         let due = new.due(self.of_strangers.iter());
-        let answers = in_parallel(&due, THREADS, |(address, _)| fates(new.server, address, None));
+        let answers = in_parallel(&due, THREADS, |(address, _)| {
+            fates(new.server, address, Sender::Stranger)
+        });
 
         let mut same = 0;
         for ((address, old), answer) in due.iter().zip(answers) {
@@ -96,7 +102,7 @@ impl OldRouting {
     fn compare_users(&self, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
         let due = new.due(self.of_users.iter());
         let answers = in_parallel(&due, THREADS, |mail| {
-            fates(new.server, &mail.to, Some(&mail.account))
+            fates(new.server, &mail.to, Sender::Account(&mail.account))
         });
 
         let mut same = 0;
@@ -115,8 +121,8 @@ impl OldRouting {
             };
             if comparable(old) == comparable(&now) {
                 same += 1;
-            } else if to != OUTSIDER || !now.is_empty() {
-                // Whether a user may send at all is the question `sender:`.
+            } else if *to != self.root_of_host && (to != OUTSIDER || !now.is_empty()) {
+                // Mail for root has its own item, and whether a user may send at all is the question `sender:`.
                 differences.entry((to, old, now)).or_default().push(account);
             }
         }
@@ -148,8 +154,7 @@ impl OldRouting {
         let Some((_, old)) = &self.of_root else {
             return Ok(());
         };
-        let sender = self.of_users.first().map(|mail| mail.account.as_str());
-        let answer = fates(new.server, &self.root_of_host, sender);
+        let answer = fates(new.server, &self.root_of_host, Sender::Root);
         let Some(now) = unless_refused(answer, ROOT_ITEM, plan)? else {
             return Ok(());
         };
@@ -183,6 +188,13 @@ fn unless_refused(
     match answer {
         Err(Failure::Refused(reason)) => {
             plan.impossible(name, format!("whatif cannot tell: {reason}"));
+            Ok(None)
+        }
+        Ok(fates) if fates.contains(&Fate::Postponed) => {
+            plan.not_checked(
+                name,
+                "its mailbox is full, so Angarium tells senders to try again later",
+            );
             Ok(None)
         }
         answer => answer.map(Some),

@@ -72,6 +72,17 @@ impl OldRouting {
             return;
         }
 
+        // No alias can reach an account without also reaching those to whom the account forwards.
+        let forwards_further = |receiver: &String| {
+            receiver != address
+                && aliases
+                    .receivers(receiver)
+                    .is_some_and(|all| !all.is_subset(&receivers))
+        };
+        if receivers.iter().any(forwards_further) {
+            return;
+        }
+
         let domain = domain_of(address).to_owned();
         let is_catch_all = is_made_up(address);
         let replaced = remove_steps(plan, aliases, address, is_catch_all);
@@ -119,11 +130,16 @@ impl OldRouting {
 
     /// The output of cron jobs and backups goes to root, so only people who were named for it may get it.
     fn plan_root(&self, plan: &mut Plan, aliases: &PlannedAliases) {
-        const REMEDY: &str = "it now waits until you name somebody with setting set server.root_mail ADDRESS";
+        const REMEDY: &str =
+            "it now waits until you name somebody in server.root_mail of the configuration file";
         let Some((_, fates)) = &self.of_root else {
             return;
         };
-        let receivers = Vec::from_iter(fates.iter().filter_map(Fate::receiver));
+        // Mail that the old site has sent out to its own host name has reached nobody.
+        let arriving = fates
+            .iter()
+            .filter(|fate| !matches!(fate, Fate::Sent { to, .. } if *to == self.root_of_host));
+        let receivers = Vec::from_iter(arriving.filter_map(Fate::receiver));
         let of_old_site = format!("mail for root, as from cron: {} {}", self.mta, in_words(fates));
 
         if self.has_root_by_catch_all(aliases) {

@@ -6,14 +6,22 @@ use shell::RouteCode;
 use super::{Fate, Fates};
 use crate::{
     server::{Failure, Server},
-    whatif::{Decisions, Recipient},
+    whatif::{Decisions, Recipient, Refusal},
 };
 
 /// Forwardings that may follow each other.
 const MAX_DEPTH: usize = 10;
 
-/// The fates of mail from a stranger, or from the account `sender`.
-pub(super) fn fates(server: &Server, address: &str, sender: Option<&str>) -> Result<Fates, Failure> {
+#[derive(Clone, Copy)]
+pub(super) enum Sender<'s> {
+    Stranger,
+    /// A user who has logged in, by the address of the account.
+    Account(&'s str),
+    /// A program of the machine that runs `sendmail` as root.
+    Root,
+}
+
+pub(super) fn fates(server: &Server, address: &str, sender: Sender<'_>) -> Result<Fates, Failure> {
     let direct = what_if(server, address, sender)?;
     let mut fates = Fates::new();
     for fate in &direct {
@@ -42,9 +50,9 @@ fn follow_forwarding(
 
     if let Some(target) = target.filter(|target| !direct.contains(&Fate::Account((*target).to_owned()))) {
         // A target on another server takes no mail from a stranger.
-        let mut next = what_if(server, target, None)?;
+        let mut next = what_if(server, target, Sender::Stranger)?;
         if next.is_empty() {
-            next = what_if(server, target, Some(account))?;
+            next = what_if(server, target, Sender::Account(account))?;
         }
         for fate in &next {
             follow_forwarding(server, fate.clone(), &next, depth + 1, fates)?;
@@ -56,9 +64,18 @@ fn follow_forwarding(
     Ok(())
 }
 
-fn what_if(server: &Server, address: &str, sender: Option<&str>) -> Result<Fates, Failure> {
-    let fields = json!({"from": sender, "login": sender, "to": [address], "no_servers": true});
+fn what_if(server: &Server, address: &str, sender: Sender<'_>) -> Result<Fates, Failure> {
+    let (account, user) = match sender {
+        Sender::Stranger => (None, None),
+        Sender::Account(account) => (Some(account), None),
+        Sender::Root => (None, Some("root")),
+    };
+    let fields =
+        json!({"from": account, "login": account, "user": user, "to": [address], "no_servers": true});
     let decisions = Decisions::read(server.ask("whatif", fields)?)?;
+    if decisions.refusal.as_ref().is_some_and(Refusal::is_mailbox_full) {
+        return Ok(vec![Fate::Postponed]);
+    }
     Ok(decisions.recipients.into_iter().filter_map(fate).collect())
 }
 

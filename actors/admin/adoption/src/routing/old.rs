@@ -49,7 +49,10 @@ impl OldRouting {
         let senders = senders_to_ask(survey);
 
         let mut recipients = survey.addresses.clone();
-        recipients.extend([root.clone(), format!("no-such-address@{}", domain_of(&root))]);
+        let tables = PlannedAliases::of(&survey.plan);
+        if tables.is_local(&root) {
+            recipients.extend([root.clone(), format!("no-such-address@{}", domain_of(&root))]);
+        }
         let root_probe = probe(&routing.root_of_host, "root");
         let mut probes = vec![root_probe.clone()];
         probes.extend(recipients.iter().map(|to| probe(OUTSIDER, to)));
@@ -82,7 +85,6 @@ impl OldRouting {
             .map(|(probe, fates)| (probe.to, fates))
             .collect();
 
-        let tables = PlannedAliases::of(&survey.plan);
         let refused = routing.clear_refused(smtp, &tables, &mut survey.plan);
         if let Some(user) = senders.first() {
             routing.ask_as_user(smtp, user, refused, &mut survey.plan);

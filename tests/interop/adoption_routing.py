@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+"""Adopts sites whose tables mislead, so that only the answers of Postfix itself give the right aliases.
+
+Usage, as root: adoption_routing.py PROGRAM [CHECK...]
+"""
+
+import os
+import smtplib
+import sys
+
+import ldap_servers
+from adoption_rehearsal import verdicts, write_users
+from adoption_sites import ALICE, BOB, FILE_USERS, VIRTUAL
+from old_site import FRIEND, OUTSIDE, count, impossible, letter, password_of, run
+from server import run_checks, until
+from small_site import SmallSite
+
+TEAM = "team@example.org"
+
+
+def mail_root(site):
+    subject = site.subject()
+    environment = {**os.environ, "ANGARIUM__SERVER__SENDMAIL": f"{site.directory}/sendmail.sock"}
+    run(site.new.program, "sendmail", "root", text=f"Subject: {subject}\n\nThe backup has failed.\n", env=environment)
+    return subject
+
+
+def the_answers_of_postfix_decide_and_deliver_nothing(program):
+    with SmallSite(program) as site:
+        write_users(site)
+        site.write("virtual", f"sales@example.org {ALICE}\nold@example.org {ALICE}\nlist@example.org list@mail.example.org\n")
+        site.write("canonical", f"old@example.org {BOB}\n")
+        site.write("aliases", f"list {ALICE}, {FRIEND}\nowner-list {ALICE}\n")
+        main = "mydestination = mail.example.org\nvirtual_mailbox_domains = example.org\nalias_maps = texthash:HERE/aliases\n"
+        main += f"virtual_mailbox_maps = inline:{{ {ALICE}=1, {BOB}=1 }}\n"
+        site.start(main + "virtual_alias_maps = texthash:HERE/virtual\nrecipient_canonical_maps = texthash:HERE/canonical\n", FILE_USERS)
+
+        plan = site.plan()
+        assert not site.hop.messages("") and not count(ALICE, "") and not count(BOB, "")
+        assert not [name for name in impossible(plan) if name.startswith("routing")], plan
+        assert verdicts(plan)["virtual:sales@example.org"] == "kept"
+
+        routes = {"sales@example.org": [ALICE], "old@example.org": [BOB], "list@example.org": [ALICE, FRIEND], "x@example.org": []}
+        site.expect_mail(routes)
+        site.switch(*impossible(plan))
+        site.expect_mail(routes)
+
+
+def mail_of_users_is_compared_too(program):
+    with SmallSite(program) as site:
+        write_users(site)
+        main = f"virtual_alias_maps = inline:{{ {TEAM}={BOB} }}\nsender_dependent_default_transport_maps = inline:{{ {BOB}=smtp:[127.0.0.1]:2599 }}\n"
+        main += f"smtpd_recipient_restrictions = permit_sasl_authenticated, check_recipient_access inline:{{ {TEAM}=REJECT }}\n"
+        site.start(VIRTUAL + main, FILE_USERS)
+
+        losses = {item["name"]: item["detail"] for item in site.plan()["items"] if item["verdict"] == "not-possible"}
+        assert BOB in losses["routing:outgoing"] and "2599" in losses["routing:outgoing"] and ALICE not in losses["routing:outgoing"]
+        assert "only users could write" in losses[f"routing:{TEAM}"]
+
+        site.switch(*losses)
+        with smtplib.SMTP("127.0.0.1", 587, source_address=(OUTSIDE, 0)) as client:
+            client.login(ALICE, password_of(ALICE))
+            client.sendmail(ALICE, TEAM, letter("internal", ALICE))
+        until("the alias reaches Bob", lambda: count(BOB, "internal"))
+
+
+def root_keeps_its_readers_and_gains_none(program):
+    for aliases, reader in (f"root {ALICE}", ALICE), ("postmaster root", None):
+        with SmallSite(program) as site:
+            write_users(site)
+            site.write("aliases", aliases + "\n")
+            main = "mydestination = mail.example.org\nvirtual_mailbox_domains = example.org\nalias_maps = texthash:HERE/aliases\n"
+            site.start(main + f"virtual_alias_maps = inline:{{ @example.org={BOB}, {ALICE}={ALICE} }}\n", FILE_USERS)
+            assert verdicts(site.plan())["root"] == "kept"
+
+            site.new.start_for(site)
+            site.plan("--copy")
+            if reader:
+                site.new.run(f"alias set root@mail.example.org {BOB}")
+                assert "root" in impossible(site.plan("--copy"))
+                site.new.run(f"alias set root@mail.example.org {reader}")
+            site.plan("--switch")
+
+            subject = mail_root(site)
+            reader = reader or "root@mail.example.org"
+            site.new.run(f"account password {reader}", password_of(reader) + "\n")
+            until("root's mail arrives", lambda reader=reader, subject=subject: count(reader, subject))
+            assert not count(BOB, subject)
+        until("the ports are free", lambda: not ldap_servers.is_open(25) and not ldap_servers.is_open(143))
+
+
+def a_postfix_that_cannot_be_asked_stops_the_switch(program):
+    with SmallSite(program) as site:
+        write_users(site)
+        site.start(VIRTUAL + "sendmail_path = /bin/false\n", FILE_USERS)
+        assert "routing" in impossible(site.plan())
+
+
+CHECKS = [
+    the_answers_of_postfix_decide_and_deliver_nothing,
+    mail_of_users_is_compared_too,
+    root_keeps_its_readers_and_gains_none,
+    a_postfix_that_cannot_be_asked_stops_the_switch,
+]
+
+if __name__ == "__main__":
+    ldap_servers.enter_namespace()
+    sys.exit(run_checks([check for check in CHECKS if check.__name__ in sys.argv[2:] or not sys.argv[2:]], os.path.abspath(sys.argv[1])))
