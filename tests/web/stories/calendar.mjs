@@ -112,7 +112,7 @@ mailStory('changes of other clients appear, and keep what only they know', async
   await tab.see(/In your time zone: .*15:00/);
   await dav(server, 'PUT', 'call.ics', calendar(...event('call', 'SUMMARY:Long call', ...kept)));
   await tab.submit({ Location: 'Room 2' });
-  await tab.see('It was changed in the meantime');
+  await tab.see('changed somewhere else in the meantime');
   await tab.click('Cancel');
   await tab.click('Discard');
   await tab.see('Long call', tab.panel);
