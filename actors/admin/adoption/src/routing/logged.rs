@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Fate, Fates, OldRouting, aliases::PlannedAliases, compare::comparable, domain_of, in_words, is_made_up,
-    new::fates,
+    new::{Sender, fates},
 };
 use crate::{
     mta::OUTSIDER,
@@ -114,7 +114,7 @@ impl LoggedRecipients {
     ) -> anyhow::Result<()> {
         let mta = routing.mta;
         let due = Vec::from_iter(&self.aside);
-        let answers = in_parallel(&due, THREADS, |(address, _)| fates(server, address, None));
+        let answers = in_parallel(&due, THREADS, |(address, _)| fates(server, address, Sender::Stranger));
 
         let mut differences = BTreeMap::<&str, (String, usize)>::new();
         for ((address, old), answer) in due.into_iter().zip(answers) {
