@@ -14,6 +14,9 @@ use super::{
 };
 use crate::program::{self, complaint};
 
+/// What `doveadm` has reported about each user for whom it has failed.
+type ErrorsByLogin = BTreeMap<String, Vec<String>>;
+
 /// The result of looking a user up in the user database.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) enum Entry {
@@ -151,7 +154,7 @@ impl Dovecot {
         command: &[&str],
         users: &[&User],
         arguments: &[&str],
-    ) -> anyhow::Result<(Vec<Row>, BTreeMap<String, Vec<String>>)> {
+    ) -> anyhow::Result<(Vec<Row>, ErrorsByLogin)> {
         let (hidden, visible): (Vec<&User>, Vec<&User>) = users
             .iter()
             .partition(|user| user.hidden_from.contains("doveadm"));
