@@ -79,7 +79,8 @@ def adopt_panel(site, kind, of_postfix, of_dovecot):
     ask()
     right = (site.directory / "rest.cf").read_text()
     site.write("rest.cf", right.replace("select target", "select missing"))
-    assert "missing" in run(*site.new.command("adopt", *site.options), fails=True)
+    broken = site.plan()
+    assert "routing" in impossible(broken) and any("missing" in item["detail"] for item in broken["items"]), broken
     site.write("rest.cf", right)
     one_for_all = site.plan("--password-query", "select 'same' as password from boxes limit 1")
     assert any(name.startswith("passdb:") for name in impossible(one_for_all))

@@ -2,11 +2,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{BufRead as _, BufReader},
+    fs::File,
+    io::{BufRead as _, BufReader, Seek as _, SeekFrom},
+    mem,
     time::Duration,
 };
 
-use anyhow::ensure;
+use anyhow::Context as _;
 
 use super::{Postfix, domain_of, local_of, probe_instance::ProbeInstance, routes::NextHop};
 use crate::{
@@ -18,6 +20,7 @@ use crate::{
 /// Recipients of one message. Each message costs several processes and syncs of the disk.
 const RECIPIENTS_AT_ONCE: usize = 100;
 const THREADS: usize = 4;
+const SHOWN_WARNINGS: usize = 3;
 /// How long the log may stay silent. A database behind a table may be frozen.
 const SILENCE_LIMIT: Duration = Duration::from_secs(60);
 /// Each message has a further recipient `NUMBER` + this, which tells the message's queue id in the log.
@@ -126,7 +129,7 @@ fn quoted(address: &str) -> String {
 /// Submits the messages, and returns the lines of each when all have left the queue.
 fn send(instance: &ProbeInstance<'_>, messages: &[Message<'_>]) -> anyhow::Result<Vec<Vec<Delivery>>> {
     let mut log = BufReader::new(instance.log()?);
-    std::io::Seek::seek(&mut log, std::io::SeekFrom::End(0))?;
+    log.seek(SeekFrom::End(0))?;
 
     let numbered = Vec::from_iter(messages.iter().enumerate());
     let submitted = in_parallel(&numbered, THREADS, |(number, message)| {
@@ -140,29 +143,8 @@ fn send(instance: &ProbeInstance<'_>, messages: &[Message<'_>]) -> anyhow::Resul
     let mut by_queue_id = BTreeMap::<String, Vec<Delivery>>::new();
     let mut finished = Vec::from_iter(messages.iter().map(|_| Vec::new()));
     let mut unfinished = messages.len();
-    let mut last_warning = "it has logged no reason".to_owned();
     while unfinished > 0 {
-        let mut bytes = Vec::new();
-        let mut line = String::new();
-        // Postfix repeats its warning about a table that cannot be read, so warnings are no sign of progress.
-        let has_progressed = wait_until(SILENCE_LIMIT, || {
-            while log.read_until(b'\n', &mut bytes).is_ok() && bytes.ends_with(b"\n") {
-                String::from_utf8_lossy(&std::mem::take(&mut bytes))
-                    .trim_end()
-                    .clone_into(&mut line);
-                match line
-                    .split_once("]: warning: ")
-                    .or_else(|| line.split_once("]: fatal: "))
-                {
-                    Some((_, warning)) => warning.clone_into(&mut last_warning),
-                    None if line.contains(": to=<") || line.ends_with(": removed") => return true,
-                    None => {}
-                }
-            }
-            false
-        });
-        ensure!(has_progressed, "a probe has got no answer: {last_warning}");
-
+        let line = next_progress(&mut log)?;
         if let Some(delivery) = Delivery::parse(&line) {
             by_queue_id
                 .entry(delivery.queue_id.clone())
@@ -182,6 +164,43 @@ fn send(instance: &ProbeInstance<'_>, messages: &[Message<'_>]) -> anyhow::Resul
         }
     }
     Ok(finished)
+}
+
+/// Waits for the next line about a recipient, or about a message that has left the queue.
+fn next_progress(log: &mut BufReader<File>) -> anyhow::Result<String> {
+    let mut bytes = Vec::new();
+    let mut warnings = Vec::new();
+    let mut progress = None;
+
+    wait_until(SILENCE_LIMIT, || {
+        while log.read_until(b'\n', &mut bytes).is_ok() && bytes.ends_with(b"\n") {
+            let line = String::from_utf8_lossy(&mem::take(&mut bytes))
+                .trim_end()
+                .to_owned();
+            if let Some((_, warning)) = line
+                .split_once("]: warning: ")
+                .or_else(|| line.split_once("]: fatal: "))
+            {
+                warnings.push(warning.to_owned());
+                // `cleanup` has given the probe up, because a table cannot be read.
+                if warning.contains("message not accepted") {
+                    return true;
+                }
+            } else if line.contains(": to=<") || line.ends_with(": removed") {
+                progress = Some(line);
+                return true;
+            }
+        }
+        false
+    });
+
+    warnings.truncate(SHOWN_WARNINGS);
+    progress.with_context(|| {
+        format!(
+            "a probe has got no answer; its warnings are [{}]",
+            warnings.join("; ")
+        )
+    })
 }
 
 /// Sorts the lines of one message by its probes. `None` if a line does not show its probe, as after an alias that has an owner.

@@ -6,7 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Fate, Fates, OldRouting, aliases::PlannedAliases, compare::comparable, domain_of, in_words, is_made_up,
+    Fate, Fates, OldRouting,
+    aliases::PlannedAliases,
+    compare::comparable,
+    domain_of, in_words, is_made_up,
     new::{Sender, fates},
 };
 use crate::{
@@ -114,7 +117,9 @@ impl LoggedRecipients {
     ) -> anyhow::Result<()> {
         let mta = routing.mta;
         let due = Vec::from_iter(&self.aside);
-        let answers = in_parallel(&due, THREADS, |(address, _)| fates(server, address, Sender::Stranger));
+        let answers = in_parallel(&due, THREADS, |(address, _)| {
+            fates(server, address, Sender::Stranger)
+        });
 
         let mut differences = BTreeMap::<&str, (String, usize)>::new();
         for ((address, old), answer) in due.into_iter().zip(answers) {
