@@ -245,6 +245,8 @@ class EximSite(SmallSite):
         for name, line in ("passwd", "Debian-exim:x:8:8::/:/bin/false\n"), ("group", "Debian-exim:x:8:\n"):
             self.mount(self.write(name, pathlib.Path("/etc", name).read_text() + line), f"/etc/{name}")
 
+        # The strangers of these checks are on loopback, which is trusted by default.
+        self.append("new/angarium.toml", '[inbound]\ntrusted = ["127.0.0.1/32"]\n')
         for name, text in FILES.items():
             self.write(name, text)
         (self.directory / "bin/autorespond").chmod(0o755)
