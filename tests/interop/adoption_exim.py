@@ -85,7 +85,8 @@ def mail_goes_where_it_should(site):
     assert count(DAVE, "letter") == 0
 
     sender = f"{site.subject()}@outside.example"
-    deliver(ALICE, "is answered", sender, header=f"To: {ALICE}\r\n")
+    # Angarium answers no stranger whom neither SPF nor DKIM proves, so this comes from a trusted client.
+    deliver(ALICE, "is answered", sender, source="127.0.0.1", header=f"To: {ALICE}\r\n")
     assert "Back on Monday." in until("the automatic reply", lambda: replies_to(site, sender))[0]
 
 
@@ -191,10 +192,15 @@ def the_switch_loses_and_doubles_nothing(site):
         # After the last copy, cron still starts Exim, which writes into the old mailbox.
         switch.send_signal(signal.SIGSTOP)
         site.run_exim("-odi", "-f", FRIEND, CAROL, text=letter("comes from cron"))
+        site.run_exim("-odq", "-f", FRIEND, BOB, text=letter("is frozen late"))
+        site.run_exim("-Mf", re.findall(r"(\S+) <.*\n +bob@", site.run_exim("-bp"))[0])
         site.branch = site.enter_context(contextlib.closing(NextHop(2527)))
         switch.send_signal(signal.SIGCONT)
-        output, errors = switch.communicate()
-        assert switch.returncode == 0, (output + errors).decode()
+        output = b"".join(switch.communicate()).decode()
+
+    assert switch.returncode == 1 and "took over 1 messages" in output and re.search("not possible +queue:hold", output), output
+    site.run_exim("-Mt", re.findall(r"(\S+) <.*frozen", site.run_exim("-bp"))[0])
+    site.plan("--switch", *WAIVERS)
 
     before = len(acknowledged)
     until("more mail", lambda: len(acknowledged) > before + 2)
@@ -205,7 +211,7 @@ def the_switch_loses_and_doubles_nothing(site):
     assert site.branch.gets("waits")[0] == ["office@branch.example"]
     until("an empty queue", lambda: not site.new.run("queue list")["items"])
     assert site.run_exim("-bpc").strip() == "0"
-    assert [count(ALICE, "waits"), count(CAROL, "waits"), count(CAROL, "comes from cron")] == [1, 1, 1]
+    assert [count(ALICE, "waits"), count(CAROL, "waits"), count(CAROL, "comes from cron"), count(BOB, "is frozen late")] == [1] * 4
 
     with imap(FRANK) as client:
         client.select("INBOX")

@@ -49,11 +49,11 @@ pub(crate) fn enable(plan: &mut Plan, service: &str, is_of_system: bool) {
     }
 }
 
-/// Lets cron and other programs give their mail to this server. Postfix's files are only renamed, in the way that dpkg knows.
+/// Lets cron and other programs give their mail to this server. The old files are only renamed, in the way that dpkg knows.
 pub(crate) fn take_sendmail(plan: &mut Plan, is_possible: bool) {
     let name = "sendmail";
     if !is_possible || program::find("dpkg-divert").is_none() {
-        let remedy = "it is still that of Postfix, whose queue this command takes over each time; set server.sendmail, and link sendmail to angarium";
+        let remedy = "it is still that of the old site, whose queue this command takes over each time; set server.sendmail, and link sendmail to angarium";
         plan.changed(name, remedy);
         return;
     }

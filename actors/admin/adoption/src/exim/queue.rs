@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 
 use super::{
     Exim,
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     mta::{Destination, Mta as _},
-    plan::Plan,
+    plan::{Plan, Verdict},
     program,
     server::{Failure, Server},
     waiting::{Waiting, with_crlf},
@@ -45,33 +45,12 @@ impl Exim {
                 return;
             }
         };
-        let (frozen, waiting): (Vec<_>, Vec<_>) = queued.iter().partition(|message| message.is_frozen);
-        let (bounces, held): (Vec<&Queued>, Vec<_>) =
-            frozen.into_iter().partition(|message| message.sender.is_empty());
-
-        let detail = format!(
-            "{} messages wait now; the switch takes over what waits then",
-            waiting.len()
+        let waiting = queued.iter().filter(|message| !message.is_frozen).count();
+        plan.kept(
+            "queue:waiting",
+            format!("{waiting} messages wait now; the switch takes over what waits then"),
         );
-        plan.kept("queue:waiting", detail);
-        if !bounces.is_empty() {
-            plan.changed(
-                "queue:bounces",
-                format!(
-                    "{} bounces that Exim has frozen as undeliverable stay in its queue",
-                    bounces.len()
-                ),
-            );
-        }
-        if let Some(first) = held.first() {
-            let detail = format!(
-                "{} messages, such as {} for {}, are frozen, and would never be delivered; use exim -Mt or -Mrm",
-                held.len(),
-                first.id,
-                first.waiting.join(", ")
-            );
-            plan.impossible("queue:hold", detail);
-        }
+        plan_frozen(plan, &queued);
 
         let has_messages = |queue: &std::path::Path| {
             queue
@@ -104,20 +83,20 @@ impl Exim {
         // A program of the machine may just have started Exim. That process must end before its message can be taken.
         let earlier = BTreeSet::from_iter(self.queued()?.into_iter().map(|message| message.id));
         self.wait_for_deliveries()?;
-        let mut queued = self.queued()?;
-        queued.retain(|message| !message.is_frozen && earlier.contains(&message.id));
+        let queued = self.queued()?;
+
+        // Exim may have frozen a message since the plan was made.
+        plan_frozen(plan, &queued);
 
         let mut count = 0;
-        for message in queued {
-            let imported = self.read_message(&message).and_then(|waiting| {
-                waiting.import(server)?;
-                Ok(!waiting.to.is_empty())
-            });
-            match imported {
-                Ok(has_recipients) => {
-                    self.text(&["-Mrm", &message.id])?;
-                    count += usize::from(has_recipients);
-                }
+        for message in queued.iter().filter(|message| !message.is_frozen) {
+            let taken = if earlier.contains(&message.id) {
+                self.move_message(message, server)
+            } else {
+                Err(anyhow!("it has only just come; run this command again"))
+            };
+            match taken {
+                Ok(has_moved) => count += usize::from(has_moved),
                 Err(error) if matches!(error.downcast_ref(), Some(Failure::Gone(_))) => return Err(error),
                 Err(error) => {
                     let detail = format!(
@@ -129,6 +108,18 @@ impl Exim {
             }
         }
         Ok(count)
+    }
+
+    /// Returns whether anybody has waited for the message. Exim's copy is deleted only when the server has one.
+    fn move_message(&self, message: &Queued, server: &Server) -> anyhow::Result<bool> {
+        let waiting = self.read_message(message)?;
+        if waiting.to.is_empty() {
+            return Ok(false);
+        }
+
+        waiting.import(server)?;
+        self.text(&["-Mrm", &message.id])?;
+        Ok(true)
     }
 
     fn read_message(&self, message: &Queued) -> anyhow::Result<Waiting> {
@@ -204,6 +195,39 @@ impl Exim {
             }
             _ => false,
         }
+    }
+}
+
+/// Frozen messages stay in the queue of Exim. A later count replaces an earlier one.
+fn plan_frozen(plan: &mut Plan, queued: &[Queued]) {
+    let frozen = queued.iter().filter(|message| message.is_frozen);
+    let (bounces, held): (Vec<_>, Vec<_>) = frozen.partition(|message| message.sender.is_empty());
+    let mut report = |name: &str, verdict: Verdict, detail: String| match plan
+        .items
+        .iter_mut()
+        .find(|item| item.name == name)
+    {
+        Some(item) => item.detail = detail,
+        None => {
+            plan.add(name, verdict, detail);
+        }
+    };
+
+    if !bounces.is_empty() {
+        let detail = format!(
+            "{} bounces that Exim has frozen as undeliverable stay in its queue",
+            bounces.len()
+        );
+        report("queue:bounces", Verdict::Changed, detail);
+    }
+    if let Some(first) = held.first() {
+        let detail = format!(
+            "{} messages, such as {} for {}, are frozen, and would never be delivered; use exim -Mt or -Mrm",
+            held.len(),
+            first.id,
+            first.waiting.join(", ")
+        );
+        report("queue:hold", Verdict::NotPossible, detail);
     }
 }
 

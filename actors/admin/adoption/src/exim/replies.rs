@@ -107,7 +107,7 @@ fn plan_reply(plan: &mut Plan, address: &str, reply: anyhow::Result<Vacation>, a
 
     let item = plan.changed(
         name,
-        format!("it is the vacation reply of {address}, which each sender gets once a week"),
+        format!("it is the vacation reply of {address}, which a sender gets once a week, and only if SPF or DKIM proves the sender and To or Cc names the account"),
     );
     if reply.subject.is_none() {
         plan.amend(
