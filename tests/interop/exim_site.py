@@ -68,7 +68,7 @@ branch:
   driver = manualroute
   route_list = branch.example 127.0.0.1::2527
   self = send
-  transport = outgoing
+  transport = to_branch
 provider:
   driver = manualroute
   domains = !+local_domains
@@ -160,6 +160,9 @@ outgoing:
   dkim_domain = AUTHOR
   dkim_selector = mail
   dkim_private_key = ${if exists{HERE/keys/$dkim_domain}{HERE/keys/AUTHOR}{0}}
+# With one transport for both, Exim would send the branch's waiting mail over its connection to the smart host.
+to_branch:
+  driver = smtp
 with_login:
   driver = smtp
   hosts_require_auth = *
@@ -242,8 +245,12 @@ class EximSite(SmallSite):
         self.exim = shutil.copy(os.environ["EXIM"], self.directory / "exim4")
         self.configuration = self.directory / "exim.conf"
         self.options = ["--exim", self.configuration, "--exim-program", self.exim, "--dovecot", self.dovecot]
-        for name, line in ("passwd", "Debian-exim:x:8:8::/:/bin/false\n"), ("group", "Debian-exim:x:8:\n"):
-            self.mount(self.write(name, pathlib.Path("/etc", name).read_text() + line), f"/etc/{name}")
+
+        # A mount on /etc/passwd alone would end when the machine replaces that file, as the installation of a package does.
+        run("cp", "--archive", "/etc", self.directory / "machine")
+        self.append("machine/passwd", "Debian-exim:x:8:8::/:/bin/false\n")
+        self.append("machine/group", "Debian-exim:x:8:\n")
+        self.mount(self.directory / "machine", "/etc")
 
         # The strangers of these checks are on loopback, which is trusted by default.
         self.append("new/angarium.toml", '[inbound]\ntrusted = ["127.0.0.1/32"]\n')
