@@ -10,7 +10,7 @@ import sys
 
 import ldap_servers
 from adoption_rehearsal import verdicts, write_users
-from adoption_sites import ALICE, BOB, FILE_USERS, VIRTUAL
+from adoption_sites import ALICE, BARRED, BOB, FILE_USERS, VIRTUAL
 from old_site import FRIEND, OUTSIDE, count, impossible, letter, password_of, run
 from server import run_checks, until
 from small_site import SmallSite
@@ -32,7 +32,7 @@ def the_answers_of_postfix_decide_and_deliver_nothing(program):
         site.write("canonical", f"old@example.org {BOB}\n")
         site.write("aliases", f"list {ALICE}, {FRIEND}\nowner-list {ALICE}\n")
         main = "mydestination = mail.example.org\nvirtual_mailbox_domains = example.org\nalias_maps = texthash:HERE/aliases\n"
-        main += f"virtual_mailbox_maps = inline:{{ {ALICE}=1, {BOB}=1 }}\n"
+        main += f"virtual_mailbox_maps = inline:{{ {ALICE}=1, {BOB}=1, {BARRED}=1 }}\n"
         site.start(main + "virtual_alias_maps = texthash:HERE/virtual\nrecipient_canonical_maps = texthash:HERE/canonical\n", FILE_USERS)
 
         plan = site.plan()
@@ -49,7 +49,8 @@ def the_answers_of_postfix_decide_and_deliver_nothing(program):
 def mail_of_users_is_compared_too(program):
     with SmallSite(program) as site:
         write_users(site)
-        main = f"virtual_alias_maps = inline:{{ {TEAM}={BOB} }}\nsender_dependent_default_transport_maps = inline:{{ {BOB}=smtp:[127.0.0.1]:2599 }}\n"
+        main = f"virtual_alias_maps = inline:{{ {TEAM}={BOB} }}\n"
+        main += f"sender_dependent_default_transport_maps = inline:{{ {BOB}=smtp:[127.0.0.1]:2599 }}\n"
         main += f"smtpd_recipient_restrictions = permit_sasl_authenticated, check_recipient_access inline:{{ {TEAM}=REJECT }}\n"
         site.start(VIRTUAL + main, FILE_USERS)
 

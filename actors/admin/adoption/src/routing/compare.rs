@@ -83,6 +83,11 @@ impl OldRouting {
 
         if old.is_empty() && is_role || comparable(old) == without_repetitions {
             plan.changed(name, detail);
+        } else if self.bouncing.contains(address) {
+            plan.changed(
+                name,
+                format!("{subject} has bounced, and Angarium {}", in_words(now)),
+            );
         } else if old.is_empty() && self.of_users.iter().any(|mail| mail.to == address) {
             plan.impossible(
                 name,

@@ -27,6 +27,8 @@ pub(crate) struct OldRouting {
     pub(super) mta: &'static str,
     /// By recipient. Empty fates mean that the mail is refused or bounces.
     pub(crate) of_strangers: BTreeMap<String, Fates>,
+    /// The recipients whose mail is accepted, and then bounces.
+    pub(super) bouncing: BTreeSet<String>,
     /// Mail to the outside, and to the addresses that take no mail from strangers.
     pub(super) of_users: Vec<UserMail>,
     /// The address that the name `root` stands for, and the fates of its mail. `None` if the old site could not tell.
@@ -132,6 +134,8 @@ impl OldRouting {
         for ((address, fates), is_refused) in self.of_strangers.iter_mut().zip(is_refused) {
             if is_refused && !fates.is_empty() {
                 refused.push((address.clone(), std::mem::take(fates)));
+            } else if !is_refused && fates.is_empty() {
+                self.bouncing.insert(address.clone());
             }
         }
         refused
