@@ -20,7 +20,7 @@ import tomllib
 import dkim
 import ldap_servers
 from exim_site import ALICE, BOB, CAROL, DAVE, ERIN, FRANK, PRINTER, EximSite
-from old_site import FRIEND, OUTSIDE, TLS, NextHop, count, deliver, imap, impossible, letter, run, submit
+from old_site import FRIEND, OUTSIDE, TLS, NextHop, count, deliver, imap, impossible, letter, password_of, run, submit
 from server import run_checks, until
 
 LOSSES = ["alias:tickets@shop.example", f"exim:filter:{FRANK}"]
@@ -97,6 +97,9 @@ def users_and_printers_send_as_they_may(site):
         assert is_signed(site, address.split("@")[1], site.hop.gets(subject)[1]), address
     assert is_refused(submit, ALICE, ERIN, FRIEND, "is forged")
     assert is_refused(deliver, BOB, "is of a stranger", ALICE)
+
+    with smtplib.SMTP("127.0.0.1", 587, "webmail.example.org") as webmail:
+        webmail.login(ALICE, password_of(ALICE))
 
     subject = site.subject()
     deliver(FRIEND, subject, "scanner@example.org", source=PRINTER)

@@ -34,6 +34,7 @@ daemon_smtp_ports = 25 : 465 : 587
 tls_on_connect_ports = 465
 tls_certificate = ${if eq{$tls_in_sni}{mail.shop.example}{HERE/tls/shop.pem}{HERE/tls/main.pem}}
 message_size_limit = 30M
+auth_advertise_hosts = ${if def:tls_in_cipher{*}{127.0.0.1}}
 host_lookup =
 
 domainlist local_domains = @ : dsearch;HERE/domains : lsearch;HERE/etc/localdomains

@@ -2,14 +2,14 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
 };
 
 use super::{Exim, expansion::Variables, options::items};
 use crate::{
     dovecot::plan_certificate,
     host::Host,
-    mta::{Mta as _, OUTSIDER},
+    mta::{Mta as _, OUTSIDER, STRANGER},
     plan::{Plan, Verdict},
     settings::{Listener, SettingValue},
 };
@@ -57,7 +57,7 @@ impl Exim {
         let can_use_tls = has_certificate || plan.content_of(&["tls", "certificate"]).is_some();
 
         for (port, addresses) in ports {
-            let extensions = self.extensions(port)?;
+            let extensions = self.extensions(port, STRANGER)?;
             let is_implicit = implicit
                 .iter()
                 .any(|it| *it == port.to_string() || port == 465 && it.starts_with('s'));
@@ -66,15 +66,19 @@ impl Exim {
                 (false, true) => "starttls",
                 (false, false) => "none",
             };
+            // A webmail on the same machine often logs in without TLS.
+            let plaintext_auth = if extensions.contains("AUTH") {
+                "always"
+            } else if self.extensions(port, Ipv4Addr::LOCALHOST)?.contains("AUTH") {
+                "loopback"
+            } else {
+                "never"
+            };
             let listener = Listener {
                 protocol: if is_for_users(port) { "submission" } else { "smtp" },
                 addresses,
                 tls,
-                plaintext_auth: if extensions.contains("AUTH") {
-                    "always"
-                } else {
-                    "never"
-                },
+                plaintext_auth,
                 scanners: Vec::new(),
             };
 

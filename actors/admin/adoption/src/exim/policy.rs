@@ -238,6 +238,12 @@ impl Exim {
                 "SpamAssassin no longer sorts the mail of any user; the built-in filter judges differently. To keep SpamAssassin, add it as [scanners.NAME]",
             );
         }
+        if self.options.has("acl_smtp_mime") || self.uses_condition("regex") {
+            plan.impossible(
+                "exim:attachments",
+                "Exim's rules about the parts of a message end, so all users may get attachments that it has refused, such as programs; use sieve global put",
+            );
+        }
         if self.uses_condition("malware") {
             plan.impossible(
                 "exim:malware",

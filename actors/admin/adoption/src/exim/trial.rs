@@ -4,7 +4,11 @@
 //! rate limits like real ones, which could keep a user from sending. So where there are such limits, a session gets an empty
 //! directory of hints, in a mount namespace of its own.
 
-use std::{collections::BTreeSet, net::IpAddr, process::Command};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr},
+    process::Command,
+};
 
 use anyhow::{Context as _, bail};
 
@@ -54,13 +58,13 @@ impl Exim {
             .collect()
     }
 
-    /// The extensions that a stranger is offered on a port before TLS, in upper case.
-    pub(super) fn extensions(&self, port: u16) -> anyhow::Result<String> {
+    /// The extensions that a client is offered on a port before TLS, in upper case.
+    pub(super) fn extensions(&self, port: u16, client: Ipv4Addr) -> anyhow::Result<String> {
         let envelope = Envelope {
             to: OUTSIDER.to_owned(),
             ..Envelope::default()
         };
-        let replies = self.session(port, None, &envelope)?.replies;
+        let replies = self.session(port, Some(client.into()), &envelope)?.replies;
         let lines = replies.lines().filter_map(|line| line.strip_prefix("250"));
         let names = lines.filter_map(|line| line.get(1..)?.split(' ').next());
         Ok(Vec::from_iter(names).join(" ").to_uppercase())
