@@ -27,6 +27,7 @@ shards           run      servers  nodes that share databases: moves, outages an
 shard-nodes      run      servers  which of those nodes delivers and searches; their settings; a start while a shard is down; panics
 adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
 adoption-sites   run      servers  angarium adopt with SQL, LDAP, users of the machine, filters, a container and Dovecot 2.4; its rehearsal
+adoption-losses  run      servers  angarium adopt keeps scripts and login names, asks for waivers only for losses, and goes back
 cluster          run      servers  six faults in a cluster of three processes
 irregular        run      servers  irregular mail, sendmail, login names and restrictions, DNS resolvers and old TLS
 sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix; masks and the senders of answers
@@ -68,7 +69,7 @@ upgrade-cluster  release  -        the same with a cluster, one node at a time
 upgrade-postgres release  -        the same with PostgreSQL and a spare, and with shards
 patroni          release  -        ledger through a switchover, a killed and a frozen primary under Patroni, with a new seed
 postgres-18      release  -        URLs, certificates, hosts and PgBouncer with PostgreSQL 18 and its psql
-adoption-all     release  -        angarium adopt from mdbox, and with kills
+adoption-all     release  -        angarium adopt from mdbox, and with kills; scripts and the way back with Dovecot 2.4
 clients-all      release  -        IMAP clients also against Dovecot; attacks, irregular mail and answers to masked mail with a new seed
 meetings-all     release  -        300 random steps of those meetings, with a new seed
 console-all      release  -        all stories of the app and the console in Chromium
@@ -459,14 +460,22 @@ step_adoption_sites() {
     need_debian {postfix,dovecot}-{ldap,mysql,pgsql,sqlite} mariadb-server postgresql slapd procmail opendmarc amavisd-new redis-server socat procps
     need_debian_13
     interop interop/adoption_sites.py interop/adoption_rehearsal.py interop/adoption_routing.py "interop/in_root.sh $CACHE/debian-13 adoption_sites.py"
-    interop interop/adoption_dovecot.py "interop/in_root.sh $CACHE/debian-13 adoption_dovecot.py"
-    interop interop/adoption_waivers.py interop/adoption_back.py "interop/in_root.sh $CACHE/debian-13 adoption_back.py"
+}
+
+step_adoption_losses() {
+    [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
+    unshare --net --mount --pid --fork true || skip "this machine forbids namespaces"
+    need_clients
+    need_debian {postfix,dovecot}-{ldap,sqlite} slapd socat procps
+    interop interop/adoption_dovecot.py interop/adoption_waivers.py interop/adoption_back.py
 }
 
 step_adoption_all() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     need_clients
+    need_debian_13
     interop 'interop/adoption.py mdbox' interop/adoption_faults.py
+    interop "interop/in_root.sh $CACHE/debian-13 "adoption_{dovecot,back}.py
 }
 
 # Runs `cargo test` with these arguments, and a PostgreSQL server for its stores.
