@@ -129,6 +129,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
     Some(match words {
         "account" => "Manage accounts, their passwords and their quotas",
         "account app-password" => "Manage separate passwords for mail programs",
+        "account login-name" => "Manage further names with which an account logs in",
         "account identity" => "Manage the addresses that an account may send as",
         "account openpgp" => "Publish the public OpenPGP keys of an account",
         "account recovery" => "Manage the address from which a forgotten password is reset",
