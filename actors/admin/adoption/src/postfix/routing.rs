@@ -23,6 +23,8 @@ const THREADS: usize = 4;
 const SHOWN_WARNINGS: usize = 3;
 /// How long the log may stay silent. A database behind a table may be frozen.
 const SILENCE_LIMIT: Duration = Duration::from_secs(60);
+/// The same after a daemon has ended with a fatal error, as for a wrong query in a table.
+const SILENCE_LIMIT_AFTER_CRASH: Duration = Duration::from_secs(5);
 /// Each message has a further recipient `NUMBER` + this, which tells the message's queue id in the log.
 const MARKER: &str = "@probe.angarium.invalid";
 
@@ -171,28 +173,39 @@ fn next_progress(log: &mut BufReader<File>) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     let mut warnings = Vec::new();
     let mut progress = None;
+    let mut has_crashed = false;
 
-    wait_until(SILENCE_LIMIT, || {
-        while log.read_until(b'\n', &mut bytes).is_ok() && bytes.ends_with(b"\n") {
-            let line = String::from_utf8_lossy(&mem::take(&mut bytes))
-                .trim_end()
-                .to_owned();
-            if let Some((_, warning)) = line
-                .split_once("]: warning: ")
-                .or_else(|| line.split_once("]: fatal: "))
-            {
-                warnings.push(warning.to_owned());
-                // `cleanup` has given the probe up, because a table cannot be read.
-                if warning.contains("message not accepted") {
+    // A new daemon starts only after a minute, so a crash ends the long wait. The other daemons may still answer.
+    for limit in [SILENCE_LIMIT, SILENCE_LIMIT_AFTER_CRASH] {
+        let mut is_given_up = false;
+        wait_until(limit, || {
+            while log.read_until(b'\n', &mut bytes).is_ok() && bytes.ends_with(b"\n") {
+                let line = String::from_utf8_lossy(&mem::take(&mut bytes))
+                    .trim_end()
+                    .to_owned();
+                if let Some((_, error)) = line.split_once("]: fatal: ") {
+                    warnings.push(error.to_owned());
+                    if !mem::replace(&mut has_crashed, true) {
+                        return true;
+                    }
+                } else if let Some((_, warning)) = line.split_once("]: warning: ") {
+                    warnings.push(warning.to_owned());
+                    // `cleanup` has given the probe up, because a table cannot be read.
+                    if warning.contains("message not accepted") {
+                        is_given_up = true;
+                        return true;
+                    }
+                } else if line.contains(": to=<") || line.ends_with(": removed") {
+                    progress = Some(line);
                     return true;
                 }
-            } else if line.contains(": to=<") || line.ends_with(": removed") {
-                progress = Some(line);
-                return true;
             }
+            false
+        });
+        if progress.is_some() || is_given_up || !has_crashed {
+            break;
         }
-        false
-    });
+    }
 
     warnings.truncate(SHOWN_WARNINGS);
     progress.with_context(|| {
