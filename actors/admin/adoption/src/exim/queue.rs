@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, anyhow, bail, ensure};
 
 use super::{
-    Exim,
+    Exim, parts,
     routing::{Delivery, Effect, is_store},
 };
 use crate::{
-    mta::{Destination, Mta as _},
-    plan::{Plan, Verdict},
+    mta::{Destination, Mta as _, Probe},
+    plan::{Plan, Verdict, some_of},
     program,
     server::{Failure, Server},
     waiting::{Waiting, with_crlf},
@@ -50,7 +50,7 @@ impl Exim {
             "queue:waiting",
             format!("{waiting} messages wait now; the switch takes over what waits then"),
         );
-        plan_frozen(plan, &queued);
+        self.plan_frozen(plan, &queued);
 
         let has_messages = |queue: &std::path::Path| {
             queue
@@ -74,6 +74,27 @@ impl Exim {
         }
     }
 
+    fn plan_frozen(&self, plan: &mut Plan, queued: &[Queued]) {
+        // Cron writes to the host name, which a panel's Exim often has no route for. Other domains would cost lookups in DNS.
+        let frozen = queued.iter().filter(|message| message.is_frozen);
+        let mut at_host = BTreeSet::from_iter(frozen.flat_map(|message| &message.waiting));
+        at_host.retain(|address| parts(address).1.eq_ignore_ascii_case(self.hostname()));
+        let probes = Vec::from_iter(at_host.into_iter().map(|to| Probe {
+            from: self.qualify("root"),
+            to: to.clone(),
+        }));
+
+        // Without an answer, a message counts as one that could still be delivered.
+        let answers = self.route_probes(&probes).unwrap_or_default();
+        let mut unroutable = BTreeSet::new();
+        for (probe, answer) in probes.into_iter().zip(answers) {
+            if answer.is_ok_and(|destinations| destinations.is_empty()) {
+                unroutable.insert(probe.to);
+            }
+        }
+        report_frozen(plan, queued, &unroutable);
+    }
+
     pub(super) fn move_queue(&self, server: &Server, plan: &mut Plan) -> anyhow::Result<usize> {
         ensure!(
             !self.is_running(),
@@ -86,7 +107,7 @@ impl Exim {
         let queued = self.queued()?;
 
         // Exim may have frozen a message since the plan was made.
-        plan_frozen(plan, &queued);
+        self.plan_frozen(plan, &queued);
 
         let mut count = 0;
         for message in queued.iter().filter(|message| !message.is_frozen) {
@@ -199,9 +220,12 @@ impl Exim {
 }
 
 /// Frozen messages stay in the queue of Exim. A later count replaces an earlier one.
-fn plan_frozen(plan: &mut Plan, queued: &[Queued]) {
+fn report_frozen(plan: &mut Plan, queued: &[Queued], unroutable: &BTreeSet<String>) {
     let frozen = queued.iter().filter(|message| message.is_frozen);
     let (bounces, held): (Vec<_>, Vec<_>) = frozen.partition(|message| message.sender.is_empty());
+    let (dead, held): (Vec<_>, Vec<_>) = held
+        .into_iter()
+        .partition(|message| message.waiting.iter().all(|address| unroutable.contains(address)));
     let mut report = |name: &str, verdict: Verdict, detail: String| match plan
         .items
         .iter_mut()
@@ -219,6 +243,14 @@ fn plan_frozen(plan: &mut Plan, queued: &[Queued]) {
             bounces.len()
         );
         report("queue:bounces", Verdict::Changed, detail);
+    }
+    if !dead.is_empty() {
+        let detail = format!(
+            "{} frozen messages for {} stay in the queue of Exim, which has no route for them either; exim -Mvc ID shows one",
+            dead.len(),
+            some_of(dead.iter().flat_map(|message| message.waiting.clone()))
+        );
+        report("queue:unroutable", Verdict::Changed, detail);
     }
     if let Some(first) = held.first() {
         let detail = format!(
