@@ -1,24 +1,31 @@
-//! Whether the clients of `mynetworks` may relay. That depends on the restrictions, too.
+//! Whether the clients of `mynetworks` may relay, and as whom. That depends on the restrictions, too.
 
 use super::{NewServer, OldPort};
 use crate::{
     mta::{Envelope, OUTSIDER},
-    plan::{Plan, Verdict},
+    plan::{Plan, Verdict, some_of},
     settings::SettingValue,
     site::Survey,
 };
 
 const ITEM: &str = "postfix:mynetworks";
+/// The users whose addresses the client tries as senders.
+const MAX_SENDERS: usize = 20;
 
 /// What the old site has done with the mail of the first address of the first network of IPv4.
 pub(super) enum Networks {
     Unknown,
-    Relayed { port: u16, envelope: Envelope },
+    Relayed {
+        port: u16,
+        envelope: Envelope,
+        /// The same mail from the addresses of users, as far as the old site has refused it.
+        refused: Vec<Envelope>,
+    },
     Refused,
 }
 
 impl Networks {
-    pub(super) fn ask(smtp: &[OldPort<'_>], survey: &Survey) -> Self {
+    pub(super) fn ask(smtp: &[OldPort<'_>], survey: &mut Survey) -> Self {
         let networks = survey
             .plan
             .settings
@@ -52,6 +59,7 @@ impl Networks {
                 Ok([reply]) if reply.starts_with('2') => {
                     return Self::Relayed {
                         port: old.port,
+                        refused: refused_senders(old, &envelope, survey),
                         envelope,
                     };
                 }
@@ -77,7 +85,12 @@ impl Networks {
     }
 
     pub(super) fn compare(&self, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
-        let Self::Relayed { port, envelope } = self else {
+        let Self::Relayed {
+            port,
+            envelope,
+            refused,
+        } = self
+        else {
             return Ok(());
         };
 
@@ -90,6 +103,51 @@ impl Networks {
                 ),
             );
         }
+
+        // A relay may use either all senders or those of its account. Programs use many, so the plan allows all.
+        let mut now_accepted = Vec::new();
+        for envelope in refused {
+            if new
+                .what_if(*port, None, envelope, None)?
+                .envelope_refusal()
+                .is_none()
+            {
+                now_accepted.push(envelope.from.clone());
+            }
+        }
+        if !now_accepted.is_empty() {
+            let detail = format!(
+                "programs in the trusted networks needed a login to send as a user, such as {}, and now need none; \
+                 set relays.mynetworks.any_sender = false, and give its account their senders with account identity add",
+                some_of(now_accepted)
+            );
+            plan.impossible("mynetworks:senders", detail);
+        }
         Ok(())
+    }
+}
+
+/// Tries the mail that the old site has relayed again, from the addresses of users. Returns what it has refused.
+fn refused_senders(old: &OldPort<'_>, relayed: &Envelope, survey: &mut Survey) -> Vec<Envelope> {
+    let users = survey.users.iter().filter(|user| user.can_send());
+    let envelopes = Vec::from_iter(users.take(MAX_SENDERS).map(|user| Envelope {
+        from: user.address.clone(),
+        ..relayed.clone()
+    }));
+
+    match old.server.replies(&envelopes, false) {
+        Ok(replies) => {
+            let refused = envelopes
+                .into_iter()
+                .zip(replies)
+                .filter(|(_, reply)| reply.starts_with('5'));
+            refused.map(|(envelope, _)| envelope).collect()
+        }
+        Err(error) => {
+            survey
+                .plan
+                .not_checked("mynetworks:senders", format!("{error:#}"));
+            Vec::new()
+        }
     }
 }
