@@ -112,8 +112,12 @@ def users_and_printers_send_as_they_may(site):
 
 
 def the_plan_names_each_loss_and_uses_up_no_rate_limit(site):
+    site.run_exim("-odq", "-f", FRIEND, "nobody@mail.example.org", text=letter("has no route"))
+    [frozen] = re.findall(r"(\S+) <.*\n +nobody@mail", site.run_exim("-bp"))
+    site.run_exim("-Mf", frozen)
     hints = (site.directory / "queue/db/ratelimit").read_bytes()
     plan = site.plan()
+    site.run_exim("-Mrm", frozen)
     assert (site.directory / "queue/db/ratelimit").read_bytes() == hints
 
     assert impossible(plan) == LOSSES, [item for item in plan["items"] if item["verdict"] == "not-possible"]
@@ -121,6 +125,7 @@ def the_plan_names_each_loss_and_uses_up_no_rate_limit(site):
     for name in "alias:team@example.org", "alias:info@example.net", "catch-all:example.net", "relay:branch.example", "port:465":
         assert verdicts[name] == "kept", (name, verdicts[name])
     assert verdicts["dkim:mail._domainkey.example.org"] == verdicts["signature:example.org"] == "not-checked"
+    assert verdicts["queue:unroutable"] == verdicts["replies"] == verdicts["quota:full"] == "changed"
     assert not any("relay-secret" in item["detail"] for item in plan["items"])
 
 

@@ -11,17 +11,17 @@ import sys
 import ldap_servers
 from adoption_rehearsal import verdicts, write_users
 from adoption_sites import ALICE, BARRED, BOB, FILE_USERS, VIRTUAL
-from old_site import FRIEND, OUTSIDE, count, impossible, letter, password_of, run
+from old_site import FRIEND, OUTSIDE, count, deliver, imap, impossible, letter, password_of, run
 from server import run_checks, until
 from small_site import SmallSite
 
 TEAM = "team@example.org"
 
 
-def mail_root(site):
+def mail_root(site, name="root"):
     subject = site.subject()
     environment = {**os.environ, "ANGARIUM__SERVER__SENDMAIL": f"{site.directory}/sendmail.sock"}
-    run(site.new.program, "sendmail", "root", text=f"Subject: {subject}\n\nThe backup has failed.\n", env=environment)
+    run(site.new.program, "sendmail", name, text=f"Subject: {subject}\n\nThe backup has failed.\n", env=environment)
     return subject
 
 
@@ -29,7 +29,7 @@ def the_answers_of_postfix_decide_and_deliver_nothing(program):
     with SmallSite(program) as site:
         write_users(site)
         site.write("virtual", f"sales@example.org {ALICE}\nold@example.org {ALICE}\nlist@example.org list@mail.example.org\n")
-        site.write("canonical", f"old@example.org {BOB}\n")
+        site.write("canonical", f"old@example.org {BOB}\nformer@example.org {BOB}\n")
         site.write("aliases", f"list {ALICE}, {FRIEND}\nowner-list {ALICE}\n")
         main = "mydestination = mail.example.org\nvirtual_mailbox_domains = example.org\nalias_maps = texthash:HERE/aliases\n"
         main += f"virtual_mailbox_maps = inline:{{ {ALICE}=1, {BOB}=1, {BARRED}=1 }}\n"
@@ -38,9 +38,13 @@ def the_answers_of_postfix_decide_and_deliver_nothing(program):
         plan = site.plan()
         assert not site.hop.messages("") and not count(ALICE, "") and not count(BOB, "")
         assert not [name for name in impossible(plan) if name.startswith("routing")], plan
+        assert verdicts(plan)["postfix:recipient_canonical_maps"] == verdicts(plan)["forwarding:srs"] == "changed"
+        assert verdicts(plan)["inbound:junk"] == verdicts(plan)["pop3:sessions"] == "changed"
+        assert not {"replies", "quota:full", "dkim:twice"} & set(verdicts(plan))
         assert verdicts(plan)["virtual:sales@example.org"] == "kept"
 
         routes = {"sales@example.org": [ALICE], "old@example.org": [BOB], "list@example.org": [ALICE, FRIEND], "x@example.org": []}
+        routes["former@example.org"] = [BOB]
         site.expect_mail(routes)
         site.switch(*impossible(plan))
         site.expect_mail(routes)
@@ -52,13 +56,24 @@ def mail_of_users_is_compared_too(program):
         main = f"virtual_alias_maps = inline:{{ {TEAM}={BOB} }}\n"
         main += f"sender_dependent_default_transport_maps = inline:{{ {BOB}=smtp:[127.0.0.1]:2599 }}\n"
         main += f"smtpd_recipient_restrictions = permit_sasl_authenticated, check_recipient_access inline:{{ {TEAM}=REJECT }}\n"
-        site.start(VIRTUAL + main, FILE_USERS)
+        main += f"smtpd_sender_login_maps = inline:{{ {ALICE}={ALICE} }}\n"
+        main += "smtpd_sender_restrictions = reject_unauthenticated_sender_login_mismatch\n"
+        # Only the command of this transport matters, so no mail goes through it.
+        main += "mailbox_transport = lda\n"
+        lda = "lda unix - n n - - pipe user=nobody argv=/usr/lib/dovecot/deliver -d ${user} -m ${extension}\n"
+        site.start(VIRTUAL + main, FILE_USERS, lda)
+        with imap(BOB) as client:
+            client.create("bills")
 
         losses = {item["name"]: item["detail"] for item in site.plan()["items"] if item["verdict"] == "not-possible"}
         assert BOB in losses["routing:outgoing"] and "2599" in losses["routing:outgoing"] and ALICE not in losses["routing:outgoing"]
         assert "only users could write" in losses[f"routing:{TEAM}"]
+        assert ALICE in losses["mynetworks:senders"] and BOB not in losses["mynetworks:senders"]
 
         site.switch(*losses)
+        deliver("bob+bills@example.org", "is a bill")
+        with imap(BOB) as client:
+            until("the tag chooses the folder", lambda: client.select("bills")[1] == [b"1"])
         with smtplib.SMTP("127.0.0.1", 587, source_address=(OUTSIDE, 0)) as client:
             client.login(ALICE, password_of(ALICE))
             client.sendmail(ALICE, TEAM, letter("internal", ALICE))
@@ -90,6 +105,38 @@ def root_keeps_its_readers_and_gains_none(program):
         until("the ports are free", lambda: not ldap_servers.is_open(25) and not ldap_servers.is_open(143))
 
 
+def no_customer_gets_the_mail_of_another_postmaster_or_the_alerts(program):
+    with SmallSite(program) as site:
+        write_users(site)
+        # Bob is a customer with a catch-all. Without a smart host, mail for the host name would come back to Postfix.
+        main = "mydestination = localhost, [::1]\nrelay_domains = $mydestination\nrelayhost =\n"
+        # The hoster's own domain has its mail elsewhere.
+        main += "mydomain = hoster.example\n"
+        main += "virtual_mailbox_domains = example.org example.net\n"
+        main += f"virtual_mailbox_maps = inline:{{ {ALICE}=1, {BOB}=1, {BARRED}=1 }}\n"
+        site.start(main + f"virtual_alias_maps = inline:{{ @example.net={BOB}, sales@example.net={ALICE} }}\n", FILE_USERS)
+        site.new.config.write_text(site.new.config.read_text().replace("postmaster = false", ""))
+        site.expect_mail({"postmaster@example.org": [], "postmaster@example.net": [BOB], "sales+x@example.net": [BOB]})
+        until("the deliveries are logged", lambda: (site.directory / "postfix.log").read_text().count("status=sent") == 2)
+
+        plan = site.switch()
+        assert "sales+x@example.net went to the catch-all" in plan["routing:logged@example.net"]
+        assert "postmaster@example.org" in plan["postmaster"] and "example.net" not in plan["postmaster"], plan["postmaster"]
+        assert "root" in plan["alerts"] and "routing:postmaster@example.org" not in plan
+        assert "hoster.example" not in str(site.new.run("domain list"))
+
+        site.new.run(f"role set {ALICE} operator")
+        site.expect_mail({"postmaster@example.net": [BOB]})
+        before = count(BOB, "")
+        site.expect_mail({"postmaster@example.org": [ALICE], "postmaster@mail.example.org": [ALICE]})
+        subject = mail_root(site, "postmaster")
+        until("the mail of a program arrives", lambda: count(ALICE, subject))
+        of_alice = count(ALICE, "")
+        site.new.run("alert test root")
+        until("the alert arrives", lambda: count(ALICE, "") > of_alice)
+        assert count(BOB, "") == before and "postmaster = false" in site.new.config.read_text()
+
+
 def a_postfix_that_cannot_be_asked_stops_the_switch(program):
     with SmallSite(program) as site:
         write_users(site)
@@ -101,6 +148,7 @@ CHECKS = [
     the_answers_of_postfix_decide_and_deliver_nothing,
     mail_of_users_is_compared_too,
     root_keeps_its_readers_and_gains_none,
+    no_customer_gets_the_mail_of_another_postmaster_or_the_alerts,
     a_postfix_that_cannot_be_asked_stops_the_switch,
 ]
 

@@ -35,6 +35,7 @@ mod remote;
 mod routing;
 mod server;
 mod settings;
+mod side_effects;
 mod signers;
 mod site;
 mod sockets;

@@ -62,7 +62,7 @@ pub(crate) struct Postfix {
 /// What the parts of the plan need to know of the site.
 struct Site<'s> {
     accounts: BTreeSet<String>,
-    /// The addresses by their logins.
+    /// The addresses by their logins, and by the further names in Dovecot's tables.
     logins: BTreeMap<String, &'s str>,
     /// Those that become local domains.
     domains: BTreeSet<String>,
@@ -223,11 +223,21 @@ impl Mta for Postfix {
     ) -> anyhow::Result<(KnownAddresses, Vec<String>)> {
         let homes = self.homes()?;
         let accounts = BTreeSet::from_iter(users.iter().map(|user| user.address.clone()));
-        let mut site = Site {
-            logins: users
+        let mut logins = BTreeMap::new();
+        for user in users {
+            logins.extend(
+                user.login_names
+                    .iter()
+                    .map(|name| (name.clone(), user.address.as_str())),
+            );
+        }
+        logins.extend(
+            users
                 .iter()
-                .map(|user| (user.login.to_lowercase(), user.address.as_str()))
-                .collect(),
+                .map(|user| (user.login.to_lowercase(), user.address.as_str())),
+        );
+        let mut site = Site {
+            logins,
             domains: accounts
                 .iter()
                 .map(|address| domain_of(address).to_owned())
@@ -238,6 +248,7 @@ impl Mta for Postfix {
         };
 
         self.plan_addresses(plan, &mut site, &homes);
+        site.known.extend(self.rewritten_recipients());
         self.plan_rule_files(plan, &homes);
         self.plan_routes(plan, &mut site);
         let services = self.open_services(plan)?;

@@ -38,6 +38,7 @@ use crate::{
     routing::{LoggedRecipients, OldRouting},
     server::{Failure, Server},
     settings::{Place, Twin},
+    side_effects::plan_side_effects,
     site::{Site, Survey},
     step::Step,
     target::Target,
@@ -111,6 +112,7 @@ impl OldAnswers {
         }
 
         answers.correct(&mut survey.plan);
+        plan_side_effects(&mut survey.plan, &site.dovecot);
         Ok(answers)
     }
 

@@ -1,5 +1,6 @@
 //! Where mail goes. `old` asks the old site, `learn` makes the plan follow its answers, `new` asks the new server, and `compare`
-//! reports the differences. `logged` handles the recipients that only the logs name.
+//! reports the differences. `logged` handles the recipients that only the logs name, and `postmaster` the
+//! mail that the new server must take although the old site has refused it.
 
 mod aliases;
 mod compare;
@@ -7,6 +8,7 @@ mod learn;
 mod logged;
 mod new;
 mod old;
+mod postmaster;
 
 use std::fmt;
 
@@ -14,6 +16,7 @@ pub(crate) use self::{
     aliases::{plan_alias, plan_catch_all},
     logged::LoggedRecipients,
     old::OldRouting,
+    postmaster::{ALERT_RECEIVER, ALERTS_ITEM},
 };
 
 /// The item about the mail that programs of the machine send to root.
@@ -83,6 +86,11 @@ fn in_words(fates: &[Fate]) -> String {
 /// Whether an address stands for all unknown addresses of its domain.
 fn is_made_up(address: &str) -> bool {
     address.starts_with("no-such-address@") || address.starts_with("somebody@")
+}
+
+/// Whether a host name is that of a machine within a domain. A name such as `example.org` may have its mail servers elsewhere.
+fn is_name_of_machine(host: &str) -> bool {
+    host.split('.').count() > 2
 }
 
 pub(crate) fn domain_of(address: &str) -> &str {

@@ -22,6 +22,7 @@ use crate::{
     host::Host,
     journal::{Journal, replace_file},
     plan::{ItemId, Plan, Verdict},
+    routing::{ALERT_RECEIVER, ALERTS_ITEM},
     server::{Server, strings},
 };
 
@@ -134,6 +135,7 @@ impl<'m> ConfigFile<'m> {
     pub(crate) fn take(&mut self, plan: &mut Plan, journal: &mut Journal) {
         self.remove_twins();
         self.add_listeners(plan, journal);
+        self.keep_choice_of_alerts(plan);
         let mut due = Vec::new();
         let mut wanted = BTreeSet::new();
         for (item, setting) in plan.settings.clone() {
@@ -185,6 +187,24 @@ impl<'m> ConfigFile<'m> {
                 .map(|(_, path, value)| (json!(path).to_string(), digest(value))),
         );
         self.add_preview(plan);
+    }
+
+    /// An administrator who has turned off the alerts for the postmaster has chosen their receivers, and gets no further one.
+    fn keep_choice_of_alerts(&self, plan: &mut Plan) {
+        let of_postmaster = get(&self.document, &["alerts", "postmaster"].map(str::to_owned));
+        if of_postmaster.and_then(Value::as_bool) != Some(false)
+            || self.has(&["notify", ALERT_RECEIVER, "to"])
+        {
+            return;
+        }
+
+        plan.settings
+            .retain(|(_, setting)| setting.path.first().is_none_or(|section| section != "notify"));
+        for item in plan.items.iter_mut().filter(|item| item.name == ALERTS_ITEM) {
+            item.verdict = Verdict::Kept;
+            "alerts.postmaster is false, so no customer gets the server's alerts"
+                .clone_into(&mut item.detail);
+        }
     }
 
     /// A listener that has one of the old ports already is taken over, and so is closed until the switch.

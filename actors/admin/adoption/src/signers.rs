@@ -24,13 +24,17 @@ struct Key {
 
 /// The rehearsal shows whether a signature is lost if the keys cannot be read.
 pub(crate) fn plan_rspamd(plan: &mut Plan, host: &Host, domains: &BTreeSet<String>) {
-    let remark = if host.is_container() {
-        "it is the key of rspamd"
-    } else {
-        "rspamd signs it too, until you disable its dkim_signing"
-    };
     match rspamd_keys(host, domains) {
-        Ok(keys) => plan_keys(plan, keys, remark),
+        Ok(keys) => {
+            // The switch stops the containers, but on the machine rspamd stays as a milter.
+            if !keys.is_empty() && !host.is_container() {
+                plan.changed(
+                    "dkim:twice",
+                    "rspamd goes on signing, so users' mail gets the same signature twice; after the switch, disable its dkim_signing",
+                );
+            }
+            plan_keys(plan, keys, "it is the key of rspamd");
+        }
         Err(error) => {
             plan.changed(
                 "dkim:rspamd",

@@ -223,6 +223,9 @@ impl Site {
         self.dovecot.plan_settings(&mut plan)?;
 
         let (mut addresses, domains) = self.mta.plan(&mut plan, &users, self.dkim.as_ref())?;
+        if self.mta.as_postfix().is_some_and(Postfix::names_folder_by_tag) {
+            self.dovecot.plan_tag_folders(&mut plan, "postfix:tag-folders");
+        }
         let history = self.history(&addresses)?;
         let logged_addresses = history.add_recipients(&mut addresses);
         if let Some(dkim) = &self.dkim {

@@ -327,8 +327,8 @@ impl Dovecot {
             .any(|written| written.name == "lda_mailbox_autocreate" && written.value == "yes")
     }
 
-    /// `lmtp_save_to_detail_mailbox`: the tag of an address chooses the folder, unless a script has chosen one.
-    pub(super) fn plan_tag_folders(&self, plan: &mut Plan) {
+    /// The tag of an address chooses the folder, unless a script has chosen one. `name` is that of the setting which says so.
+    pub(crate) fn plan_tag_folders(&self, plan: &mut Plan, name: &str) {
         let action = if self.creates_folders() {
             r#"fileinto :create "${0}";"#
         } else {
@@ -343,8 +343,8 @@ impl Dovecot {
         .join("\n");
 
         let item = plan.kept(
-            "dovecot:lmtp_save_to_detail_mailbox",
-            "the global script tag-folders",
+            name,
+            "the global script tag-folders files mail into the folder that its tag names",
         );
         plan.step(
             item,

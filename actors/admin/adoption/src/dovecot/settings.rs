@@ -224,7 +224,9 @@ impl Dovecot {
                     );
                 }
                 (_, "mail_plugins") => {}
-                (_, "lmtp_save_to_detail_mailbox") if value == "yes" => self.plan_tag_folders(plan),
+                (_, "lmtp_save_to_detail_mailbox") if value == "yes" => {
+                    self.plan_tag_folders(plan, "dovecot:lmtp_save_to_detail_mailbox")
+                }
                 (_, "auth_mechanisms") => self.plan_mechanisms(plan),
                 _ => plan_known(plan, format!("dovecot:{name}"), name, SETTINGS),
             }
@@ -443,6 +445,13 @@ impl Dovecot {
                 }
             }
         }
+    }
+
+    /// Whether a mailbox has one POP3 session at a time.
+    pub(crate) fn locks_pop3_sessions(&self) -> bool {
+        self.written
+            .iter()
+            .any(|written| written.name == "pop3_lock_session" && written.value == "yes")
     }
 
     /// Whether its users are those of the machine.

@@ -29,7 +29,7 @@ pub(crate) struct User {
     /// The first `mail` of the user's entry in LDAP, which need not be in a domain of the site.
     pub(super) directory_address: Option<String>,
     /// Further names from Dovecot's tables that log in as this user, in lower case.
-    pub(super) login_names: Vec<String>,
+    pub(crate) login_names: Vec<String>,
     pub(super) name: Option<String>,
     pub(super) password: Option<Password>,
     /// The section of the password database that has the user, such as `passdb/0`.

@@ -107,6 +107,30 @@ impl Postfix {
         }
     }
 
+    /// Whether Postfix gives the tag of an address to Dovecot's delivery program as the folder, as in `deliver -m ${extension}`.
+    pub(crate) fn names_folder_by_tag(&self) -> bool {
+        let mut commands = vec![self.get("mailbox_command").to_owned()];
+        for parameter in ["virtual_transport", "mailbox_transport", "local_transport"] {
+            let service = self
+                .get(parameter)
+                .split(':')
+                .next()
+                .filter(|service| !service.is_empty());
+            commands.extend(service.and_then(|service| self.spawned(&format!("private/{service}"))));
+        }
+
+        commands
+            .iter()
+            .filter(|command| command.contains("dovecot"))
+            .any(|command| {
+                let folder = command.split_whitespace().skip_while(|word| *word != "-m").nth(1);
+                folder.is_some_and(|folder| {
+                    let variable = folder.trim_matches(['"', '$', '{', '}', '(', ')']);
+                    variable.eq_ignore_ascii_case("extension")
+                })
+            })
+    }
+
     /// The DKIM keys of the filters that Postfix uses.
     pub(super) fn plan_signers(&self, plan: &mut Plan, services: &[Service], domains: &BTreeSet<String>) {
         let mut programs = BTreeSet::new();

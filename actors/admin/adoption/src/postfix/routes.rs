@@ -208,9 +208,10 @@ impl Postfix {
         let has_recipients = !self.get("relay_recipient_maps").is_empty();
         let recipients = self.entries(plan, "relay_recipient_maps");
 
-        // Old versions have the domains of the machine in this list.
+        // Old versions have `mydestination` in this list, with address literals such as `[::1]`.
         for domain in domains
             .into_iter()
+            .filter(|domain| !domain.starts_with('['))
             .filter(|domain| !self.local_domains.contains(domain) && !site.domains.contains(domain))
         {
             let item = plan.kept(format!("relay:{domain}"), "its mail is accepted and passed on");

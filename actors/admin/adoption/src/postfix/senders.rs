@@ -112,7 +112,7 @@ impl Postfix {
         }
 
         self.plan_identities(plan, site, services);
-        self.plan_networks(plan);
+        self.plan_networks(plan, site);
         plan_local_senders(plan);
     }
 
@@ -248,7 +248,7 @@ impl Postfix {
         }
     }
 
-    fn plan_networks(&self, plan: &mut Plan) {
+    fn plan_networks(&self, plan: &mut Plan, site: &Site<'_>) {
         let networks = match self.list("mynetworks") {
             Ok(networks) if networks.iter().any(|network| network.starts_with('!')) => {
                 Err("the clients in mynetworks can no longer send without a login, because a relay has no exceptions; list their networks in [relays.NAME]".to_owned())
@@ -285,7 +285,13 @@ impl Postfix {
             }
         }
         if !networks.is_empty() {
-            plan_trusted_networks(plan, "postfix:mynetworks", networks, &self.default_domain);
+            // The account of the relay must not make a domain local that was not: mail for that domain would no longer leave.
+            let preferred = [&self.default_domain, &self.home];
+            let local = preferred
+                .into_iter()
+                .find(|domain| site.domains.contains(*domain));
+            let domain = local.or(site.domains.first()).unwrap_or(&self.default_domain);
+            plan_trusted_networks(plan, "postfix:mynetworks", networks, domain);
         }
     }
 }

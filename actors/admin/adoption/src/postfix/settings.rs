@@ -1,6 +1,6 @@
 //! The parameters of `main.cf` that differ from their defaults.
 
-use super::Postfix;
+use super::{Postfix, maps::MapEntry};
 use crate::{
     known::{Handling::*, Known, find, plan_known},
     mta::plan_message_size,
@@ -138,6 +138,11 @@ const PARAMETERS: &[Known] = &[
         "mail that its rules have refused, held or redirected is delivered; a global Sieve script can refuse, discard and edit incoming mail",
     ),
     (
+        "recipient_canonical_maps",
+        NotPossible,
+        "mail for the addresses that match is no longer redirected, unless it has a line of its own; use alias add, perhaps with a *",
+    ),
+    (
         "smtp_generic_maps *canonical_maps masquerade_*",
         NotPossible,
         "mail keeps the addresses that it was written with; let the program send from the address that it is to have",
@@ -249,10 +254,32 @@ impl Postfix {
                 name if name.ends_with("canonical_maps") && self.are_of_postsrsd(&value) => {
                     plan.changed(item, "the work of postsrsd is built in; only bounces of the mail that it has rewritten in the last days are refused");
                 }
+                "recipient_canonical_maps"
+                    if self
+                        .all_entries(&value)
+                        .is_some_and(|entries| entries.iter().all(is_one_address)) =>
+                {
+                    plan.changed(item, "Postfix is asked where the mail for each of its addresses goes, and aliases take its place; the fields To and Cc are no longer rewritten");
+                }
                 name => self.plan_parameter(plan, item, name, &value),
             }
         }
         Ok(())
+    }
+
+    /// The recipients that a canonical map lists. Only Postfix can tell where their mail goes after that.
+    pub(super) fn rewritten_recipients(&self) -> Vec<String> {
+        let mut addresses = Vec::new();
+        for parameter in ["recipient_canonical_maps", "canonical_maps"] {
+            let entries = self.all_entries(self.get(parameter)).unwrap_or_default();
+            addresses.extend(
+                entries
+                    .iter()
+                    .filter(|entry| is_one_address(entry))
+                    .map(|entry| self.address(&entry.key)),
+            );
+        }
+        addresses
     }
 
     /// The item of a map that is lost names the addresses or patterns that it has.
@@ -272,6 +299,11 @@ impl Postfix {
             plan_known(plan, item, name, PARAMETERS);
         }
     }
+}
+
+/// Whether the key of a line is a whole address, and neither a pattern, a domain nor a name in several domains.
+fn is_one_address(entry: &MapEntry) -> bool {
+    !entry.is_pattern && entry.key.find('@') > Some(0)
 }
 
 /// Whether a line of `header_checks` only edits or logs a field. The lines `if` and `endif` have no action.

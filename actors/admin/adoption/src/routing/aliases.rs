@@ -166,6 +166,10 @@ impl PlannedAliases {
         self.targets.remove(address).is_some()
     }
 
+    pub(super) fn domains(&self) -> impl Iterator<Item = &str> {
+        self.domains.iter().map(String::as_str)
+    }
+
     pub(super) fn is_local(&self, address: &str) -> bool {
         self.domains.contains(domain_of(address))
     }

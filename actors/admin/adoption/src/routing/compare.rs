@@ -18,25 +18,48 @@ use crate::{
 impl OldRouting {
     /// Adds an item for each difference, and one for all that is the same.
     pub(crate) fn compare(&self, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
-        self.compare_strangers(new, plan)?;
+        if self.of_root.is_none() && self.of_strangers.is_empty() && self.of_users.is_empty() {
+            return Ok(());
+        }
+
+        let answer = fates(new.server, &self.root_of_host, Sender::Root);
+        let of_root = unless_refused(answer, ROOT_ITEM, plan)?;
+        self.compare_strangers(new, of_root.as_deref().unwrap_or_default(), plan)?;
         self.compare_users(new, plan)?;
-        self.compare_root(new, plan)
+        if let Some(of_root) = &of_root {
+            self.compare_root(of_root, plan);
+            self.compare_postmaster(new.server, of_root, plan)?;
+        }
+        Ok(())
     }
 
-    fn compare_strangers(&self, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
+    /// `of_root` is what the new server does with root's mail.
+    fn compare_strangers(
+        &self,
+        new: &NewServer<'_>,
+        of_root: &[Fate],
+        plan: &mut Plan,
+    ) -> anyhow::Result<()> {
         let due = new.due(self.of_strangers.iter());
         let answers = in_parallel(&due, THREADS, |(address, _)| {
             fates(new.server, address, Sender::Stranger)
         });
 
         let mut same = 0;
+        let mut announced = 0;
         for ((address, old), answer) in due.iter().zip(answers) {
             let name = format!("routing:{address}");
             let Some(now) = unless_refused(answer, &name, plan)? else {
                 continue;
             };
 
-            if comparable(old) != comparable(&now) {
+            if old.is_empty()
+                && self.postmasters.unread.contains(*address)
+                && self.leads_to_root(&now, of_root)
+            {
+                // The item `postmaster` announces these addresses.
+                announced += 1;
+            } else if comparable(old) != comparable(&now) {
                 self.plan_difference(plan, address, old, &now);
             } else if old.is_empty() && self.is_dead_alias(address) {
                 plan.changed(name, "it leads to no account, so its mail is refused");
@@ -49,7 +72,7 @@ impl OldRouting {
         if !due.is_empty() {
             let detail = format!(
                 "the mail for {same} of {} known addresses goes where it went",
-                due.len()
+                due.len() - announced
             );
             plan.agreed("routing", detail);
         }
@@ -81,7 +104,15 @@ impl OldRouting {
         // RFC 5321 §4.5.1 demands a postmaster.
         let is_role = address.starts_with("postmaster@") || address.starts_with("root@");
 
-        if old.is_empty() && is_role || comparable(old) == without_repetitions {
+        if old.is_empty() && address == self.root_of_host && self.leads_to_root(now, &[]) {
+            plan.changed(
+                name,
+                format!(
+                    "{subject}: {} refuses it; it now goes to whoever gets root's mail",
+                    self.mta
+                ),
+            );
+        } else if old.is_empty() && is_role || comparable(old) == without_repetitions {
             plan.changed(name, detail);
         } else if self.bouncing.contains(address) {
             plan.changed(
@@ -155,13 +186,9 @@ impl OldRouting {
         Ok(())
     }
 
-    fn compare_root(&self, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
+    fn compare_root(&self, now: &Fates, plan: &mut Plan) {
         let Some((_, old)) = &self.of_root else {
-            return Ok(());
-        };
-        let answer = fates(new.server, &self.root_of_host, Sender::Root);
-        let Some(now) = unless_refused(answer, ROOT_ITEM, plan)? else {
-            return Ok(());
+            return;
         };
 
         let is_new_reader = |fate: &&Fate| {
@@ -169,7 +196,7 @@ impl OldRouting {
                 .is_some_and(|reader| old.iter().all(|it| it.receiver() != Some(reader)))
         };
         let new_readers = Vec::from_iter(now.iter().filter(is_new_reader).cloned());
-        if comparable(old) == comparable(&now) {
+        if comparable(old) == comparable(now) {
             plan.observe(ROOT_ITEM);
         } else if !new_readers.is_empty() {
             let detail = format!(
@@ -180,7 +207,6 @@ impl OldRouting {
             );
             plan.impossible(ROOT_ITEM, detail);
         }
-        Ok(())
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{
 };
 
 impl OldRouting {
-    /// Corrects the aliases, forwardings and catch-alls of a plan, and adds where root's mail goes.
+    /// Corrects the aliases, forwardings and catch-alls of a plan, and adds where the mail for root and the postmasters goes.
     pub(crate) fn correct(&self, plan: &mut Plan) {
         let mut aliases = PlannedAliases::of(plan);
         let mut answers = Vec::from_iter(self.reachable());
@@ -51,6 +51,7 @@ impl OldRouting {
         for (address, fates) in answers {
             self.correct_address(plan, &mut aliases, address, fates);
         }
+        self.plan_postmasters(plan, &mut aliases);
     }
 
     fn correct_address(&self, plan: &mut Plan, aliases: &mut PlannedAliases, address: &str, fates: &Fates) {
@@ -210,7 +211,7 @@ fn without_forwarded(address: &str, receivers: BTreeSet<String>, aliases: &Plann
 }
 
 /// Removes what the tables have proposed for an address, or for the catch-all of its domain. Returns the item of that proposal.
-fn remove_steps(
+pub(super) fn remove_steps(
     plan: &mut Plan,
     aliases: &mut PlannedAliases,
     address: &str,

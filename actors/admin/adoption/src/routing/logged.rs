@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     mta::OUTSIDER,
-    plan::Plan,
+    plan::{Plan, some_of},
     program::in_parallel,
     rehearsal::{OldAnswer, THREADS},
     server::{Failure, Server},
@@ -122,6 +122,7 @@ impl LoggedRecipients {
         });
 
         let mut differences = BTreeMap::<&str, (String, usize)>::new();
+        let mut tagged = BTreeMap::<&str, Vec<String>>::new();
         for ((address, old), answer) in due.into_iter().zip(answers) {
             let now = match answer {
                 Err(Failure::Refused(reason)) => vec![Fate::Other(format!("an unknown place ({reason})"))],
@@ -130,6 +131,11 @@ impl LoggedRecipients {
 
             if without_tags(&old.fates, &self.tables) == without_tags(&now, &self.tables) {
                 plan.observe(format!("routing:{address}"));
+            } else if self.has_left_catch_all(address, old, &now, routing) {
+                tagged
+                    .entry(domain_of(address))
+                    .or_default()
+                    .push(address.clone());
             } else if old.line_of_cause(plan).is_none() {
                 let example = || {
                     format!(
@@ -151,7 +157,26 @@ impl LoggedRecipients {
             );
             plan.impossible(line_of_domain(domain), detail);
         }
+        for (domain, addresses) in tagged {
+            let detail = format!(
+                "mail for {} went to the catch-all, and now goes where that for the address without the tag goes",
+                some_of(addresses)
+            );
+            plan.changed(line_of_domain(domain), detail);
+        }
         Ok(())
+    }
+
+    /// Whether the old site has not known the tag of an address, and the new server gives that mail to the owner of the address.
+    fn has_left_catch_all(&self, address: &str, old: &Aside, now: &Fates, routing: &OldRouting) -> bool {
+        let untagged = self.tables.untagged(address);
+        let of_owner = routing
+            .of_strangers
+            .get(&untagged)
+            .filter(|fates| !fates.is_empty());
+        old.like.as_deref().is_some_and(is_made_up)
+            && of_owner
+                .is_some_and(|fates| without_tags(fates, &self.tables) == without_tags(now, &self.tables))
     }
 
     pub(crate) fn old_answer(&self, address: &str, routing: &OldRouting, plan: &Plan) -> OldAnswer {

@@ -2,7 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Fate, Fates, aliases::PlannedAliases, domain_of, is_made_up};
+use super::{
+    Fate, Fates,
+    aliases::PlannedAliases,
+    domain_of, is_made_up, is_name_of_machine,
+    postmaster::{POSTMASTER, Postmasters, postmaster_of},
+};
 use crate::{
     mta::{Destination, Envelope, OUTSIDER, Probe, Routed},
     plan::Plan,
@@ -37,6 +42,7 @@ pub(crate) struct OldRouting {
     pub(super) root_of_host: String,
     /// Where the old site's tables alone led each address when these answers were given.
     pub(super) of_tables: BTreeMap<String, Option<BTreeSet<String>>>,
+    pub(super) postmasters: Postmasters,
 }
 
 impl OldRouting {
@@ -55,8 +61,10 @@ impl OldRouting {
         if tables.is_local(&root) {
             recipients.extend([root.clone(), format!("no-such-address@{}", domain_of(&root))]);
         }
+        recipients.extend(tables.domains().map(postmaster_of));
         let root_probe = probe(&routing.root_of_host, "root");
-        let mut probes = vec![root_probe.clone()];
+        let postmaster_probe = probe(&routing.root_of_host, POSTMASTER);
+        let mut probes = vec![root_probe.clone(), postmaster_probe.clone()];
         probes.extend(recipients.iter().map(|to| probe(OUTSIDER, to)));
         probes.extend(senders.iter().map(|(account, _)| probe(account, OUTSIDER)));
 
@@ -72,7 +80,12 @@ impl OldRouting {
             }
         };
 
+        // Exim finds such loops itself.
+        if site.mta.as_postfix().is_some() {
+            routing.remove_loops(&mut fates, &tables, &mut survey.plan);
+        }
         routing.of_root = fates.remove(&root_probe).map(|fates| (root, fates));
+        let of_postmaster = fates.remove(&postmaster_probe);
         for (account, _) in &senders {
             routing
                 .of_users
@@ -96,7 +109,33 @@ impl OldRouting {
         routing.of_tables = asked
             .map(|address| (address.clone(), tables.receivers(address)))
             .collect();
+        routing.postmasters = routing.sort_postmasters(&tables, of_postmaster);
         Ok(routing)
+    }
+
+    /// The host name in lower case.
+    pub(super) fn host(&self) -> &str {
+        domain_of(&self.root_of_host)
+    }
+
+    /// Postfix sends the mail for a host name that is not in `mydestination` to the mail servers of that name. That is the machine
+    /// itself, so the mail bounces. A probe does not show this, because it asks neither DNS nor another server.
+    fn remove_loops(&self, answers: &mut BTreeMap<Probe, Fates>, tables: &PlannedAliases, plan: &mut Plan) {
+        let host = self.host();
+        let is_loop = |fate: &Fate| matches!(fate, Fate::Sent { to, by: None } if domain_of(to) == host);
+        if !is_name_of_machine(host) || !answers.values().flatten().any(is_loop) {
+            return;
+        }
+
+        for fates in answers.values_mut() {
+            fates.retain(|fate| !is_loop(fate));
+        }
+        if tables.is_local(&self.root_of_host) {
+            let detail = format!(
+                "Postfix bounces the mail for addresses at {host} as a loop to itself, unless that name has an MX record for another machine; here it is a local domain"
+            );
+            plan.changed(format!("routing:{host}"), detail);
+        }
     }
 
     /// Asks the SMTP server which recipients it takes from a stranger. Returns the others, with the fates that they would have.
