@@ -19,7 +19,7 @@ import sys
 
 import ldap_servers
 from exim_site import EximSite
-from old_site import FRIEND, OUTSIDE, deliver, imap, impossible, letter, password_of, run
+from old_site import FRIEND, OUTSIDE, TLS, deliver, imap, impossible, letter, password_of, run
 from server import believe_next_clock, moved_clock, run_checks, until
 from small_site import SmallSite, is_2_4
 
@@ -211,6 +211,7 @@ def the_main_log_of_exim_is_read(program):
         site.start()
         for login, port in (BOB, 587), ("carol@example.net", 25):
             with smtplib.SMTP("127.0.0.1", port, "client.example.org", source_address=(OUTSIDE, 0)) as client:
+                client.starttls(context=TLS)
                 client.login(login, password_of(login))
                 client.sendmail(login, FRIEND, letter(site.subject(), login))
         deliver(["orders@store.example", "anything@example.net"], "for two")
