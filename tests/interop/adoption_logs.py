@@ -259,9 +259,9 @@ def today_names_what_has_worked_and_is_refused(program):
             assert client.docmd("AUTH LOGIN")[0] >= 500
         expected = {
             "recipient/sales@example.org": f"alias add sales@example.org {ALICE}",
-            "recipient/anything@example.net": f"account add {BOB}",
+            "recipient/anything@example.net": "alias add anything@example.net robert@example.org",
             f"login/{ALICE}": f"account password {ALICE}",
-            f"login/{BOB}": f"account add {BOB}",
+            f"login/{BOB}": f"account login-name add robert@example.org {BOB}",
             f"port-25/{CAROL}": f"account history {CAROL}",
         }
         assert site.findings() == expected, site.findings()
@@ -274,7 +274,7 @@ def today_names_what_has_worked_and_is_refused(program):
 
         site.new.run(expected["recipient/sales@example.org"])
         site.new.run(f"account password {ALICE}", password_of(ALICE) + "\n")
-        site.new.run(f"account login-name add robert@example.org {BOB}")
+        site.new.run(expected[f"login/{BOB}"])
         site.send(CAROL, 587, source=scanner)
         assert list(site.findings()) == ["recipient/anything@example.net"], site.findings()
         assert is_taken("sales@example.org") and logs_in(BOB, password_of(BOB))

@@ -14,12 +14,13 @@ use store::{
     command::{Command, FollowingAlias, MAX_FOLLOWING, RenameAccount, Save},
     engine::StoreError,
     key::meetings::{FORMER_ADDRESSES, former_address_prefix},
-    read::directory,
+    read::{directory, outbound::saved_after},
     record::{
         directory::{AddressOwner, Identity},
         meetings::{FormerAddress, MEETINGS_FORMAT_LEVEL},
     },
     store::Store,
+    view::View,
 };
 
 use super::{
@@ -330,4 +331,25 @@ fn other_senders(
         }
     })?;
     Ok(senders)
+}
+
+/// The accounts that have had an address, without its tag, and were renamed. Blocks.
+///
+/// # Errors
+/// Fails if the store cannot be read.
+pub fn former_holders(
+    view: &View,
+    tenant: TenantId,
+    address: &EmailAddress,
+) -> Result<Vec<FormerAddress>, StoreError> {
+    let prefix = former_address_prefix(&address.base());
+    let mut holders = Vec::new();
+    for row in saved_after(view, &FORMER_ADDRESSES, tenant, Some(&prefix)) {
+        let (name, former) = row?;
+        if !name.starts_with(&prefix) {
+            break;
+        }
+        holders.push(former);
+    }
+    Ok(holders)
 }

@@ -3,6 +3,7 @@
 //! Other servers do not learn of the change. They go on writing to the former address, which another account may have now.
 
 use calendar::{Component, itip};
+use directory::rename::former_holders;
 use message::EmailAddress;
 use store::{
     key::meetings::{MEETINGS, meeting_name},
@@ -14,7 +15,7 @@ use crate::{
     GroupwareError, Reader, Result, User,
     scheduling::{
         Scheduling, attendees, is_restoration_of,
-        people::{addresses, deleted_holders, former_holders},
+        people::{addresses, deleted_holders},
     },
 };
 

@@ -8,15 +8,12 @@ use std::{
 };
 
 use calendar::{Component, MAX_ATTENDEES, Property, itip};
-use directory::{DirectorySnapshot, Resolution};
+use directory::{DirectorySnapshot, Resolution, rename::former_holders};
 use message::{AccountId, EmailAddress, TenantId, Timestamp};
 use store::{
-    key::meetings::{FORMER_ADDRESSES, MEETINGS, former_address_prefix, meeting_name},
-    read::{
-        outbound::{saved, saved_after},
-        people::deleted_accounts,
-    },
-    record::meetings::{FormerAddress, MeetingPerson},
+    key::meetings::{MEETINGS, meeting_name},
+    read::{outbound::saved, people::deleted_accounts},
+    record::meetings::MeetingPerson,
     view::View,
 };
 
@@ -248,24 +245,6 @@ impl People {
         let former = former_holders(view, self.tenant, address)?;
         Ok(former.iter().any(|it| it.account == account).then_some(account))
     }
-}
-
-/// The accounts that have had an address, without its tag, and were renamed. Blocks.
-pub(crate) fn former_holders(
-    view: &View,
-    tenant: TenantId,
-    address: &EmailAddress,
-) -> Result<Vec<FormerAddress>> {
-    let prefix = former_address_prefix(&address.base());
-    let mut holders = Vec::new();
-    for row in saved_after(view, &FORMER_ADDRESSES, tenant, Some(&prefix)) {
-        let (name, former) = row?;
-        if !name.starts_with(&prefix) {
-            break;
-        }
-        holders.push(former);
-    }
-    Ok(holders)
 }
 
 /// The deleted accounts that can still come back, with the time of their deletion, by the lookup key of their address. Blocks.

@@ -1,12 +1,13 @@
 //! Finds the noted refusals whose cause is still there, and the command that mends each.
 
-use std::net::IpAddr;
+use std::{collections::BTreeMap, net::IpAddr};
 
 use auth::LoginName;
-use directory::{DirectorySnapshot, Resolution, argument};
+use directory::{DirectorySnapshot, Resolution, argument, rename::former_holders};
 use message::{AccountId, Domain, EmailAddress, Timestamp};
 use operation_schema::Problem;
 use runtime::admin::AdminContext;
+use store::view::View;
 
 use super::record::{FailedLogin, OldLogin, OldRecipient, Record, Tally, is_lost};
 use crate::Refusals;
@@ -40,6 +41,9 @@ pub struct Finding {
 /// A cause in words, and the command that mends it.
 type Remedy = (String, String);
 
+/// The present address of each renamed account, by its address on the old site.
+type Renames = BTreeMap<String, String>;
+
 impl WatchReport {
     /// The report of this node; `None` if no watch is running.
     ///
@@ -51,15 +55,22 @@ impl WatchReport {
         let default_domain = context.config().auth.default_domain.clone().map(Domain::Name);
         let now = context.clock.earliest();
 
-        let report = context.read(move |_| {
+        let report = context.read(move |store| {
             let watch = &refusals.0.watch;
             watch.load()?;
 
             let record = watch.record.lock();
-            let running = record.as_ref().filter(|record| now < record.end());
-            Ok::<_, Problem>(
-                running.map(|record| Self::new(record, &directory, default_domain.as_ref(), now)),
-            )
+            let Some(record) = record.as_ref().filter(|record| now < record.end()) else {
+                return Ok(None);
+            };
+            let renames = find_renames(record, &directory, &store.snapshot())?;
+            Ok::<_, Problem>(Some(Self::new(
+                record,
+                &directory,
+                &renames,
+                default_domain.as_ref(),
+                now,
+            )))
         });
         report.await
     }
@@ -67,6 +78,7 @@ impl WatchReport {
     fn new(
         record: &Record,
         directory: &DirectorySnapshot,
+        renames: &Renames,
         default_domain: Option<&Domain>,
         now: Timestamp,
     ) -> Self {
@@ -74,7 +86,7 @@ impl WatchReport {
         for (key, failures) in &record.failed_logins {
             if let Some(login) = record.logins.get(key) {
                 let name = LoginName::new(login.name.as_str(), default_domain);
-                findings.extend(login_finding(login, &name, failures, directory, now));
+                findings.extend(login_finding(login, &name, failures, directory, renames, now));
             }
         }
         for (key, tally) in &record.refused_on_port_25 {
@@ -84,7 +96,7 @@ impl WatchReport {
         }
         for (key, tally) in &record.refused_recipients {
             if let Some(recipient) = record.recipients.get(key) {
-                findings.extend(recipient_finding(recipient, tally, directory));
+                findings.extend(recipient_finding(recipient, tally, directory, renames));
             }
         }
 
@@ -97,11 +109,51 @@ impl WatchReport {
     }
 }
 
+/// Looks up the accounts that the refusals are about. To add a renamed one again would give its user an empty mailbox. Blocks.
+fn find_renames(record: &Record, directory: &DirectorySnapshot, view: &View) -> Result<Renames, Problem> {
+    let mut accounts: Vec<&String> = Vec::new();
+    for key in record.failed_logins.keys() {
+        accounts.extend(record.logins.get(key).map(|login| &login.account));
+    }
+    for key in record.refused_recipients.keys() {
+        if let Some(recipient) = record.recipients.get(key) {
+            accounts.extend(&recipient.targets);
+        }
+    }
+
+    let mut renames = Renames::new();
+    for account in accounts {
+        let Ok(address) = EmailAddress::parse_utf8(account) else {
+            continue;
+        };
+        let tenant = address
+            .domain()
+            .name()
+            .and_then(|name| directory.tenant_of_domain(name));
+        let has_new_holder = directory.account(&address.lookup_key()).is_some();
+        let Some(tenant) = tenant.filter(|_| !has_new_holder) else {
+            continue;
+        };
+
+        // The first holder is the one who came from the old site.
+        let mut holders = former_holders(view, tenant, &address)?;
+        holders.sort_by_key(|holder| holder.until);
+        if let Some(present) = holders
+            .iter()
+            .find_map(|holder| directory.address(holder.account))
+        {
+            renames.insert(account.clone(), present.to_string());
+        }
+    }
+    Ok(renames)
+}
+
 fn login_finding(
     login: &OldLogin,
     name: &LoginName,
     failures: &[FailedLogin],
     directory: &DirectorySnapshot,
+    renames: &Renames,
     now: Timestamp,
 ) -> Option<Finding> {
     // While the directory loads, every name looks unknown.
@@ -122,7 +174,7 @@ fn login_finding(
     });
 
     let (cause, command) = match account {
-        None => remedy_for_name(login, directory),
+        None => remedy_for_name(login, directory, renames),
         Some(account) => remedy_for_password(account, tally.client, directory, now)?,
     };
     Some(Finding {
@@ -136,8 +188,8 @@ fn login_finding(
     })
 }
 
-fn remedy_for_name(login: &OldLogin, directory: &DirectorySnapshot) -> Remedy {
-    let account = &login.account;
+fn remedy_for_name(login: &OldLogin, directory: &DirectorySnapshot, renames: &Renames) -> Remedy {
+    let account = renames.get(&login.account).unwrap_or(&login.account);
     if directory
         .account_of_login(&LoginName::new(account.as_str(), None))
         .is_none()
@@ -209,6 +261,7 @@ fn recipient_finding(
     recipient: &OldRecipient,
     tally: &Tally,
     directory: &DirectorySnapshot,
+    renames: &Renames,
 ) -> Option<Finding> {
     let address = EmailAddress::parse_utf8(&recipient.address).ok()?;
     let resolution = directory.resolve(&address);
@@ -218,7 +271,8 @@ fn recipient_finding(
 
     let domain = address.domain().name()?;
     let written = argument(&recipient.address);
-    let targets = &recipient.targets;
+    let present = |target: &String| renames.get(target).unwrap_or(target).clone();
+    let targets: Vec<String> = recipient.targets.iter().map(present).collect();
     let (cause, command) = if directory.tenant_of_domain(domain).is_none() {
         (
             format!("{domain} is not a domain of this server."),
@@ -227,7 +281,7 @@ fn recipient_finding(
     } else if resolution == Resolution::AliasLoop {
         (
             "Its aliases form a loop.".to_owned(),
-            format!("alias set {written} {}", arguments(targets)),
+            format!("alias set {written} {}", arguments(&targets)),
         )
     } else if matches!(&targets[..], [only] if only.eq_ignore_ascii_case(&recipient.address)) {
         (
@@ -235,7 +289,7 @@ fn recipient_finding(
             format!("account add {written}"),
         )
     } else {
-        remedy_for_alias(&address, targets, directory)
+        remedy_for_alias(&address, &targets, directory)
     };
 
     Some(Finding {
