@@ -4,6 +4,7 @@
 //! `auth.default_domain`. This is decided at each login. So a further name cannot hide an account, not even one that is created later.
 
 use auth::LoginName;
+use icu_normalizer::ComposingNormalizerBorrowed;
 use message::{AccountId, Domain, EmailAddress};
 use rpds::HashTrieMapSync;
 use store::{
@@ -16,10 +17,13 @@ use super::{DirectorySnapshot, validity::read_or};
 
 /// The form in which a further login name is stored and compared.
 pub(crate) fn normalise(name: &str) -> String {
-    match EmailAddress::parse_utf8(name) {
-        Ok(address) => address.lookup_key(),
-        Err(_) => name.to_lowercase(),
+    if let Ok(address) = EmailAddress::parse_utf8(name) {
+        return address.lookup_key();
     }
+
+    // As for a local part: NFC before and after, because lower-casing may decompose a letter.
+    let nfc = ComposingNormalizerBorrowed::new_nfc();
+    nfc.normalize(&nfc.normalize(name).to_lowercase()).into_owned()
 }
 
 /// The further login names of all tenants, including those of deleted accounts. They are read before any tenant is loaded.
