@@ -112,11 +112,10 @@ impl SmtpSession {
             return Ok(());
         }
 
-        // Root sends with the account to which its alias leads. A ban of that person must not end the mail of cron.
-        let is_root_by_alias = self.parts.local_user.is_some()
-            && login.name.starts_with("root@")
-            && directory.account(&login.name).is_none();
-        if is_root_by_alias {
+        // Root and www-data send with the account to which their alias leads. A ban of that person must not end the mail of cron
+        // and of web applications.
+        let is_user_by_alias = self.parts.local_user.is_some() && directory.account(&login.name).is_none();
+        if is_user_by_alias {
             return Ok(());
         }
         Err(SmtpReply::new(

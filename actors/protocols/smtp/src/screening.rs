@@ -41,7 +41,10 @@ impl SmtpSession {
         }
 
         let domain = sender.domain().name();
-        if domain.is_some_and(|domain| self.directory().tenant_of_domain(domain).is_some()) {
+        let is_ours = domain.is_some_and(|domain| {
+            *domain == self.parts.home || self.directory().tenant_of_domain(domain).is_some()
+        });
+        if is_ours {
             return Err(SmtpReply::new(
                 "550 5.7.1",
                 "Log in to send from an address of this server",
