@@ -2,7 +2,7 @@
 """Further login names, bans on sending, networks for passwords, the mail for root, and strangers who write as a local user.
 
 Usage: account_rules.py PROGRAM
-Needs libfaketime.
+Needs libfaketime, and root in order to send as www-data.
 Each check has a server of its own. Clients at different addresses use different addresses of the loopback network."""
 
 import base64
@@ -23,7 +23,9 @@ import sys
 import tempfile
 
 from jmap import Jmap
+from nameserver import serve_dns
 from server import PASSWORD, Server, believe_next_clock, moved_clock, run_checks, until
+from sink import Sink
 from webdav import Dav, event
 
 ALICE, BOB, CAROL = "alice@example.org", "bob@example.org", "carol@example.net"
@@ -103,28 +105,33 @@ class Site(Server):
         assert status in (200, 201, 401), answer
         return status != 401
 
-    def sendmail(self, *words, subject):
+    def sendmail(self, *words, subject, user=None):
         environment = {**os.environ, "ANGARIUM__SERVER__SENDMAIL": str(self.socket)}
         text = f"Subject: {subject}\n\nText\n"
-        command = [self.program, "sendmail", *words]
-        return subprocess.run(command, input=text, capture_output=True, text=True, env=environment, timeout=180, check=False)
+        self.directory.chmod(0o755)
 
-    def has_mail(self, address, subject):
+        # By a relative path, because the user may have no access to the directories above the program.
+        program = pathlib.Path(self.program).resolve()
+        command = [f"./{program.name}", "sendmail", *words]
+        options = {"cwd": program.parent, "user": user, "env": environment}
+        return subprocess.run(command, input=text, capture_output=True, text=True, timeout=180, check=False, **options)
+
+    def has_mail(self, address, text, part="SUBJECT"):
         with imaplib.IMAP4("127.0.0.1", self.ports["imap"]) as imap:
             imap.login(address, PASSWORD)
             imap.select()
-            return bool(imap.search(None, "SUBJECT", f'"{subject}"')[1][0])
+            return bool(imap.search(None, part, f'"{text}"')[1][0])
 
-    def readers(self, subject):
+    def readers(self, text, part="SUBJECT"):
         """Waits until somebody has a message, and returns all who have it."""
-        return until(subject, lambda: [address for address in (ALICE, BOB, CAROL) if self.has_mail(address, subject)], 60)
+        return until(text, lambda: [address for address in (ALICE, BOB, CAROL) if self.has_mail(address, text, part)], 60)
 
     def names(self):
         return {row["name"]: (row["address"], row["logs_in"]) for row in self.run("account login-name list")}
 
-    def waiting_for_root(self):
+    def waiting_for_root(self, kind="root_mail"):
         done = subprocess.run([self.program, "today", "--json", "--data", self.data], capture_output=True, timeout=180, check=False)
-        return [problem for problem in json.loads(done.stdout)["problems"] if problem["kind"] == "root_mail"]
+        return [problem for problem in json.loads(done.stdout)["problems"] if problem["kind"] == kind]
 
 
 def encode(text):
@@ -139,6 +146,16 @@ def running(program, *settings):
             yield site
         finally:
             site.end()
+
+
+@contextlib.contextmanager
+def running_with_refusing_hop(program, *settings):
+    """A server whose next hop refuses gone@far.example and defers slow@far.example."""
+    hop = Sink(("127.0.0.1", 0))
+    hop.refusals = {"gone@far.example": b"550 5.7.1 Not wanted\r\n", "slow@far.example": b"451 4.3.0 Later\r\n"}
+    route = ['routes."*".host=127.0.0.1', f'routes."*".port={hop.port}', 'routes."*".tls=none']
+    with running(program, *route, f"outbound.dns={serve_dns(lambda *_: [])}", "alerts.postmaster=false", *settings) as site:
+        yield site
 
 
 def a_login_name_works_in_every_protocol_and_gets_no_mail(program):
@@ -189,6 +206,11 @@ def a_login_name_takes_nobodys_login(program):
         assert "has no login name" in site.refusal("account", "login-name", "remove", BOB, "dave")
         for name in ("", "a b", "a:b", "a\\b", "x" * 256):
             assert "1 to 255 bytes" in site.refusal("account", "login-name", "add", BOB, name), name
+
+        site.run(f"account login-name add {CAROL} zoe\u0308")
+        assert "taken" in site.refusal("account", "login-name", "add", BOB, "zo\u00eb")
+        assert site.logs_in_to_app("zo\u00eb") and site.logs_in_to_app("zoe\u0308")
+        site.run(f"account login-name remove {CAROL} ZO\u00cb")
 
         added = site.run("account add dave@example.org", "other password\n")
         assert "dave was a login name of another account" in json.dumps(added), added
@@ -288,6 +310,11 @@ def a_banned_account_receives_and_cannot_send(program):
         meeting = event("m", f"ORGANIZER:mailto:{BOB}", f"ATTENDEE:mailto:{ALICE}")
         assert "banned" in dav("PUT", dav.calendar + "m.ics", meeting, 403, Content_Type="text/calendar").text
         dav("PUT", dav.calendar + "own.ics", event("own"), 201, Content_Type="text/calendar")
+
+        site.run(f"alias add www-data@example.org {BOB}")
+        assert site.sendmail(CAROL, subject="Of a web application", user="www-data").returncode == 0
+        assert site.readers("Of a web application") == [CAROL]
+        assert site.sendmail("-f", BOB, CAROL, subject="As Bob", user="www-data").returncode == 77
 
         user = f"{getpass.getuser()}@example.org"
         site.run(f"account add {user} --no-password")
@@ -441,6 +468,70 @@ def mail_for_root_goes_to_those_named_and_then_to_operators(program):
         assert readers("To a dead alias") == [ALICE]
 
 
+def no_catch_all_or_pattern_gets_the_mail_or_the_bounces_of_root(program):
+    with running_with_refusing_hop(program, "inbound.trusted=127.0.0.1", "inbound.authentication=false") as site:
+        site.run(f"role set {ALICE} operator")
+        site.run("domain add mail.example.org")
+        for domain in ("example.org", "mail.example.org"):
+            site.run(f"domain catch-all {domain} {BOB}")
+
+        assert site.sendmail("-f", "root@example.org", "gone@far.example", subject="OfRoot").returncode == 0
+        assert site.readers("OfRoot", "TEXT") == [ALICE]
+        assert site.sendmail("gone@far.example", subject="OfWebServer", user="www-data").returncode == 0
+        assert site.readers("OfWebServer", "TEXT") == [ALICE]
+
+        with site.smtp("mx") as smtp:
+            smtp.sendmail("root@nas.example", "root@example.org", "Subject: From a trusted machine\r\n\r\n")
+        with site.smtp("submission") as smtp:
+            smtp.login(CAROL, PASSWORD)
+            smtp.sendmail(CAROL, "root@example.org", "Subject: With a login\r\n\r\n")
+        with site.smtp("mx", ELSEWHERE) as smtp:
+            smtp.sendmail("", "root@example.org", "Subject: A late bounce\r\n\r\n")
+            smtp.sendmail("friend@far.example", "root@example.org", "Subject: From a stranger\r\n\r\n")
+        for subject in ("From a trusted machine", "With a login", "A late bounce"):
+            assert site.readers(subject) == [ALICE], subject
+        assert site.readers("From a stranger") == [BOB]
+
+        for domain in ("example.org", "mail.example.org"):
+            site.run(f"alias add r*@{domain} {BOB}")
+            assert site.sendmail(f"root@{domain}", subject=f"Past the pattern of {domain}").returncode == 0
+            assert site.readers(f"Past the pattern of {domain}") == [ALICE]
+
+
+def mail_for_root_that_fails_is_held_and_reported_to_operators(program):
+    with running_with_refusing_hop(program) as site:
+
+        def wait_until_held(heading):
+            until(heading, lambda: heading in [problem["what"] for problem in site.waiting_for_root("held")], 60)
+
+        site.run(f"domain catch-all example.org {BOB}")
+        site.run("alias add root@example.org gone@far.example")
+        assert site.sendmail("root", subject="WithoutOperator").returncode == 0
+        wait_until_held("1 message to root is on hold")
+
+        site.run(f"role set {ALICE} operator")
+        assert site.sendmail("root", subject="Refused").returncode == 0
+        assert site.readers("Subject: Refused", "BODY") == [ALICE] and site.has_mail(ALICE, "gone@far.example", "BODY")
+        with imaplib.IMAP4("127.0.0.1", site.ports["imap"]) as imap:
+            imap.login(ALICE, PASSWORD)
+            imap.select()
+            assert b"\r\n\r\nText\r\n" in imap.fetch("1", "BODY[]")[1][0][1]
+        wait_until_held("2 messages to root are on hold")
+
+        assert site.sendmail("www-data", subject="OfUserWithoutMailbox", user="www-data").returncode == 0
+        assert site.readers("OfUserWithoutMailbox", "TEXT") == [ALICE]
+
+        site.run("alias set root@example.org slow@far.example")
+        assert site.sendmail("root", subject="NeverTaken").returncode == 0
+        until("the first attempt", lambda: "451 4.3.0" in json.dumps(site.run("queue list")), 60)
+        site.end()
+        believe_next_clock(site.data)
+        with moved_clock(FAKETIME="+6d"):
+            site.serve()
+        assert site.readers("NeverTaken", "TEXT") == [ALICE]
+        wait_until_held("3 messages to root are on hold")
+
+
 def strangers_cannot_write_as_a_local_user(program):
     with running(program, "inbound.trusted=127.0.0.1", "inbound.authentication=false") as site:
 
@@ -450,7 +541,7 @@ def strangers_cannot_write_as_a_local_user(program):
 
         assert code(ALICE) == 250
         site.restart("inbound.refuse_local_senders=true")
-        assert [code(sender) for sender in (ALICE, "Nobody@EXAMPLE.net")] == [550, 550]
+        assert [code(sender) for sender in (ALICE, "Nobody@EXAMPLE.net", "root@mail.example.org")] == [550] * 3
         assert [code(sender) for sender in ("", "friend@far.example")] == [250, 250]
         assert code(ALICE, "127.0.0.1") == 250
 
@@ -471,6 +562,8 @@ CHECKS = [
     a_restore_lifts_no_restriction,
     mail_for_root_waits_until_somebody_is_named,
     mail_for_root_goes_to_those_named_and_then_to_operators,
+    no_catch_all_or_pattern_gets_the_mail_or_the_bounces_of_root,
+    mail_for_root_that_fails_is_held_and_reported_to_operators,
     strangers_cannot_write_as_a_local_user,
 ]
 

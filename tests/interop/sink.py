@@ -23,12 +23,14 @@ def self_signed(directory: pathlib.Path) -> pathlib.Path:
 
 
 class Sink:
-    """`received` has the version of TLS, or "clear", for each recipient, and `messages` each return path with its text."""
+    """`received` has the version of TLS, or "clear", for each recipient, and `messages` each return path with its text.
+    `refusals` has the reply to RCPT for the recipients that it does not take."""
 
     def __init__(self, address: tuple[str, int], tls: ssl.SSLContext | None = None) -> None:
         self.tls = tls
         self.received: dict[str, str] = {}
         self.messages: list[tuple[str, bytes]] = []
+        self.refusals: dict[str, bytes] = {}
         self.listener = socket.create_server(address)
         self.port: int = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
@@ -57,6 +59,7 @@ class Sink:
                     sender = line.decode().partition("<")[2].partition(">")[0]
                 elif line.startswith(b"RCPT"):
                     recipient = line.decode().partition("<")[2].partition(">")[0]
+                    reply = self.refusals.get(recipient, reply)
                 elif line.startswith(b"DATA"):
                     peer.sendall(b"354 Go ahead\r\n")
                     text = b""

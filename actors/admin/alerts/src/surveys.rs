@@ -191,6 +191,10 @@ fn obstacle<'r>(
                 &why.text,
             ))
         }
+        // In a group of its own, so that other held mail does not hide it.
+        (_, RecipientState::Held { why, .. }, _) if ::queue::root_mail::is_written_to_root(recipient) => {
+            Some((AttentionKind::Held, Some("root"), &why.text))
+        }
         (_, RecipientState::Held { why, .. }, _) => Some((AttentionKind::Held, None, &why.text)),
         _ if ::queue::root_mail::waits_for_receiver(recipient) => Some((AttentionKind::RootMail, None, "")),
         (.., Some(pause)) => Some((AttentionKind::Paused, domain, &pause.why.text)),
@@ -218,7 +222,11 @@ impl StuckMail {
         let waiting = format!("{} for delivery{to}", count("message waits", "messages wait"));
         let (what, command) = match kind {
             AttentionKind::Held => (
-                format!("{} on hold", count("message is", "messages are")),
+                format!(
+                    "{}{to} {} on hold",
+                    count("message", "messages"),
+                    if self.messages == 1 { "is" } else { "are" }
+                ),
                 "queue list --held".to_owned(),
             ),
             AttentionKind::NewRecipients => (

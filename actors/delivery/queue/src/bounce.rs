@@ -4,7 +4,8 @@
 //! The report to the sender is accepted into the spool by the command that settles the recipient: both happen, or neither. It has
 //! `<>` as return path, so that none follows if it cannot be delivered itself.
 //!
-//! Forwarded mail that fails is [kept](keeping), and its recipient gets a [`notice`].
+//! Forwarded mail that fails is [kept](keeping), and its recipient gets a [`notice`]. Mail for root that fails is held, and its
+//! report goes to the operators: the one to its sender would take the way that has just failed.
 //!
 //! If an address leads to several others, its report of success says `expanded`: the sender must not learn who reads
 //! it.
@@ -27,7 +28,7 @@ use dkim::MessageSigner;
 use message::{
     address::{Domain, EmailAddress, LocalPart, ReversePath},
     dsn::{DeliveryAction, DeliveryReport, EnhancedCode, RecipientReport},
-    envelope::{BodyKind, Notify, RecipientOptions},
+    envelope::{BodyKind, Notify, RecipientOptions, Return},
     fetched::FetchedMark,
     id::{MessageId, TenantId},
     time::Timestamp,
@@ -40,7 +41,7 @@ use store::{
     read::spool::SpoolView,
     record::{
         marks::{Mark, Relation, ReportMark},
-        reason::Reason,
+        reason::{Reason, ReasonKind},
         spool::{MAX_FACT_OCTETS, Route, SpoolMessage, SpoolRecipient},
         trail::Settlement,
     },
@@ -88,6 +89,22 @@ enum NoReport {
     NotNow(String),
 }
 
+/// Who gets a report.
+struct Reader<'a> {
+    address: &'a EmailAddress,
+    tenant: TenantId,
+    routes: Routes,
+    role: ReaderRole,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReaderRole {
+    /// Gets what it has asked for, and does not learn where an alias leads.
+    Sender,
+    /// Gets the address that has failed and, if it fits, the whole message.
+    Operator,
+}
+
 const UNVERIFIED: &str = "the message came from outside, and its sender was not verified";
 
 const NOT_WANTED: NoReport = NoReport::Pointless("the sender wants none");
@@ -131,13 +148,29 @@ impl Settler<'_> {
         }
     }
 
-    /// The same for a message that a mailing list refuses. It is not held if its sender cannot be told: no administrator wants it.
+    /// The same for a message that a mailing list refuses. It is not held if its sender cannot be told: no administrator wants it,
+    /// unless it is for root.
     pub(crate) async fn refused(&self, recipient: DueRecipient, attempt: u32, failure: &Failure) -> Settle {
         let mut settle = self.failed(recipient, attempt, failure).await;
+        let view = Box::pin(recipient.read(self.node, self.tenant)).await;
+        if view.is_ok_and(|view| view.is_some_and(|view| self.is_kept_for_root(&view, failure))) {
+            return settle;
+        }
+
         if let Settlement::Held { why } = settle.settlement {
             settle.settlement = Settlement::Bounced { why };
         }
         settle
+    }
+
+    /// Whether a message is mail for root, and no administrator has given it up.
+    fn is_kept_for_root(&self, view: &SpoolView, failure: &Failure) -> bool {
+        let named = original_address(&view.recipient);
+        let directory = self.directory.snapshot();
+
+        failure.kind != ReasonKind::Operator
+            && !matches!(view.recipient.route, Route::Webhook(_))
+            && directory.is_mail_for_root(&view.message.reverse_path, &named, &view.recipient.address)
     }
 
     async fn conclude(
@@ -187,6 +220,9 @@ impl Settler<'_> {
 
         if matches!(action, DeliveryAction::Failed) {
             match self.keep(recipient.message, &view, failure).await {
+                Ok(Keeping::No) if self.is_kept_for_root(&view, failure) => {
+                    return self.hold_for_root(recipient.message, &view, failure, why).await;
+                }
                 Ok(Keeping::No) => {}
                 Ok(Keeping::InAccount) => {
                     let why = why.and("the account that has forwarded it has a copy, or one is queued");
@@ -220,6 +256,33 @@ impl Settler<'_> {
         }
     }
 
+    /// Holds mail for root that has failed, and tells the operators if that is possible.
+    async fn hold_for_root(
+        &self,
+        message: MessageId,
+        view: &SpoolView,
+        failure: &Failure,
+        why: Reason,
+    ) -> (Settlement, Option<Accept>) {
+        let why = why.and("mail for root is kept");
+        let Some((address, tenant, routes)) = self.directory.snapshot().operators_behind_root() else {
+            let why = why.and("there is no operator to tell");
+            return (Settlement::Held { why }, None);
+        };
+
+        let operators = Reader {
+            address: &address,
+            tenant,
+            routes,
+            role: ReaderRole::Operator,
+        };
+        let report = self.report_to(operators, message, view, DeliveryAction::Failed, Some(failure));
+        match report.await {
+            Ok(report) => (Settlement::Held { why }, Some(report)),
+            Err(missing) => hold_without_report(&why, missing),
+        }
+    }
+
     /// Holds forwarded mail that has failed. Its sender is told if that is possible, but not again after a release.
     async fn hold_forwarded(
         &self,
@@ -234,14 +297,10 @@ impl Settler<'_> {
         }
 
         let report = self.report(message, view, DeliveryAction::Failed, Some(failure));
-        let missing = match report.await {
-            Ok(report) => return (Settlement::Held { why }, Some(report)),
-            Err(NoReport::Pointless(reason)) => reason.to_owned(),
-            Err(NoReport::Unverified) => UNVERIFIED.to_owned(),
-            Err(NoReport::NotNow(reason)) => reason,
-        };
-        let why = Reason::new(why.kind, shortened(format!("{why}; no report: {missing}")));
-        (Settlement::Held { why }, None)
+        match report.await {
+            Ok(report) => (Settlement::Held { why }, Some(report)),
+            Err(missing) => hold_without_report(&why, missing),
+        }
     }
 
     /// The report that a message has reached a recipient, whose sender wants one. It is accepted with the recipient's state.
@@ -270,7 +329,7 @@ impl Settler<'_> {
         action: DeliveryAction,
         failure: Option<&Failure>,
     ) -> Result<Accept, NoReport> {
-        let (original, now) = (&view.message, self.node.clock.timestamp());
+        let original = &view.message;
         let mut sender = self.report_address(view, action)?;
         let accounts = self.directory.snapshot();
         // The address of a connected account is unproven, and its mailbox may be just what cannot be reached.
@@ -297,12 +356,52 @@ impl Settler<'_> {
 
         let looked_up = self.directory.look_up_address(sender).await;
         looked_up.map_err(|error| NoReport::NotNow(error.message))?;
-        let (tenant, routes) = self.find(sender)?;
-        let named = original_address(&view.recipient);
-        let ours = if original.login.is_some() { sender } else { &named };
+        let root = self
+            .directory
+            .snapshot()
+            .root_instead_of_sender(sender, original.login);
+        let (tenant, routes) = self.find(root.as_ref().unwrap_or(sender))?;
+
+        let reader = Reader {
+            address: sender,
+            tenant,
+            routes,
+            role: ReaderRole::Sender,
+        };
+        self.report_to(reader, message, view, action, failure).await
+    }
+
+    /// Writes a report, to be accepted with the recipient's state.
+    async fn report_to(
+        &self,
+        reader: Reader<'_>,
+        message: MessageId,
+        view: &SpoolView,
+        action: DeliveryAction,
+        failure: Option<&Failure>,
+    ) -> Result<Accept, NoReport> {
+        let Reader {
+            address: to,
+            tenant,
+            routes,
+            role,
+        } = reader;
+        let original = &view.message;
+        let now = self.node.clock.timestamp();
+
+        let mut named = original_address(&view.recipient);
+        let mut mail_options = original.options.clone();
+        let mut recipient_options = view.recipient.options.clone();
+        if role == ReaderRole::Operator {
+            named.clone_from(&view.recipient.address);
+            mail_options.ret = Some(Return::Full);
+            recipient_options.notify = None;
+        }
+
+        let ours = if original.login.is_some() { to } else { &named };
         let (domain, keys) = match routes.iter().any(|(_, route)| route.remote_domain().is_some()) {
             true => self.signer(ours).await?,
-            false => (sender.domain().clone(), None),
+            false => (to.domain().clone(), None),
         };
         let from = EmailAddress::new(LocalPart::postmaster(), domain)
             .or(Err(NoReport::Pointless("the domain of the sender is too long")))?;
@@ -323,12 +422,12 @@ impl Settler<'_> {
             at: now,
             host: &self.config.server.hostname,
             from: &from,
-            to: sender,
+            to,
             accepted: original.arrived,
-            options: &original.options,
+            options: &mail_options,
             recipients: &[RecipientReport {
                 address: &named,
-                options: &view.recipient.options,
+                options: &recipient_options,
                 action,
                 status: failure.map_or(SUCCESS, |failure| failure.status),
                 diagnosis: cause.as_ref().and_then(Cause::diagnosis),
@@ -340,11 +439,11 @@ impl Settler<'_> {
         };
         let text = report.compose().ok_or(NOT_WANTED)?;
         let (mut spooled, sealed) =
-            write_report(self.node, tenant, id, &text, keys.as_deref(), sender, routes).await?;
+            write_report(self.node, tenant, id, &text, keys.as_deref(), to, routes).await?;
         spooled
             .arrival
             .add_mark(Mark::MadeFrom(Relation::Report, message));
-        if original.login.is_none() {
+        if original.login.is_none() && role == ReaderRole::Sender {
             spooled.arrival.add_mark(Mark::SentFor(&named));
         }
         spooled.options.require_tls = original.options.require_tls;
@@ -381,15 +480,7 @@ impl Settler<'_> {
 
     /// The tenant of a sender, and the addresses that get its mail.
     fn find(&self, sender: &EmailAddress) -> Result<(TenantId, Routes), NoReport> {
-        let found = match self.directory.resolve(sender) {
-            // A user of this machine without a mailbox. Its bounces go where its mail from cron goes.
-            Resolution::Foreign if sender.domain().name() == Some(&self.config.server.hostname) => {
-                let root = self.directory.snapshot().root_address();
-                root.map_or(Resolution::Unknown, |root| self.directory.resolve(&root))
-            }
-            found => found,
-        };
-        match (found, sender.domain()) {
+        match (self.directory.resolve(sender), sender.domain()) {
             (Resolution::Local(tenant, routes), _) => Ok((tenant, routes)),
             // The domain was local when the message was accepted.
             (Resolution::Foreign | Resolution::Relay, Domain::Name(domain)) => {
@@ -430,6 +521,17 @@ impl Settler<'_> {
             tracing::error!(target: "angarium::queue", %message, %why, "cannot return the header of a message");
             Bytes::new() })
     }
+}
+
+/// Holds a message, and notes why nobody was told.
+fn hold_without_report(why: &Reason, missing: NoReport) -> (Settlement, Option<Accept>) {
+    let missing = match missing {
+        NoReport::Pointless(reason) => reason.to_owned(),
+        NoReport::Unverified => UNVERIFIED.to_owned(),
+        NoReport::NotNow(reason) => reason,
+    };
+    let why = Reason::new(why.kind, shortened(format!("{why}; no report: {missing}")));
+    (Settlement::Held { why }, None)
 }
 
 /// The address to which the sender wrote. That to which an alias leads can be a secret.

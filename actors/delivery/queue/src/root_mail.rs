@@ -6,7 +6,7 @@ use store::record::{
     spool::{Route, SpoolRecipient},
 };
 
-use crate::attempt::Failure;
+use crate::{attempt::Failure, bounce::original_address};
 
 /// A temporary status, so that the attempt is repeated. RFC 3463 §3.2
 const NO_RECEIVER: EnhancedCode = EnhancedCode::new(4, 1, 1);
@@ -25,4 +25,10 @@ pub fn waits_for_receiver(recipient: &SpoolRecipient) -> bool {
     matches!(recipient.route, Route::Tenant(_))
         && last_reason == Some(ReasonKind::NoSuchAddress)
         && recipient.address.base().local().folded() == "root"
+}
+
+/// Whether the sender has written to the name `root`, wherever that has led.
+#[must_use]
+pub fn is_written_to_root(recipient: &SpoolRecipient) -> bool {
+    original_address(recipient).base().local().folded() == "root"
 }

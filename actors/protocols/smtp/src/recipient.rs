@@ -61,6 +61,10 @@ impl SmtpSession {
             address = sender;
         }
 
+        let root = self.root_instead_of(&address);
+        let is_redirected_to_root = root.is_some();
+        let address = root.unwrap_or(address);
+
         let mut tenant = self.state.tenant;
         let local_tenant = address
             .domain()
@@ -70,6 +74,7 @@ impl SmtpSession {
             // Strangers reach root only if it is an account or an alias. Otherwise their spam would wait in the queue for ever.
             Resolution::Local(..)
                 if !may_relay
+                    && !is_redirected_to_root
                     && self.screener().is_some()
                     && self.directory().is_implied_root_address(&address) =>
             {
@@ -213,6 +218,21 @@ impl SmtpSession {
             Ok(sender) => Ok(Some(sender)),
             Err(RewriteError::Forged | RewriteError::Expired) => Err(table::NO_SUCH_RETURN_PATH),
         }
+    }
+
+    /// The address of root, if it [replaces a recipient](directory::DirectorySnapshot::root_instead_of) of this client. For strangers,
+    /// root in the default domain is an address like any other, except that no catch-all gets the bounces of what root has sent.
+    fn root_instead_of(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
+        let directory = self.directory();
+        let root = directory.root_instead_of(recipient)?;
+
+        let screener = self.parts.screener.as_ref();
+        let is_trusted = screener.is_some_and(|screener| screener.trusts(self.state.peer.ip()));
+        let is_accepted_bounce =
+            self.is_bounce() && matches!(directory.resolve(recipient), Resolution::Local(..));
+        let is_for_root = self.login().is_some() || is_trusted || is_accepted_bounce;
+
+        (is_for_root && self.state.provider.is_none()).then_some(root)
     }
 
     fn is_bounce(&self) -> bool {

@@ -106,28 +106,30 @@ impl LocalUsers<'_> {
         };
 
         let name = address.base().local().folded();
-        let is_root = name == ROOT;
+        let directory = self.directory;
+        if name == ROOT {
+            return directory.root_instead_of(&address).or(Some(address));
+        }
+
         let own = EmailAddress::parse_utf8(&login.name).ok();
-        let is_needed = is_root || own.is_some_and(|own| own.local().folded() == name);
+        let is_own = own.is_some_and(|own| own.local().folded() == name);
         let is_ours = address
             .domain()
             .name()
             .is_some_and(|name| name == self.domain || name == self.host);
-        if !is_needed || !is_ours {
+        if !is_own || !is_ours {
             return Some(address);
         }
 
-        let directory = self.directory;
         let has_mailbox = match directory.resolve(&address) {
-            found @ Resolution::Local(..) if is_root => {
-                found == directory.expand_without_catch_alls(directory.tenant_for(&address), &address)
-            }
             Resolution::Local(..) => directory.is_owned(&address),
             Resolution::Unknown => false,
             Resolution::Foreign => self.domain != self.host,
-            Resolution::Relay | Resolution::Discard => true,
-            // The mail for root waits in the queue instead of being refused.
-            Resolution::Refused | Resolution::AliasLoop | Resolution::Unreadable => !is_root,
+            Resolution::Relay
+            | Resolution::Discard
+            | Resolution::Refused
+            | Resolution::AliasLoop
+            | Resolution::Unreadable => true,
         };
 
         if has_mailbox {

@@ -252,7 +252,7 @@ impl DirectorySnapshot {
             }
             return None;
         }
-        if found.skips_catch_alls && self.needs_catch_all(address) {
+        if found.skips_catch_alls && (self.needs_catch_all(address) || self.is_root_by_pattern(address)) {
             return None;
         }
 

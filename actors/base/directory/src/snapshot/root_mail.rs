@@ -1,10 +1,12 @@
 //! Finds who gets the mail for root.
 //!
-//! That mail has the output of backups and scripts, so it goes only to people who were chosen for it. It follows no catch-all, and
-//! not the rule for the postmaster, because on a host for customers either can lead to a customer. While nobody is chosen, the mail
-//! waits in the queue.
+//! That mail has the output of backups and scripts, so it goes only to people who were chosen for it. It follows no catch-all, no
+//! pattern and not the rule for the postmaster, because on a host for customers each can lead to a customer. While nobody is chosen,
+//! the mail waits in the queue. If those who were chosen do not take it, the queue holds it and tells the operators.
+//!
+//! The same holds for the cron mail and the bounces of a user of this machine who has no mailbox.
 
-use message::{EmailAddress, LocalPart, TenantId};
+use message::{AccountId, EmailAddress, LocalPart, ReversePath, TenantId};
 use store::{
     command::DEFAULT_TENANT,
     record::{access::Grant, spool::Route},
@@ -41,7 +43,122 @@ impl DirectorySnapshot {
 
     /// Whether an address is [that of root](Self::is_root_address), and is neither an account nor an alias.
     pub fn is_implied_root_address(&self, address: &EmailAddress) -> bool {
-        self.is_root_address(address) && !self.is_owned(address)
+        self.is_root_address(address) && !self.is_named(address)
+    }
+
+    /// Whether an address is that of root in the default domain or in one of its alias domains, with any tag.
+    fn is_root_in_default_domain(&self, address: &EmailAddress) -> bool {
+        let Some(default_domain) = &self.default_domain else {
+            return false;
+        };
+        if address.base().local().folded() != ROOT {
+            return false;
+        }
+
+        let in_main_domain = self.in_main_domain(address);
+        let mut spellings = [address].into_iter().chain(&in_main_domain);
+        spellings.any(|spelling| spelling.domain().name() == Some(default_domain))
+    }
+
+    /// Whether an address is that of root, at the host name or in the default domain.
+    fn means_root(&self, address: &EmailAddress) -> bool {
+        self.is_root_address(address) || self.is_root_in_default_domain(address)
+    }
+
+    /// Whether an account, an alias or a list has this very name. A pattern such as `r*` does not count.
+    fn is_named(&self, address: &EmailAddress) -> bool {
+        let in_main_domain = self.in_main_domain(address);
+        let mut spellings = [address].into_iter().chain(&in_main_domain);
+        spellings.any(|spelling| self.find_untagged(spelling).is_some())
+    }
+
+    /// Whether an address is that of root, and only the alias of a pattern would take its mail.
+    pub(super) fn is_root_by_pattern(&self, address: &EmailAddress) -> bool {
+        self.means_root(address) && self.is_owned(address) && !self.is_named(address)
+    }
+
+    /// The [address of root](Self::root_address), if it must replace this recipient: root in the default domain, unless that leads
+    /// to somebody who was chosen for it, or to another server.
+    pub fn root_instead_of(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
+        if !self.is_root_in_default_domain(recipient) || self.is_root_address(recipient) {
+            return None;
+        }
+
+        let has_receiver = match self.resolve(recipient) {
+            found @ Resolution::Local(..) => {
+                found == self.expand_without_catch_alls(self.tenant_for(recipient), recipient)
+            }
+            Resolution::Foreign | Resolution::Relay | Resolution::Discard => true,
+            // The mail for root waits in the queue instead of being refused.
+            Resolution::Unknown | Resolution::Refused | Resolution::AliasLoop | Resolution::Unreadable => {
+                false
+            }
+        };
+        if has_receiver { None } else { self.root_address() }
+    }
+
+    /// The [address of root](Self::root_address), if it gets the bounces of this sender: those of root, and those of a user of this
+    /// machine without a mailbox. `login` has submitted the message.
+    pub fn root_instead_of_sender(
+        &self,
+        sender: &EmailAddress,
+        login: Option<AccountId>,
+    ) -> Option<EmailAddress> {
+        if !self.is_unowned_at_host(sender) {
+            return self.root_instead_of(sender);
+        }
+
+        // The login of such a user is no account. An account that sends from an address of its catch-all keeps its bounces.
+        let is_user_without_account = login.is_some_and(|login| self.address(login).is_none());
+        match self.resolve(sender) {
+            Resolution::Foreign => self.root_address(),
+            Resolution::Local(..) | Resolution::Unknown if is_user_without_account => self.root_address(),
+            _ => self.root_instead_of(sender),
+        }
+    }
+
+    fn is_unowned_at_host(&self, address: &EmailAddress) -> bool {
+        let is_at_host = address
+            .domain()
+            .name()
+            .is_some_and(|name| self.hostname.as_ref() == Some(name));
+        is_at_host && !self.is_owned(address)
+    }
+
+    /// Whether a queued message is mail for root. Its sender has written to `named`, which has led to `receiver`.
+    pub fn is_mail_for_root(
+        &self,
+        sender: &ReversePath,
+        named: &EmailAddress,
+        receiver: &EmailAddress,
+    ) -> bool {
+        if self.means_root(named) || self.means_root(receiver) {
+            return true;
+        }
+        if named == receiver || self.is_owned(named) {
+            return false;
+        }
+
+        // The bounces and the cron mail of a user without a mailbox.
+        match sender {
+            ReversePath::Null => self.is_unowned_at_host(named),
+            ReversePath::Address(sender) => {
+                self.is_unowned_at_host(sender) && sender.local().folded() == named.base().local().folded()
+            }
+        }
+    }
+
+    /// Who is told that mail for root has failed: the address of the first operator, and the tenant and routes for all of them.
+    /// An operator whose address is that of root is left out, because the failure of that report would cause the next one.
+    pub fn operators_behind_root(&self) -> Option<(EmailAddress, TenantId, Routes)> {
+        let mut operators = self.operator_addresses();
+        operators.retain(|address| !self.means_root(address));
+        let first = operators.first()?.clone();
+
+        match self.expand_targets_of_root(self.tenant_for(&first), &first, operators) {
+            Resolution::Local(tenant, routes) => Some((first, tenant, routes)),
+            _ => None,
+        }
     }
 
     /// Who gets the mail for root. That is the first of these that leads to somebody: root at the host name, root in the default
@@ -58,7 +175,7 @@ impl DirectorySnapshot {
             return None;
         }
 
-        for address in own_addresses.iter().filter(|address| self.is_owned(address)) {
+        for address in own_addresses.iter().filter(|address| self.is_named(address)) {
             if let Resolution::Local(tenant, routes) =
                 self.expand_without_catch_alls(self.tenant_for(address), address)
             {
