@@ -196,6 +196,8 @@ mailStory('junk says why, an invitation is accepted, and snoozed mail says until
 
   await mail.folder('Junk');
   await mail.read('Your account');
+  await mail.see('address may be forged', mail.page.locator('.banner'));
+  await mail.page.locator('.banner').getByText('Details').click();
   await mail.see(/bank\.example/, mail.page.locator('.banner'));
   await mail.check();
   await mail.click('Not junk', mail.page.locator('.banner'));
