@@ -130,6 +130,18 @@ fn replacement(text: &str) -> Result<(String, String), &'static str> {
 
 impl Adopt {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        self.run_and_print().map_err(|error| {
+            let text = format!("{error:#}");
+            let harmless = printable(&text);
+            if harmless == text {
+                error
+            } else {
+                anyhow::Error::msg(harmless)
+            }
+        })
+    }
+
+    fn run_and_print(self) -> anyhow::Result<ExitCode> {
         let stage = match (self.copy, self.switch) {
             (true, _) => Stage::Copy,
             (_, true) => Stage::Switch,
@@ -224,6 +236,11 @@ impl Adopt {
     }
 }
 
+/// Errors quote the names of users' files and folders, which must not control root's terminal.
+fn printable(text: &str) -> String {
+    text.replace(|character: char| character.is_control() && character != '\n', " ")
+}
+
 /// A plan has every line. After a copy, what is kept is only counted.
 fn in_words(outcome: &Outcome, stage: Stage) -> String {
     const WILL_REFUSE: &str = "The switch will refuse.";
@@ -245,7 +262,7 @@ fn findings(outcome: &Outcome, least: Verdict, state: &str) -> String {
     let plan = &outcome.plan;
     let mut text = plan.text(least);
     for line in &outcome.summary {
-        text += &format!("done: {line}\n");
+        text += &format!("done: {}\n", printable(line));
     }
     if plan.count(Verdict::NotPossible) > 0 {
         text += &format!("\n{state}\n{}", plan.waivers_with_effects());
@@ -353,7 +370,7 @@ impl Machine for ThisMachine {
 
     fn say(&self, text: &str) {
         self.progress.lock().clear();
-        eprintln!("{text}");
+        eprintln!("{}", printable(text));
     }
 
     fn progress(&self, done: u64, total: Option<u64>) {

@@ -83,7 +83,7 @@ def each_user_keeps_the_scripts_that_ran(program):
             site.write(f"mail/{name}/dictionary", f"priv/sieve/name/last\n1\npriv/sieve/data/1\n{script}\n")
         site.write("mail/carol/rules/1.sieve", rules(panel="First"))
         site.write("mail/carol/rules/2.sieve", rules(panel="Second", other="Second"))
-        (site.directory / "mail/dave").mkdir()
+        site.write("mail/dave/sieve/a\x1b[2J.sieve", "keep;")
         run("chown", "-R", "65534", site.directory / "mail")
         secret = site.write("secret.sieve", "keep; # only for root")
         secret.chmod(0o600)
@@ -105,7 +105,8 @@ def each_user_keeps_the_scripts_that_ran(program):
         ]
         expect_folders(site, expected)
 
-        plan = site.switch(f"sieve:{DAVE}/dovecot")
+        plan = site.switch(f"sieve:{DAVE}/dovecot", strange := f"sieve:{DAVE}/a\x1b[2J")
+        assert "name not valid: a [2J" in plan[strange], plan[strange]
         assert "Permission denied" in plan[f"sieve:{DAVE}/dovecot"]
         assert "dovecot" not in str(site.new.ask("sieve", "list", DAVE))
         expect_folders(site, expected)

@@ -243,9 +243,12 @@ impl Plan {
     /// Accepts what is not possible and has one of these names. A name that ends with `*` stands for all that begin like it.
     pub(crate) fn waive(&mut self, names: &[String]) {
         let is_named = |item: &Item| {
+            // A waiver is offered as the name is printed, with spaces for control characters.
+            let printed = item.name.replace(char::is_control, " ");
             let is_meant = |name: &String| {
-                name.strip_suffix('*').map_or(*name == item.name, |start| {
-                    item.name.starts_with(start) && !item.name.starts_with(FAILED)
+                let name = name.replace(char::is_control, " ");
+                name.strip_suffix('*').map_or(name == printed, |start| {
+                    printed.starts_with(start) && !item.name.starts_with(FAILED)
                 })
             };
             names.iter().any(is_meant) && !item.name.starts_with(BLOCKER)

@@ -177,7 +177,8 @@ pub(crate) fn complaint(stderr: &[u8]) -> String {
             .any(|word| line.contains(word))
     };
     let line = text.lines().find(is_error).or(text.lines().last());
-    format!("{:.400}", line.unwrap_or("it gave no reason"))
+    // It may quote a name that a user has chosen, which must not control the terminal.
+    format!("{:.400}", line.unwrap_or("it gave no reason")).replace(char::is_control, " ")
 }
 
 /// Runs a function for each thing, in so many threads. The results are in the order of the things.

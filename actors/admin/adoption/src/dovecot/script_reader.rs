@@ -64,7 +64,7 @@ impl Dovecot {
         }
         let mut sources = BTreeMap::new();
         for (name, owners) in owners {
-            sources.insert(name, self.get_script(&[], &owners, name)?);
+            sources.insert(name, self.get_script(&[], &owners, name));
         }
 
         let mut scripts: BTreeMap<&str, Vec<ListedScript>> = BTreeMap::new();
@@ -266,20 +266,22 @@ impl Dovecot {
                 format!("plugin/sieve_default_name={name}"),
             ]);
         }
-        self.get_script(&settings, users, name)
+        Ok(self.get_script(&settings, users, name))
     }
 
     /// Runs `doveadm sieve get` with further settings. Users for whom it finds no such script are missing from the result.
-    fn get_script(
-        &self,
-        settings: &[String],
-        users: &[&User],
-        name: &str,
-    ) -> anyhow::Result<BTreeMap<String, Source>> {
+    fn get_script(&self, settings: &[String], users: &[&User], name: &str) -> BTreeMap<String, Source> {
         let mut command = WITHOUT_PLUGINS.to_vec();
         command.extend(settings.iter().flat_map(|setting| ["-o", setting]));
         command.extend(["sieve", "get"]);
-        let (rows, errors) = self.rows_for(&command, users, &["--", name])?;
+        let (rows, errors) = match self.rows_for(&command, users, &["--", name]) {
+            Ok(answer) => answer,
+            // A user can give a file a name at which `doveadm` gives up. That must cost only this script.
+            Err(error) => {
+                let failure = |user: &&User| (user.login.clone(), Err(format!("{error:#}")));
+                return users.iter().map(failure).collect();
+            }
+        };
 
         let mut sources = BTreeMap::new();
         for (login, errors) in errors {
@@ -293,7 +295,7 @@ impl Dovecot {
                 Ok(field(row, "sieve script").to_owned()),
             );
         }
-        Ok(sources)
+        sources
     }
 
     fn script_in_dictionary(&self, user: &User, uri: &str, name: &str) -> anyhow::Result<Option<String>> {
