@@ -38,6 +38,8 @@ pub(crate) enum Fate {
     Command(String),
     /// The sender is told to try again, because the mailbox is full.
     Postponed,
+    /// Mail for root stays in the queue, because nobody is named to get it.
+    WaitsForReceiver,
     /// Anything else, in words.
     Other(String),
 }
@@ -52,7 +54,11 @@ impl Fate {
             Self::Account(address) | Self::SystemMailbox(address) | Self::Sent { to: address, .. } => {
                 Some(address)
             }
-            Self::Discarded | Self::Postponed | Self::Command(_) | Self::Other(_) => None,
+            Self::Discarded
+            | Self::Postponed
+            | Self::WaitsForReceiver
+            | Self::Command(_)
+            | Self::Other(_) => None,
         }
     }
 }
@@ -68,6 +74,7 @@ impl fmt::Display for Fate {
                 by: Some((host, port)),
             } => write!(f, "{to} by {host}, port {port}"),
             Self::Discarded => f.write_str("nowhere"),
+            Self::WaitsForReceiver => f.write_str("its queue, where it waits for a receiver"),
             Self::Postponed => f.write_str("a full mailbox"),
             Self::Command(text) | Self::Other(text) => f.write_str(text),
         }
@@ -91,6 +98,12 @@ fn is_made_up(address: &str) -> bool {
 /// Whether a host name is that of a machine within a domain. A name such as `example.org` may have its mail servers elsewhere.
 fn is_name_of_machine(host: &str) -> bool {
     host.split('.').count() > 2
+}
+
+/// Whether the name in an address is `root`, with or without a tag.
+pub(crate) fn is_for_root(address: &str) -> bool {
+    let name = local_of(address).split('+').next();
+    name.is_some_and(|name| name.eq_ignore_ascii_case("root"))
 }
 
 pub(crate) fn domain_of(address: &str) -> &str {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Fate, Fates, OldRouting, ROOT_ITEM, in_words, is_made_up,
+    Fate, Fates, OldRouting, ROOT_ITEM, domain_of, in_words, is_made_up,
     new::{Sender, fates},
     old::UserMail,
 };
@@ -114,6 +114,10 @@ impl OldRouting {
             );
         } else if old.is_empty() && is_role || comparable(old) == without_repetitions {
             plan.changed(name, detail);
+        } else if self.takes_root_from_catch_all(address, old, now) {
+            plan.changed(name, format!("{detail}; see the line {ROOT_ITEM}"));
+        } else if now.contains(&Fate::WaitsForReceiver) {
+            plan.impossible(name, format!("{detail}; name one in server.root_mail"));
         } else if self.bouncing.contains(address) {
             plan.changed(
                 name,
@@ -132,6 +136,15 @@ impl OldRouting {
         } else if !is_reported_command(old, now, plan) {
             plan.impossible(name, format!("{detail}; mend it with alias add or a route"));
         }
+    }
+
+    /// Whether root's mail has gone to a catch-all, and now waits or has receivers of its own. The item about root judges that.
+    fn takes_root_from_catch_all(&self, address: &str, old: &Fates, now: &Fates) -> bool {
+        let unknown = format!("no-such-address@{}", domain_of(address));
+        let is_kept = now
+            .iter()
+            .any(|fate| *fate == Fate::WaitsForReceiver || fate.receiver().is_some());
+        self.is_root(address) && self.of_strangers.get(&unknown) == Some(old) && is_kept
     }
 
     /// Users whose mail differs in the same way share an item.

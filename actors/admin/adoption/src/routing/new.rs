@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use shell::RouteCode;
 
-use super::{Fate, Fates};
+use super::{Fate, Fates, is_for_root};
 use crate::{
     server::{Failure, Server},
     whatif::{Decisions, Recipient, Refusal},
@@ -84,6 +84,7 @@ fn fate(recipient: Recipient) -> Option<Fate> {
     let to = recipient.address.to_lowercase();
     Some(match recipient.route {
         RouteCode::Reject => return None,
+        RouteCode::Tenant { .. } if is_for_root(&to) => Fate::WaitsForReceiver,
         RouteCode::Discard => Fate::Discarded,
         RouteCode::Account { address } => Fate::Account(address.to_lowercase()),
         RouteCode::SmartHost { host, port } | RouteCode::Lmtp { host, port } => Fate::Sent {
