@@ -4,6 +4,7 @@
 //! for an address, and `trial` asks its SMTP server. `control` stops Postfix, and `queue` takes over what waits there.
 
 mod access;
+mod address_list;
 mod addresses;
 mod control;
 mod databases;
@@ -28,7 +29,6 @@ use std::{
 
 use anyhow::ensure;
 
-use self::maps::words;
 pub(crate) use self::queue::import_saved;
 use crate::{
     Containers,
@@ -186,7 +186,7 @@ impl Postfix {
     /// The addresses in the value of a map, each once.
     fn targets(&self, value: &str) -> Vec<String> {
         let mut seen = BTreeSet::new();
-        words(value)
+        address_list::targets_in(value)
             .iter()
             .map(|word| self.address(word))
             .filter(|address| seen.insert(address.clone()))

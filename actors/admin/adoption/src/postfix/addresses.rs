@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Postfix, Site, domain_of,
+    Postfix, Site,
+    address_list::targets_in,
+    domain_of,
     homes::Home,
     is_localhost, local_of,
-    maps::{MapEntry, logical_lines, words},
+    maps::{MapEntry, logical_lines},
     pattern::pattern,
 };
 use crate::{
@@ -296,7 +298,7 @@ impl Postfix {
 
     fn local_targets(&self, value: &str) -> Result<LocalTargets, String> {
         let mut found = LocalTargets::default();
-        let mut waiting = Vec::from_iter(words(value).into_iter().rev().map(|word| (word, 0)));
+        let mut waiting = Vec::from_iter(targets_in(value).into_iter().rev().map(|word| (word, 0)));
         while let Some((word, depth)) = waiting.pop() {
             let word = word.trim_matches('"');
             if let Some(file) = word.strip_prefix(":include:") {
@@ -305,7 +307,12 @@ impl Postfix {
                 }
                 found.has_include = true;
                 let listed = logical_lines(&self.read_text(file)?).join(",");
-                waiting.extend(words(&listed).into_iter().rev().map(|word| (word, depth + 1)));
+                waiting.extend(
+                    targets_in(&listed)
+                        .into_iter()
+                        .rev()
+                        .map(|word| (word, depth + 1)),
+                );
             } else if word.starts_with(['|', '/']) {
                 if word != "/dev/null" {
                     found.others.push(word.to_owned());

@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use message::address::EmailAddress;
+
 use super::{domain_of, local_of};
 use crate::{
     plan::{ItemId, Plan, Verdict},
@@ -181,6 +183,16 @@ impl PlannedAliases {
     /// Whether an account or an alias has exactly this address.
     pub(super) fn has(&self, address: &str) -> bool {
         self.accounts.contains(address) || self.targets.contains_key(address)
+    }
+
+    /// Whether a table was misread, so that the server would refuse the alias or the forwarding of an address.
+    pub(super) fn has_malformed_target(&self, address: &str) -> bool {
+        let lists = [
+            self.targets.get(address),
+            self.targets.get(&forwarding_alias(address)),
+        ];
+        let mut targets = lists.into_iter().flatten().flatten();
+        targets.any(|target| target.parse::<EmailAddress>().is_err())
     }
 
     pub(super) fn untagged(&self, address: &str) -> String {

@@ -58,10 +58,11 @@ impl OldRouting {
         let Some(receivers) = receivers_of(address, fates, aliases) else {
             return;
         };
-        if aliases
-            .receivers(address)
-            .is_none_or(|planned| planned == receivers && !is_unplanned_discard(address, fates, aliases))
-        {
+        if aliases.receivers(address).is_none_or(|planned| {
+            planned == receivers
+                && !is_unplanned_discard(address, fates, aliases)
+                && !aliases.has_malformed_target(address)
+        }) {
             return;
         }
         // A new local domain would swallow the mail for all its other addresses, so the old site must take it from strangers too.
