@@ -4,8 +4,12 @@
 Usage, as root: adoption_routing.py PROGRAM [CHECK...]
 """
 
+import contextlib
 import os
+import pathlib
+import signal
 import smtplib
+import subprocess
 import sys
 
 import ldap_servers
@@ -30,14 +34,14 @@ def the_answers_of_postfix_decide_and_deliver_nothing(program):
         write_users(site)
         site.write("virtual", f"sales@example.org {ALICE}\nold@example.org {ALICE}\nlist@example.org list@mail.example.org\n")
         site.write("canonical", f"old@example.org {BOB}\nformer@example.org {BOB}\n")
-        site.write("aliases", f"list {ALICE}, {FRIEND}\nowner-list {ALICE}\n")
+        site.write("aliases", f"list Alice Doe <{ALICE}>, {FRIEND} (at home, or not)\nowner-list {ALICE}\n")
         main = "mydestination = mail.example.org\nvirtual_mailbox_domains = example.org\nalias_maps = texthash:HERE/aliases\n"
         main += f"virtual_mailbox_maps = inline:{{ {ALICE}=1, {BOB}=1, {BARRED}=1 }}\n"
         site.start(main + "virtual_alias_maps = texthash:HERE/virtual\nrecipient_canonical_maps = texthash:HERE/canonical\n", FILE_USERS)
 
         plan = site.plan()
         assert not site.hop.messages("") and not count(ALICE, "") and not count(BOB, "")
-        assert not [name for name in impossible(plan) if name.startswith("routing")], plan
+        assert not [name for name in impossible(plan) if name.startswith(("routing", "aliases"))], plan
         assert verdicts(plan)["postfix:recipient_canonical_maps"] == verdicts(plan)["forwarding:srs"] == "changed"
         assert verdicts(plan)["inbound:junk"] == verdicts(plan)["pop3:sessions"] == "changed"
         assert not {"replies", "quota:full", "dkim:twice"} & set(verdicts(plan))
@@ -144,12 +148,44 @@ def a_postfix_that_cannot_be_asked_stops_the_switch(program):
         assert "routing" in impossible(site.plan())
 
 
+def processes_in(directory):
+    """The command lines that name a directory."""
+    lines = []
+    for file in pathlib.Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):
+            lines.append(file.read_bytes())
+    return [line for line in lines if bytes(directory) in line]
+
+
+def an_interrupted_plan_leaves_no_postfix(program):
+    with SmallSite(program) as site:
+        write_users(site)
+        # The first probe stands still, so the signal comes while the private instance runs.
+        site.write("sendmail", "#!/bin/sh\ntouch HERE/asked\nexec sleep 600\n").chmod(0o755)
+        site.start(VIRTUAL + "sendmail_path = HERE/sendmail\n", FILE_USERS)
+        scratch, asked = site.directory / "scratch", site.directory / "asked"
+        scratch.mkdir()
+
+        for number in signal.SIGTERM, signal.SIGKILL:
+            command = site.new.command("adopt", *site.options)
+            with subprocess.Popen(command, env=os.environ | {"TMPDIR": str(scratch)}, process_group=0) as plan:
+                try:
+                    until("the first probe", asked.exists, 120)
+                    [settings] = scratch.glob("*/master.cf")
+                    assert processes_in(settings.parent)
+                finally:
+                    os.killpg(plan.pid, number)
+            until("the end of the instance", lambda home=settings.parent: not home.exists() and not processes_in(home), 30)
+            asked.unlink()
+
+
 CHECKS = [
     the_answers_of_postfix_decide_and_deliver_nothing,
     mail_of_users_is_compared_too,
     root_keeps_its_readers_and_gains_none,
     no_customer_gets_the_mail_of_another_postmaster_or_the_alerts,
     a_postfix_that_cannot_be_asked_stops_the_switch,
+    an_interrupted_plan_leaves_no_postfix,
 ]
 
 if __name__ == "__main__":

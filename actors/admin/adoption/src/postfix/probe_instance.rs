@@ -11,12 +11,17 @@ use std::{
     collections::BTreeMap,
     fmt::Write as _,
     fs::{self, File, Permissions},
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown},
+    io::{BufRead as _, BufReader, Read as _, Seek as _},
+    os::unix::{
+        fs::{MetadataExt as _, PermissionsExt as _, chown},
+        process::CommandExt as _,
+    },
     path::Path,
+    process::{Child, Stdio},
     time::Duration,
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use rustix::fs::OFlags;
 
 use super::Postfix;
@@ -57,7 +62,24 @@ angarium-reports unix n - n - 0 cleanup -o header_checks=static:DISCARD
 postlog unix-dgram n - n - 1 postlogd
 ";
 
-/// After this time the instance ends by itself, so a command that was killed leaves no process behind for long.
+/// The shell script that starts the instance, and removes it when its input closes. The kernel closes that however this command
+/// ends, and the end of input also reaches into a container. The arguments are the directory and the command line of `master`.
+const KEEPER_SCRIPT: &str = r#"
+directory=$1
+shift
+"$@" </dev/null >/dev/null
+status=$?
+trap '' HUP INT PIPE TERM
+echo "$status"
+read -r nothing
+if read -r pid <"$directory/queue/pid/master.pid" && grep -qF -- "$directory" "/proc/$pid/cmdline"; then
+    kill "$pid"
+    sleep 1
+fi
+rm -rf -- "$directory"
+"#;
+
+/// After this time the instance ends by itself, in case its keeper was killed too.
 const LIFETIME: Duration = Duration::from_secs(3600);
 
 /// A service of the site's `master.cf`.
@@ -74,6 +96,8 @@ pub(super) struct ProbeInstance<'p> {
     /// By the name of the service, which begins each of its lines in the log.
     pub(super) transports: BTreeMap<String, Transport>,
     scratch: Scratch<'p>,
+    /// The shell that runs [`KEEPER_SCRIPT`].
+    keeper: Option<Child>,
 }
 
 impl<'p> ProbeInstance<'p> {
@@ -84,10 +108,11 @@ impl<'p> ProbeInstance<'p> {
         );
         let table = program::text(postfix.command("postconf", &["-M"]))?;
         let (services, transports) = services_for_probes(&table);
-        let instance = Self {
+        let mut instance = Self {
             postfix,
             transports,
             scratch: postfix.host.scratch()?,
+            keeper: None,
         };
 
         instance
@@ -97,11 +122,41 @@ impl<'p> ProbeInstance<'p> {
         instance.scratch.write("master.cf", &services)?;
         instance.scratch.write("log", "")?;
 
-        let mut master = instance.command(&format!("{}/master", postfix.get("daemon_directory")));
-        master.arg("-c").arg(&instance.scratch.path);
-        master.args(["-w", "-e", &LIFETIME.as_secs().to_string()]);
-        program::start_daemon(master)?;
+        instance.start_master()?;
         Ok(instance)
+    }
+
+    fn start_master(&mut self) -> anyhow::Result<()> {
+        let master = format!("{}/master", self.postfix.get("daemon_directory"));
+        let mut shell = self.command("sh");
+        shell
+            .args(["-c", KEEPER_SCRIPT, "angarium-probes"])
+            .arg(&self.scratch.path);
+        shell.args([master.as_str(), "-c"]).arg(&self.scratch.path);
+        shell.args(["-w", "-e", &LIFETIME.as_secs().to_string()]);
+
+        // The daemon would keep a pipe for its messages open. In a process group of its own, the shell outlives a Ctrl-C.
+        let mut log = tempfile::tempfile()?;
+        shell
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(log.try_clone()?);
+        let keeper = self
+            .keeper
+            .insert(shell.process_group(0).spawn().context("cannot run sh")?);
+
+        let mut status = String::new();
+        BufReader::new(keeper.stdout.take().context("no pipe")?).read_line(&mut status)?;
+        if status.trim() != "0" {
+            let mut messages = Vec::new();
+            log.rewind()?;
+            log.read_to_end(&mut messages)?;
+            bail!(
+                "{master} has failed: {}; see its log",
+                program::complaint(&messages)
+            );
+        }
+        Ok(())
     }
 
     fn command(&self, program: &str) -> std::process::Command {
@@ -196,14 +251,17 @@ impl<'p> ProbeInstance<'p> {
 impl Drop for ProbeInstance<'_> {
     fn drop(&mut self) {
         let pid_file = self.scratch.path.join(Path::new("queue/pid/master.pid"));
-        let Some(master) = self.postfix.host.process_of_file(&pid_file, "master") else {
-            return;
-        };
+        if let Some(master) = self.postfix.host.process_of_file(&pid_file, "master") {
+            let mut all = vec![master];
+            all.extend(master.children().into_iter().map(|(process, _)| process));
+            // A process that outlives this has no queue left, and ends with `LIFETIME`.
+            drop(processes::end_all(&all, Duration::from_secs(1)));
+        }
 
-        let mut all = vec![master];
-        all.extend(master.children().into_iter().map(|(process, _)| process));
-        // A process that outlives this has no queue left, and ends with `LIFETIME`.
-        drop(processes::end_all(&all, Duration::from_secs(1)));
+        // Waiting closes the keeper's input.
+        if let Some(keeper) = &mut self.keeper {
+            drop(keeper.wait());
+        }
     }
 }
 
