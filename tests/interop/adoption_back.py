@@ -14,6 +14,7 @@ import sys
 import ldap_servers
 import old_site
 from adoption_rehearsal import is_old_site
+from adoption_routing import mail_root
 from adoption_sites import ALICE, BOB, FILE_USERS, VIRTUAL
 from old_site import NextHop, count, deliver, imap, impossible, letter, password_of, run
 from server import run_checks, until
@@ -106,6 +107,10 @@ def back(site, *options, fails=False):
     return site.new.ask("adopt", *site.options, "--back", *options, fails=fails)
 
 
+def details(outcome):
+    return {item["name"]: item["detail"] for item in outcome["items"]}
+
+
 def users_find_all_as_they_left_it(program):
     with SmallSite(program) as site:
         start(site)
@@ -129,7 +134,8 @@ def users_find_all_as_they_left_it(program):
             old_site.assert_same(seen, caches(address), address)
             assert old_site.unique_ids(address) == unique_ids, address
         assert highest_modseq(ALICE) > modseq
-        assert "passwords" in str(outcome) and not site.new.run(f"account app-password list {ALICE}")
+        assert "suspended" in details(outcome)[f"user:{BOB}"]
+        assert "passwords" in details(outcome) and not site.new.run(f"account app-password list {ALICE}")
 
         assert not site.new.run("queue list")["items"]
         with contextlib.closing(NextHop(2527)) as hop:
@@ -237,11 +243,39 @@ def angarium_serves_on_if_mail_cannot_go_back(program):
         assert is_old_site() and all_subjects() == before
 
 
+def nobody_gets_the_mail_of_another(program):
+    carol, erin, robert, root = "carol@example.org", "erin@example.org", "robert@example.org", "root@mail.example.org"
+    with SmallSite(program) as site:
+        site.write("users", "".join(f"{who}:{{PLAIN}}{password_of(who)}::::::\n" for who in (ALICE, BOB, carol, erin)))
+        main = "mydestination =\nvirtual_mailbox_domains = example.org, mail.example.org\n"
+        main += f"virtual_alias_maps = inline:{{ @mail.example.org={ALICE} }}\n"
+        site.start(main, USERS_OF_2_4 if is_2_4() else FILE_USERS, "pickup unix n - n 60 1 pickup\n")
+        plan = site.switch()
+        assert "waits for a receiver" in plan[f"routing:{root}"] and "alias add" not in plan[f"routing:{root}"]
+
+        site.new.run(f"account delete {carol}")
+        site.new.run(f"account delete {erin} --now")
+        site.new.run(f"account add {erin}", password_of(erin) + "\n")
+        site.expect_mail({BOB: [BOB], erin: [erin]})
+        before = list(subjects(BOB, "INBOX").values())
+        site.new.run(f"account rename {BOB} {robert}")
+        mail_root(site)
+
+        losses = [f"copy:{erin}", f"deleted:{carol}", "queue:root"]
+        assert impossible(outcome := back(site, fails=True)) == losses, outcome
+        outcome = back(site, *(f"--waive={name}" for name in losses))
+
+        assert is_old_site() and robert in details(outcome)[f"user:{BOB}"] and "for good" in details(outcome)[f"user:{erin}"]
+        assert list(subjects(BOB, "INBOX").values()) == before and not subjects(erin, "INBOX")
+        assert [row["address"] for row in site.new.run("queue list")["items"]] == [root]
+
+
 CHECKS = [
     users_find_all_as_they_left_it,
     it_can_be_killed_again_and_again,
     mail_that_angarium_never_had_stays,
     angarium_serves_on_if_mail_cannot_go_back,
+    nobody_gets_the_mail_of_another,
 ]
 
 if __name__ == "__main__":

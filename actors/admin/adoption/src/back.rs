@@ -15,6 +15,7 @@ mod account;
 mod folders;
 mod mail;
 mod messages;
+mod owners;
 mod queue;
 
 use std::{
@@ -26,7 +27,8 @@ use anyhow::{Context as _, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use self::{account::Guids, mail::Accounts, queue::MessageIds};
+pub(crate) use self::owners::{AccountIds, account_ids};
+use self::{account::Guids, mail::Accounts, owners::Owners, queue::MessageIds};
 use crate::{
     Adoption, Machine, Outcome, SiteOptions,
     journal::{self, Journal},
@@ -52,6 +54,9 @@ const CONTAINERS: &str = "--back cannot go back to containers: when they start, 
     queue again. Stop Angarium, start them, and give them the new mail with mailbox export and doveadm import";
 const STAYS: &str = "changes of accounts, passwords, aliases, scripts, automatic replies and rights do not go back, nor do calendars, \
     contacts and each reader's own read marks in shared folders. They stay in Angarium's data directory";
+/// The server does not record when a password was changed, so this line can name nobody.
+const OLD_PASSWORDS: &str = "whoever has changed their password since the switch has the old one again, even if it was stolen; \
+    set such passwords on the old site";
 
 /// How far the way back has come. It is a part of the journal.
 #[derive(Default, Serialize, Deserialize)]
@@ -63,6 +68,8 @@ pub(crate) struct Progress {
     /// The listeners that were closed, and the messages that were put on hold. Both are recorded first.
     closed_listeners: BTreeSet<String>,
     held: MessageIds,
+    /// See [`Owners::changed_addresses`]. Queued mail for them stays.
+    changed_addresses: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,9 +172,23 @@ fn copy_back(
 
     let server = Server::at(&adoption.data);
     let users = site.users(adoption, &mut Plan::default())?;
-    let mut accounts = Accounts::find(&server, &site.dovecot, &users, adoption.parallel, plan)?;
+    let owners = Owners::find(
+        &server,
+        &site.dovecot.source(),
+        &users,
+        &target.journal.account_ids,
+        plan,
+    )?;
+    target
+        .journal
+        .way_back
+        .changed_addresses
+        .clone_from(&owners.changed_addresses);
+
+    let mut accounts = Accounts::find(&server, &site.dovecot, &owners, adoption.parallel, plan)?;
+    plan.changed("passwords", OLD_PASSWORDS);
     accounts.find_origins(&mut target.journal.way_back.guids, plan);
-    queue::movable(&server, &target.journal.way_back.held, plan)?;
+    queue::movable(&server, &target.journal.way_back, plan)?;
     if has_obstacles(plan, adoption) {
         return Ok(());
     }
@@ -231,7 +252,7 @@ fn end_sessions(server: &Server, listeners: &BTreeSet<String>) -> anyhow::Result
 
 fn hold_queue(target: &mut Target<'_>, plan: &mut Plan) -> anyhow::Result<()> {
     let mut staying = Plan::default();
-    let movable = queue::movable(&target.server, &target.journal.way_back.held, &mut staying)?;
+    let movable = queue::movable(&target.server, &target.journal.way_back, &mut staying)?;
     plan.add_obstacles_of(staying);
 
     target.journal.way_back.held.extend(movable);

@@ -40,6 +40,8 @@ pub(crate) struct Journal {
     pub(crate) is_closing: bool,
     /// Set before a switch stops the containers of the old site.
     pub(crate) has_stopped_containers: bool,
+    /// Recorded by the switch, so that the way back gives each account's mail to the same person.
+    pub(crate) account_ids: back::AccountIds,
     pub(crate) way_back: back::Progress,
     /// `None` in a rehearsal.
     #[serde(skip)]

@@ -86,6 +86,7 @@ pub(crate) fn run(
     if switch.has_mail_obstacles() || has_obstacles(&mut switch.survey.plan, adoption) {
         return Ok(switch.refusal());
     }
+    target.journal.account_ids = crate::back::account_ids(&server, &switch.survey.users)?;
     for _ in 0..MAX_ROUNDS {
         let start = Instant::now();
         switch.catch_up()?;

@@ -31,6 +31,8 @@ pub(super) type Guids = BTreeMap<String, String>;
 pub(super) struct Account<'a> {
     pub(super) server: &'a Server,
     pub(super) dovecot: &'a Dovecot,
+    /// The account's address on the server, which is not the user's after a renaming.
+    pub(super) address: &'a str,
     pub(super) user: &'a User,
     /// Whether the public folders are meant, which this user only opens.
     pub(super) is_public: bool,
@@ -85,7 +87,7 @@ impl<'a> Account<'a> {
     }
 
     fn contents(&self) -> anyhow::Result<AccountContents> {
-        read_contents(self.server, &self.user.address, self.is_public)
+        read_contents(self.server, self.address, self.is_public)
     }
 
     fn folders(&self) -> anyhow::Result<Folders<'a>> {
@@ -185,7 +187,7 @@ impl<'a> Account<'a> {
             .filter(|origin| is_copy_of(mailbox, origin));
         let copy = FolderCopy {
             server: self.server,
-            address: &self.user.address,
+            address: self.address,
             mailbox,
             folders,
             folder: folder.clone(),

@@ -3,28 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
-use serde::Deserialize;
-use serde_json::json;
 
-use super::account::{Account, Brought, Guids, read_contents};
-use crate::{
-    dovecot::{Dovecot, User},
-    mail::FAILED,
-    plan::Plan,
-    program::in_parallel,
-    server::Server,
+use super::{
+    account::{Account, Brought, Guids, read_contents},
+    owners::Owners,
 };
+use crate::{dovecot::Dovecot, mail::FAILED, plan::Plan, program::in_parallel, server::Server};
 
 /// How often an account is brought, if it keeps changing although the ports are closed.
 const ATTEMPTS: usize = 3;
-
-/// A row of `account list` or `group list`.
-#[derive(Deserialize)]
-struct Listed {
-    address: String,
-    /// Only groups have this field.
-    mailbox: Option<bool>,
-}
 
 /// The accounts that Dovecot has users for, and the public folders.
 pub(super) struct Accounts<'a> {
@@ -37,38 +24,28 @@ impl<'a> Accounts<'a> {
     pub(super) fn find(
         server: &'a Server,
         dovecot: &'a Dovecot,
-        users: &'a [User],
+        owners: &'a Owners<'a>,
         threads: usize,
         plan: &mut Plan,
     ) -> anyhow::Result<Self> {
-        let mut listed: Vec<Listed> = serde_json::from_value(server.ask("account list", json!({}))?)?;
-        let groups: Vec<Listed> = serde_json::from_value(server.ask("group list", json!({}))?)?;
-        listed.extend(groups.into_iter().filter(|group| group.mailbox == Some(true)));
-
-        let users = BTreeMap::from_iter(users.iter().map(|user| (user.address.as_str(), user)));
-        let mut accounts = Vec::new();
-        let mut without_user = Vec::new();
-        for row in listed {
-            match users.get(row.address.as_str()) {
-                Some(user) => accounts.push(Account {
-                    server,
-                    dovecot,
-                    user,
-                    is_public: false,
-                }),
-                None => without_user.push(row.address),
-            }
-        }
+        let mut accounts = Vec::from_iter(owners.users.iter().map(|(address, user)| Account {
+            server,
+            dovecot,
+            address,
+            user,
+            is_public: false,
+        }));
 
         let mut public = BTreeSet::new();
-        if let Some(user) = accounts.first().map(|account| account.user) {
-            let contents = read_contents(server, &user.address, true)?;
+        if let Some((address, user)) = owners.users.first() {
+            let contents = read_contents(server, address, true)?;
             if !contents.origins.is_empty()
                 || contents.mailboxes.iter().any(|mailbox| mailbox.name != "INBOX")
             {
                 accounts.push(Account {
                     server,
                     dovecot,
+                    address,
                     user,
                     is_public: true,
                 });
@@ -76,9 +53,9 @@ impl<'a> Accounts<'a> {
             public.extend(contents.mailboxes.into_iter().map(|mailbox| mailbox.id));
         }
 
-        for address in without_user {
+        for address in &owners.without_user {
             // The group that owns the public folders has no user either.
-            let mailboxes = read_contents(server, &address, false)?.mailboxes;
+            let mailboxes = read_contents(server, address, false)?.mailboxes;
             let own = mailboxes.iter().filter(|mailbox| !public.contains(&mailbox.id));
             match own.map(|mailbox| mailbox.messages.len()).sum::<usize>() {
                 0 => plan.changed(format!("user:{address}"), "Dovecot has no such user, and the account has no mail"),

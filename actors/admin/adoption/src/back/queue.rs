@@ -10,10 +10,12 @@ use base64ct::{Base64, Encoding as _};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::Progress;
 use crate::{
     mta::Mta,
     plan::{Plan, some_of},
     program,
+    routing::is_for_root,
     server::{Failure, Server},
 };
 
@@ -35,7 +37,19 @@ struct Page {
 #[derive(Deserialize)]
 struct Row {
     message: String,
+    address: String,
     state: String,
+    /// The kind of the last failure.
+    why: Option<String>,
+    attempts: u32,
+}
+
+impl Row {
+    /// Whether this is mail for root that has found no receiver, or whose first attempt is still to show that.
+    fn waits_for_receiver(&self) -> bool {
+        let is_untried = self.attempts == 0 && self.state == "due";
+        is_for_root(&self.address) && (is_untried || self.why.as_deref() == Some("no-such-address"))
+    }
 }
 
 /// The answer of `queue export`.
@@ -80,20 +94,31 @@ fn export(server: &Server, id: &str, no_text: bool) -> anyhow::Result<Option<Exp
     }
 }
 
-/// The messages that can go to the old MTA. The others become items. `held` are those that an earlier run has put on hold.
-pub(super) fn movable(server: &Server, held: &MessageIds, plan: &mut Plan) -> anyhow::Result<MessageIds> {
+/// The messages that can go to the old MTA. The others become items.
+pub(super) fn movable(server: &Server, progress: &Progress, plan: &mut Plan) -> anyhow::Result<MessageIds> {
+    let rows = rows(server)?;
+    let of_root = rows.iter().filter(|row| row.waits_for_receiver());
+    let of_root = MessageIds::from_iter(of_root.map(|row| row.message.clone()));
+    let has_changed = |address: &String| progress.changed_addresses.contains(&address.to_lowercase());
+
     let mut movable = MessageIds::new();
     let (mut on_hold, mut scheduled, mut special) = (Vec::new(), Vec::new(), Vec::new());
-    for id in waiting(server)? {
+    let mut without_receiver = Vec::new();
+    let mut without_user = Vec::new();
+    for id in MessageIds::from_iter(rows.into_iter().map(|row| row.message)) {
         let Some(message) = export(server, &id, true)? else {
             continue;
         };
-        if message.is_held && !held.contains(&id) {
+        if message.is_held && !progress.held.contains(&id) {
             on_hold.extend(message.to);
         } else if message.is_scheduled {
             scheduled.extend(message.to);
         } else if message.needs_this_server {
             special.extend(message.to);
+        } else if of_root.contains(&id) && message.to.iter().any(|address| is_for_root(address)) {
+            without_receiver.extend(message.to);
+        } else if message.to.iter().any(has_changed) {
+            without_user.extend(message.to);
         } else {
             movable.insert(id);
         }
@@ -114,6 +139,16 @@ pub(super) fn movable(server: &Server, held: &MessageIds, plan: &mut Plan) -> an
             "queue:special",
             special,
             "for a webhook, a list, an archive or a connected account; see queue why",
+        ),
+        (
+            "queue:root",
+            without_receiver,
+            "waiting for a receiver, and the old site could give it to a catch-all; name somebody in server.root_mail, and use queue retry",
+        ),
+        (
+            "queue:account",
+            without_user,
+            "for an account that the old site does not have under this address; see queue why",
         ),
     ] {
         if !recipients.is_empty() {
