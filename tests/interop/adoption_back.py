@@ -251,7 +251,7 @@ def nobody_gets_the_mail_of_another(program):
         main += f"virtual_alias_maps = inline:{{ @mail.example.org={ALICE} }}\n"
         site.start(main, USERS_OF_2_4 if is_2_4() else FILE_USERS, "pickup unix n - n 60 1 pickup\n")
         plan = site.switch()
-        assert "waits for a receiver" in plan[f"routing:{root}"] and "alias add" not in plan[f"routing:{root}"]
+        assert "named for root" in plan[f"routing:{root}"] and "alias add" not in plan[f"routing:{root}"]
 
         site.new.run(f"account delete {carol}")
         site.new.run(f"account delete {erin} --now")

@@ -38,8 +38,8 @@ pub(crate) enum Fate {
     Command(String),
     /// The sender is told to try again, because the mailbox is full.
     Postponed,
-    /// Mail for root stays in the queue, because nobody is named to get it.
-    WaitsForReceiver,
+    /// The queue looks up who gets root's mail, and keeps it while nobody is named.
+    ReadersOfRoot,
     /// Anything else, in words.
     Other(String),
 }
@@ -54,11 +54,9 @@ impl Fate {
             Self::Account(address) | Self::SystemMailbox(address) | Self::Sent { to: address, .. } => {
                 Some(address)
             }
-            Self::Discarded
-            | Self::Postponed
-            | Self::WaitsForReceiver
-            | Self::Command(_)
-            | Self::Other(_) => None,
+            Self::Discarded | Self::Postponed | Self::ReadersOfRoot | Self::Command(_) | Self::Other(_) => {
+                None
+            }
         }
     }
 }
@@ -74,7 +72,7 @@ impl fmt::Display for Fate {
                 by: Some((host, port)),
             } => write!(f, "{to} by {host}, port {port}"),
             Self::Discarded => f.write_str("nowhere"),
-            Self::WaitsForReceiver => f.write_str("its queue, where it waits for a receiver"),
+            Self::ReadersOfRoot => f.write_str("whoever is named for root's mail"),
             Self::Postponed => f.write_str("a full mailbox"),
             Self::Command(text) | Self::Other(text) => f.write_str(text),
         }

@@ -116,8 +116,8 @@ impl OldRouting {
             plan.changed(name, detail);
         } else if self.takes_root_from_catch_all(address, old, now) {
             plan.changed(name, format!("{detail}; see the line {ROOT_ITEM}"));
-        } else if now.contains(&Fate::WaitsForReceiver) {
-            plan.impossible(name, format!("{detail}; name one in server.root_mail"));
+        } else if now.contains(&Fate::ReadersOfRoot) {
+            plan.impossible(name, format!("{detail}; see server.root_mail"));
         } else if self.bouncing.contains(address) {
             plan.changed(
                 name,
@@ -143,7 +143,7 @@ impl OldRouting {
         let unknown = format!("no-such-address@{}", domain_of(address));
         let is_kept = now
             .iter()
-            .any(|fate| *fate == Fate::WaitsForReceiver || fate.receiver().is_some());
+            .any(|fate| *fate == Fate::ReadersOfRoot || fate.receiver().is_some());
         self.is_root(address) && self.of_strangers.get(&unknown) == Some(old) && is_kept
     }
 

@@ -84,7 +84,7 @@ fn fate(recipient: Recipient) -> Option<Fate> {
     let to = recipient.address.to_lowercase();
     Some(match recipient.route {
         RouteCode::Reject => return None,
-        RouteCode::Tenant { .. } if is_for_root(&to) => Fate::WaitsForReceiver,
+        RouteCode::Tenant { .. } if is_for_root(&to) => Fate::ReadersOfRoot,
         RouteCode::Discard => Fate::Discarded,
         RouteCode::Account { address } => Fate::Account(address.to_lowercase()),
         RouteCode::SmartHost { host, port } | RouteCode::Lmtp { host, port } => Fate::Sent {

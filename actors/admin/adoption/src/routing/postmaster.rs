@@ -146,7 +146,7 @@ impl OldRouting {
     /// Whether the new server gives this mail to the readers of root's mail, whose fates are `of_root`, and to nobody else.
     pub(super) fn leads_to_root(&self, now: &[Fate], of_root: &[Fate]) -> bool {
         // `whatif` ends at root's address if the queue is to look up its readers.
-        let is_left_to_queue = matches!(now, [Fate::Other(text)] if text.starts_with(&self.root_of_host));
+        let is_left_to_queue = now == [Fate::ReadersOfRoot];
         is_left_to_queue || !now.is_empty() && now == of_root
     }
 
