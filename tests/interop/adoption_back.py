@@ -153,11 +153,10 @@ def users_find_all_as_they_left_it(program):
         site.new.stop()
         shutil.rmtree(site.new.directory / "data")
         site.new.start()
-        # Alice is above Dovecot's quota, which must show before a port is closed.
-        assert "closing the old ports" not in run(*site.new.command("adopt", *site.options, "--switch"), fails=True)
-        site.doveadm("expunge", "-u", ALICE, "mailbox", "Jobs", "all")
+        # Alice is above Dovecot's quota. That is named, but it is no loss, and costs her no message.
         site.plan("--copy")
-        site.plan("--switch")
+        details = {item["name"]: item["detail"] for item in site.plan("--switch")["items"]}
+        assert "is full" in details[f"routing:{ALICE}"]
         assert not is_old_site() and count(ALICE, "is new, too") == 1
 
 
