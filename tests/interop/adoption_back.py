@@ -25,6 +25,8 @@ QUOTA_OF_2_3 = "mail_plugins = quota\nprotocol imap {\nmail_plugins = quota imap
 QUOTA_OF_2_3 += "plugin {\nquota = count:q\nquota_vsizes = yes\nquota_rule = *:messages=15\n}\n"
 QUOTA_OF_2_4 = "mail_plugins {\nquota = yes\n}\nprotocol imap {\nmail_plugins {\nimap_quota = yes\n}\n}\n"
 QUOTA_OF_2_4 += "quota q {\n}\nquota_message_count = 15\n"
+# Angarium lists this address in Unicode.
+HANS = "hans@xn--mller-kva.example"
 # Its server is down until a check starts it.
 BRANCH = "office@branch.example"
 TRANSPORT = "transport_maps = inline:{ branch.example=smtp:[127.0.0.1]:2527 }\n"
@@ -33,11 +35,11 @@ FOLDERS = ["Work", "Work.2025", "Old", "Left", "Right", "Again"]
 
 def start(site, dovecot=""):
     """Alice has four messages in her INBOX, and one in each other folder."""
-    site.write("users", "".join(f"{who}:{{PLAIN}}{password_of(who)}::::::\n" for who in (ALICE, BOB)))
+    site.write("users", "".join(f"{who}:{{PLAIN}}{password_of(who)}::::::\n" for who in (ALICE, BOB, HANS)))
     databases = USERS_OF_2_4 + QUOTA_OF_2_4 if is_2_4() else FILE_USERS + QUOTA_OF_2_3
     namespace = "namespace inbox {\ninbox = yes\nseparator = .\n}\n"
     services = "pickup unix n - n 60 1 pickup\nflush unix n - n 1000? 0 flush\nretry unix - - n - - error\n"
-    site.start(VIRTUAL + TRANSPORT, databases + namespace + dovecot, services)
+    site.start(VIRTUAL.replace("example.org", "example.org xn--mller-kva.example") + TRANSPORT, databases + namespace + dovecot, services)
 
     with imap(ALICE) as client:
         for subject in "stays", "is flagged", "is moved", "is deleted":
@@ -191,6 +193,7 @@ def mail_that_angarium_never_had_stays(program):
         [unreadable] = (maildir / ".Work").glob("[cn]*/*")
         unreadable.chmod(0)
         site.plan("--switch", f"--waive=mail:{ALICE}/*")
+        site.expect_mail({HANS: [HANS]})
         unreadable.chmod(0o600)
 
         for folder in "", ".Old":
@@ -207,7 +210,7 @@ def mail_that_angarium_never_had_stays(program):
                 client.rename(old, new)
         back(site)
 
-        assert list(subjects(ALICE, "Work").values()) == ["in Work"]
+        assert list(subjects(ALICE, "Work").values()) == ["in Work"] and len(subjects(HANS, "INBOX")) == 1
         assert list(subjects(ALICE, "Old").values()) == ["came there later"]
         for folder, subject in {"Left": "in Right", "Right": "in Left", "Again": "begins again"}.items():
             assert list(subjects(ALICE, folder).values()) == [subject], folder

@@ -61,7 +61,7 @@ impl<'a> Accounts<'a> {
                 0 => plan.changed(format!("user:{address}"), "Dovecot has no such user, and the account has no mail"),
                 count => plan.impossible(
                     format!("{FAILED}{address}"),
-                    format!("Dovecot has no user {address}, so its {count} messages would stay in Angarium; add the user there, or save them with mailbox export and waive this line"),
+                    format!("Dovecot has no user {address}, so its {count} messages would stay in Angarium; add the user there, or save them with mailbox export {address} DIRECTORY, and then give the name of this line to --waive"),
                 ),
             };
         }
