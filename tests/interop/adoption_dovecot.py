@@ -11,7 +11,7 @@ import sqlite3
 import sys
 
 import ldap_servers
-from adoption_sites import ALICE, BOB, CAROL
+from adoption_sites import ALICE, BOB, CAROL, FILE_USERS
 from old_site import FRIEND, OUTSIDE, count, deliver, folders, imap, impossible, password_of, run, unique_ids
 from server import run_checks, until
 from small_site import SmallSite, bare_hash, is_2_4, logs_in
@@ -113,6 +113,29 @@ def each_user_keeps_the_scripts_that_ran(program):
 
         site.new.ask("sieve", "put", BOB, "new", "--activate", text=rules(own="New"))
         expect_folders(site, [(BOB, "panel own", "INBOX.Panel"), (BOB, "own", "INBOX.New"), (BOB, "late", "INBOX.Late")])
+
+
+def the_user_database_decides_and_dormant_scripts_stay_so(program):
+    """As in Froxlor: each home is a Maildir although the global format is mbox, and only ManageSieve knows Sieve."""
+    with SmallSite(program) as site:
+        site.write("users", f"{ALICE}:{{PLAIN}}{password_of(ALICE)}::::::userdb_mail=maildir:HERE/mail/alice\n")
+        site.write("mail/alice/sieve/old.sieve", "discard;")
+        (site.directory / "mail/alice/.dovecot.sieve").symlink_to("sieve/old.sieve")
+        run("chown", "-hR", "65534", site.directory / "mail")
+        settings = "mail_location = mbox:~/mail\nprotocols = imap lmtp sieve\nplugin {\nsieve = file:~/sieve;active=~/.dovecot.sieve\n}\n"
+        site.start(TWO_DOMAINS, FILE_USERS + settings)
+
+        def ask():
+            site.expect_mail({ALICE: [ALICE]})
+            with imap(ALICE) as client:
+                assert b'"."' in client.list('""', '""')[1][0]
+
+        ask()
+        only_prefetch = site.dovecot.read_text().replace("userdb {\ndriver = passwd-file", "userdb {\ndriver = prefetch")
+        prefetch = site.write("prefetch.conf", only_prefetch)
+        assert "user_query" in run(*site.new.command("adopt", "--postfix", site.postfix, "--dovecot", prefetch), fails=True)
+        assert "not active" in site.switch()[f"sieve:{ALICE}/old"]
+        ask()
 
 
 def start_panel(site):
@@ -237,5 +260,5 @@ def short_logins_keep_their_addresses_from_ldap(program):
 if __name__ == "__main__":
     ldap_servers.enter_namespace()
     checks = [each_user_keeps_the_scripts_that_ran, names_and_restrictions_of_a_panel]
-    checks += [] if is_2_4() else [short_logins_keep_their_addresses_from_ldap]
+    checks += [] if is_2_4() else [short_logins_keep_their_addresses_from_ldap, the_user_database_decides_and_dormant_scripts_stay_so]
     sys.exit(run_checks([check for check in checks if check.__name__ in sys.argv[2:] or not sys.argv[2:]], os.path.abspath(sys.argv[1])))

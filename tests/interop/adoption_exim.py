@@ -29,6 +29,7 @@ WAIVERS = [f"--waive={name}" for name in LOSSES]
 ROUTES = {
     "sales@example.org": [ALICE, CAROL],
     BOB: [BOB, "bob@outside.example"],
+    "staff@example.org": [BOB, "bob@outside.example"],
     DAVE: ["dave@outside.example"],
     "alice+tag@example.org": [ALICE],
     "anybody@example.net": [CAROL],
@@ -97,6 +98,9 @@ def users_and_printers_send_as_they_may(site):
         assert is_signed(site, address.split("@")[1], site.hop.gets(subject)[1]), address
     assert is_refused(submit, ALICE, ERIN, FRIEND, "is forged")
     assert is_refused(deliver, BOB, "is of a stranger", ALICE)
+    # Only Exim's authenticator knows that Dave is disabled.
+    with contextlib.suppress(smtplib.SMTPAuthenticationError):
+        assert is_refused(submit, DAVE, DAVE, FRIEND, "is of a disabled user")
 
     with smtplib.SMTP("127.0.0.1", 587, "webmail.example.org") as webmail:
         webmail.login(ALICE, password_of(ALICE))
@@ -126,6 +130,7 @@ def the_plan_names_each_loss_and_uses_up_no_rate_limit(site):
         assert verdicts[name] == "kept", (name, verdicts[name])
     assert verdicts["dkim:mail._domainkey.example.org"] == verdicts["signature:example.org"] == "not-checked"
     assert verdicts["queue:unroutable"] == verdicts["replies"] == verdicts["quota:full"] == "changed"
+    assert verdicts["exim:router:blocked_subjects"] == verdicts["exim:logins"] == "changed"
     assert not any("relay-secret" in item["detail"] for item in plan["items"])
 
 
@@ -142,6 +147,7 @@ def what_cannot_be_taken_over_is_named(site):
     configuration = configuration.replace("host_lookup =", "host_lookup =\nsystem_filter = HERE/home/acme/etc/shop.example/frank/filter")
     by_subject = "by_subject:\n  driver = accept\n  condition = ${if eq{$h_subject:}{x}}\n  transport = nowhere\n"
     configuration = configuration.replace("  accept  hosts = +office\n", "  accept  hosts = +office\n  deny dnslists = list.example\n")
+    configuration = configuration.replace("eq{$auth3}", "eq{${md5:$auth3}}")
     archive = "archive:\n  driver = accept\n  local_parts = carol\n  transport = maildir\n  unseen\n"
     configuration = configuration.replace("away:\n", by_subject + archive + "away:\n")
 
@@ -155,7 +161,7 @@ def what_cannot_be_taken_over_is_named(site):
     link.unlink()
 
     expected = [f"reply:{FRANK}", "reply:sales@example.org", "alias:later@shop.example", f"alias:{CAROL}", f"quota:{ERIN}"]
-    expected += ["exim:dnslists"]
+    expected += ["exim:dnslists", "exim:logins"]
     expected += ["dkim:example.org", "exim:system_filter", "exim:router:by_subject", f"exim:list:{site.directory}/etc/blocked"]
     assert set(expected) <= set(found), set(expected) - set(found)
 

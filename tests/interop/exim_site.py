@@ -107,6 +107,23 @@ only_forwarded:
   domains = dsearch;HERE/domains
   local_parts = lsearch;OF_DOMAIN/fwd_only
   transport = nowhere
+# As in Vexim, a group takes no bounces, and a router names a user's Maildir as a file.
+group:
+  driver = redirect
+  domains = example.org
+  local_parts = staff
+  senders = ^.+
+  data = bob@example.org
+by_path:
+  driver = redirect
+  domains = example.org
+  local_parts = bob
+  data = HERE/mail/bob/Maildir/
+  directory_transport = named_maildir
+blocked_subjects:
+  driver = redirect
+  condition = ${lookup{$h_subject:}lsearch{HERE/etc/subjects}{yes}{no}}
+  data = :blackhole:
 mailbox:
   driver = accept
   domains = dsearch;HERE/domains
@@ -181,6 +198,9 @@ maildir:
   maildir_format
   directory = HERE/mail/${lookup{$local_part}lsearch,ret=key{OF_DOMAIN/passwd}}/Maildir
   quota = ${extract{6}{:}{${lookup{$local_part}lsearch{OF_DOMAIN/passwd}}}}M
+named_maildir:
+  driver = appendfile
+  maildir_format
 virtual_maildir:
   driver = appendfile
   maildir_format
@@ -197,7 +217,7 @@ plain:
   driver = plaintext
   public_name = PLAIN
   server_prompts = :
-  server_condition = ${if eq{$auth3}{${local_part:$auth2}-secret}}
+  server_condition = ${if eq{$auth3}{${lookup{$auth2}lsearch{HERE/etc/disabled}{}{${local_part:$auth2}-secret}}}}
   server_set_id = $auth2
 login:
   driver = plaintext
@@ -219,6 +239,8 @@ noreply@example.org::blackhole:
     "domains/example.net/smtp_relay.conf": "host:127.0.0.1\nport:2528\nuser:customer\npass:relay-secret\n",
     "etc/aliases": f"postmaster: root\nroot: {FRANK}\n",
     "etc/blocked": "",
+    "etc/disabled": f"{DAVE}\n",
+    "etc/subjects": "",
     "etc/localdomains": "shop.example\nstore.example\n",
     "etc/userdomains": "shop.example: acme\n",
     "etc/vdomainaliases/store.example": "store.example: shop.example\n",

@@ -1,11 +1,12 @@
 //! Dovecot 2.3 and 2.4, through `doveconf` and `doveadm`. A plan opens no mailbox, so it makes Dovecot write nothing.
 //!
-//! `lookup`, `userdb`, `owners` and `script_reader` put questions to the running Dovecot.
+//! `lookup`, `userdb`, `owners`, `layout` and `script_reader` put questions to the running Dovecot.
 //! `users`, `login_names`, `restrictions`, `scripts` and `settings` add to the plan; `sessions` reads the mail, and `control` closes the ports.
 
 mod configuration;
 mod control;
 mod duplicates;
+mod layout;
 mod login_names;
 mod lookup;
 mod owners;

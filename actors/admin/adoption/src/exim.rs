@@ -7,8 +7,8 @@
 //! | where an address goes, and which files that reads | `-bt` | `routing` |
 //! | what a port accepts | `-bh` | `trial` |
 //!
-//! `candidates` guesses what to ask about. `addresses`, `replies`, `quotas`, `keys`, `routes`, `listeners` and `policy` add the
-//! answers to the plan. `control` stops Exim, and `queue` takes over what waits there.
+//! `candidates` guesses what to ask about. `addresses`, `replies`, `quotas`, `keys`, `routes`, `listeners`, `logins` and `policy`
+//! add the answers to the plan. `control` stops Exim, and `queue` takes over what waits there.
 
 mod addresses;
 mod candidates;
@@ -16,6 +16,7 @@ mod control;
 mod expansion;
 mod keys;
 mod listeners;
+mod logins;
 mod options;
 mod policy;
 mod queue;
@@ -33,12 +34,17 @@ use std::{
 };
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 
-use self::{addresses::Accounts, options::Options};
+use self::{
+    addresses::{Accounts, inboxes},
+    options::Options,
+    routing::is_store,
+};
 use crate::{
     SiteOptions,
     dovecot::User,
-    history::LogPlaces,
+    history::{History, LogPlaces},
     mta::{KnownAddresses, Mta, Probe, Routed, TrialServers},
     opendkim::OpenDkim,
     plan::Plan,
@@ -68,6 +74,8 @@ pub(crate) struct Exim {
     /// Where the daemon listened when this was read. A switch plans once more after it has closed the ports.
     sockets: Vec<SocketAddr>,
     default_domain: String,
+    /// The address of each account, by the path of its INBOX. A router may name that path as it names any other file.
+    inboxes: Mutex<BTreeMap<PathBuf, String>>,
 }
 
 impl Exim {
@@ -91,6 +99,7 @@ impl Exim {
             printed: String::new(),
             sockets: Vec::new(),
             default_domain: String::new(),
+            inboxes: Mutex::default(),
         };
 
         // Exim treats -C as a test, even if it names the usual file.
@@ -169,12 +178,14 @@ impl Mta for Exim {
         users: &[User],
         _: Option<&OpenDkim>,
     ) -> anyhow::Result<(KnownAddresses, Vec<String>)> {
+        *self.inboxes.lock() = inboxes(users);
         let accounts = Accounts::new(users);
         let domains = self.ask_domains(&accounts)?;
         let local = Vec::from_iter(domains.iter().filter(|domain| domain.is_local));
         let names = Vec::from_iter(local.iter().map(|domain| domain.name.clone()));
 
         let mut known = self.plan_addresses(plan, &local, &accounts);
+        self.plan_idle_system_users(plan, &known, &accounts)?;
         self.plan_replies(plan, &local, &accounts);
         self.plan_quotas(plan, &local, &accounts)?;
         self.plan_keys(plan, &names);
@@ -183,6 +194,19 @@ impl Mta for Exim {
         self.plan_policy(plan, &local, &accounts, &mut known)?;
         self.plan_queue(plan);
         Ok((known, names))
+    }
+
+    fn plan_logins(&self, plan: &mut Plan, users: &mut [User]) {
+        self.plan_own_logins(plan, users);
+    }
+
+    fn excuse_unused_rules(&self, plan: &mut Plan, history: &History) {
+        self.excuse_unused_routers(plan, history);
+    }
+
+    fn delivers_through_dovecot(&self) -> bool {
+        let mut stores = self.transports.values().filter(|transport| is_store(transport));
+        stores.any(|transport| transport.get("driver") != "appendfile")
     }
 
     fn route(&self, probes: &[Probe]) -> anyhow::Result<Vec<Routed>> {

@@ -48,6 +48,8 @@ pub(crate) struct History {
     /// The addresses of this site whose mail was delivered, each with the number of deliveries.
     pub(crate) recipients: BTreeMap<String, u64>,
     pub(crate) local_mail: BTreeSet<LocalMail>,
+    /// The routers of Exim that have delivered, discarded or bounced a message.
+    pub(crate) routers: BTreeSet<String>,
     /// The day of the oldest of these things.
     pub(crate) since: Option<Date>,
     /// The files and the journal in which they were looked for, in words.

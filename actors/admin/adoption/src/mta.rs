@@ -12,7 +12,12 @@ pub(crate) use self::planning::{
     plan_local_senders, plan_message_size, plan_trusted_networks, plan_unchecked_senders,
 };
 use crate::{
-    dovecot::User, history::LogPlaces, opendkim::OpenDkim, plan::Plan, postfix::Postfix, server::Server,
+    dovecot::User,
+    history::{History, LogPlaces},
+    opendkim::OpenDkim,
+    plan::Plan,
+    postfix::Postfix,
+    server::Server,
 };
 
 /// The client of all trials. RFC 5737
@@ -84,6 +89,15 @@ pub(crate) trait Mta: Sync {
         users: &[User],
         dkim: Option<&OpenDkim>,
     ) -> anyhow::Result<(KnownAddresses, Vec<String>)>;
+
+    /// Bans those users from sending whose logins the MTA refuses by its own rules.
+    fn plan_logins(&self, _plan: &mut Plan, _users: &mut [User]) {}
+    /// Takes back the losses of rules that the logs show to be unused.
+    fn excuse_unused_rules(&self, _plan: &mut Plan, _history: &History) {}
+    /// False if it is known to write all mail into the mailboxes itself, so that no Sieve script runs.
+    fn delivers_through_dovecot(&self) -> bool {
+        true
+    }
 
     /// Asks the MTA's own programs where mail would go, and delivers nothing. The answers are in the order of the probes.
     fn route(&self, probes: &[Probe]) -> anyhow::Result<Vec<Routed>>;

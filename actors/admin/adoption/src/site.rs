@@ -218,15 +218,19 @@ impl Site {
 
     pub(crate) fn survey(&self, adoption: &Adoption) -> anyhow::Result<Survey> {
         let mut plan = Plan::default();
-        let users = self.users(adoption, &mut plan)?;
-        let scripts = self.dovecot.plan_scripts(&mut plan, &users)?;
-        self.dovecot.plan_settings(&mut plan)?;
+        let mut users = self.users(adoption, &mut plan)?;
+        self.mta.plan_logins(&mut plan, &mut users);
+        let scripts = self
+            .dovecot
+            .plan_scripts(&mut plan, &users, self.mta.delivers_through_dovecot())?;
+        self.dovecot.plan_settings(&mut plan, &users)?;
 
         let (mut addresses, domains) = self.mta.plan(&mut plan, &users, self.dkim.as_ref())?;
         if self.mta.as_postfix().is_some_and(Postfix::names_folder_by_tag) {
             self.dovecot.plan_tag_folders(&mut plan, "postfix:tag-folders");
         }
         let history = self.history(&addresses)?;
+        self.mta.excuse_unused_rules(&mut plan, &history);
         let logged_addresses = history.add_recipients(&mut addresses);
         if let Some(dkim) = &self.dkim {
             dkim.plan(&mut plan, &domains);
@@ -304,6 +308,8 @@ impl Site {
     pub(crate) fn report(&self, survey: &mut Survey, copy: &MailCopy<'_>) {
         copy.report_in(&mut survey.plan);
         copy.confirm_in(&mut survey.plan);
+        self.dovecot
+            .excuse_false_folders(&mut survey.plan, &survey.users, &copy.reports);
         self.dovecot
             .check_folders(&mut survey.plan, &survey.scripts, &copy.reports);
     }

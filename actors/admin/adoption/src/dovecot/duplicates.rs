@@ -36,7 +36,8 @@ impl Dovecot {
             }
             let is_disabled = user.password.is_some() && !user.has_password();
             let is_of_system = user.fields.contains_key("system_groups_user");
-            is_disabled && is_of_system && has_all_mail_at_home(user) && !self.host.exists(user.home())
+            let has_no_home = has_all_mail_at_home(user) && !self.host.exists(user.home());
+            is_disabled && is_of_system && (has_no_home || self.has_no_files(user))
         };
 
         for user in users.extract_if(.., is_unused) {

@@ -12,6 +12,7 @@ use super::{Dovecot, User, lookup::Misses, password_database::RESTRICTIONS};
 use crate::{
     host::Host,
     plan::{ItemId, Plan, Verdict},
+    program,
     step::Password,
 };
 
@@ -50,6 +51,9 @@ const DES_HASH_LENGTH: usize = 13;
 const NETWORK_FIELDS: [&str; 2] = ["allow_nets", "allow_real_nets"];
 
 const CANNOT_TELL: &str = "Dovecot cannot tell without a password whom this database bars, so those users can log in here; use account suspend for them";
+
+const NO_POSTMAP: &str = "no user of this database could log in, because its password hashes are read with Postfix's postmap, which this \
+    machine lacks; export them to a CSV file with the columns address and hash, and give --logins FILE in each run";
 
 /// What the password databases say. All logins are in lower case.
 #[derive(Default)]
@@ -124,6 +128,8 @@ impl Dovecot {
                         "the passwords come from --logins; a later change in the old database is not seen",
                     );
                     passwords.unread.push((item, CANNOT_TELL));
+                } else if matches!(driver, "sql" | "ldap") && self.lacks_postmap() {
+                    plan.impossible(name, NO_POSTMAP);
                 } else {
                     plan.impossible(name, format!("{error:#}; give --password-query SQL, or export the logins and hashes as CSV for --logins FILE"));
                 }
@@ -145,6 +151,10 @@ impl Dovecot {
             }
         }
         Ok(passwords)
+    }
+
+    fn lacks_postmap(&self) -> bool {
+        !self.database_host.is_container() && program::find("postmap").is_none()
     }
 
     /// Gives a user the networks that a database sets for all its users.

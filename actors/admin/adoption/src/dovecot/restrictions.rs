@@ -91,6 +91,12 @@ impl User {
         self.networks().is_some_and(|networks| networks.is_empty())
     }
 
+    /// For a user whom the MTA refuses, although Dovecot does not.
+    pub(crate) fn ban_from_sending(&mut self, plan: &mut Plan) {
+        self.refused_services.insert("smtp");
+        plan_sending_ban(plan, self);
+    }
+
     /// An address from which Dovecot should admit the user.
     pub(super) fn usual_client(&self) -> IpAddr {
         let networks = self.networks().unwrap_or_default();
@@ -160,26 +166,25 @@ fn plan_logins(plan: &mut Plan, user: &User) {
     }
 
     for service in user.refused_services.iter().filter(|_| !user.is_locked()) {
-        let name = item_name(&format!("no-{service}"));
         if *service == "smtp" {
-            let item = plan.kept(
-                name,
-                "the user may not send; account set --sending allowed lifts the ban",
-            );
-            plan.step(
-                item,
-                Step::SendingBan {
-                    address: address.clone(),
-                },
-            );
+            plan_sending_ban(plan, user);
         } else {
             let protocol = service.to_uppercase();
             let detail = format!(
                 "Dovecot refused the user's logins to {protocol}, and Angarium takes them; only account suspend ends logins, and it ends all"
             );
-            plan.impossible(name, detail);
+            plan.impossible(item_name(&format!("no-{service}")), detail);
         }
     }
+}
+
+fn plan_sending_ban(plan: &mut Plan, user: &User) {
+    let item = plan.kept(
+        format!("user:{}/no-smtp", user.login),
+        "the user may not send; account set --sending allowed lifts the ban",
+    );
+    let address = user.address.clone();
+    plan.step(item, Step::SendingBan { address });
 }
 
 #[cfg(test)]

@@ -37,14 +37,21 @@ pub(crate) struct OwnScript {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Stored,
+    /// It is marked as active, but no delivery has run it.
+    Dormant,
     Active,
     /// A global script of this stage includes it.
     InStage(&'static str),
 }
 
 impl Dovecot {
-    /// Each script is compiled when its step is made.
-    pub(crate) fn plan_scripts(&self, plan: &mut Plan, users: &[User]) -> anyhow::Result<Vec<OwnScript>> {
+    /// Each script is compiled when its step is made. `delivers` is false if the MTA writes into the mailboxes itself.
+    pub(crate) fn plan_scripts(
+        &self,
+        plan: &mut Plan,
+        users: &[User],
+        delivers: bool,
+    ) -> anyhow::Result<Vec<OwnScript>> {
         let has_plugin = self.plugins()?.contains("sieve")
             || users.iter().any(|user| {
                 user.fields
@@ -61,7 +68,10 @@ impl Dovecot {
                 .filter(|user| matches!(user.entry, Entry::FoundFor(_))),
         );
         let places = Vec::from_iter(users.iter().map(|user| self.script_places(&user.fields)));
-        let mut running = self.plan_personal_scripts(plan, &users, &places)?;
+        if !has_plugin || !delivers {
+            return self.plan_personal_scripts(plan, &users, &places, Role::Dormant);
+        }
+        let mut running = self.plan_personal_scripts(plan, &users, &places, Role::Active)?;
 
         let of_site = self.script_places(&BTreeMap::new());
         for stage in ["before", "after"] {
@@ -112,6 +122,7 @@ impl Dovecot {
         plan: &mut Plan,
         users: &[&User],
         places: &[Places],
+        role_of_active: Role,
     ) -> anyhow::Result<Vec<OwnScript>> {
         let listings = self.list_scripts(users)?;
 
@@ -122,7 +133,8 @@ impl Dovecot {
             let active = listing.iter().flatten().find(|script| script.is_active);
             let has_own = active.is_some_and(|script| Some(&script.name) != places.default_name.as_ref());
             active_files.push(places.active_file.as_ref().filter(|_| !has_own));
-            defaults.push(places.default.as_ref().filter(|_| active.is_none()));
+            let runs_default = active.is_none() && role_of_active == Role::Active;
+            defaults.push(places.default.as_ref().filter(|_| runs_default));
         }
         let active_files = self.read_scripts(users, &active_files)?;
         let defaults = self.read_scripts(users, &defaults)?;
@@ -150,7 +162,7 @@ impl Dovecot {
             }
             for script in scripts {
                 let role = if script.is_active {
-                    Role::Active
+                    role_of_active
                 } else {
                     Role::Stored
                 };
@@ -212,7 +224,7 @@ impl Dovecot {
         role: Role,
     ) -> Option<OwnScript> {
         let detail = match role {
-            Role::Stored => "a script".to_owned(),
+            Role::Stored | Role::Dormant => "a script".to_owned(),
             Role::Active => "the active script".to_owned(),
             Role::InStage(stage) => format!("a script that runs {stage} the active one"),
         };
@@ -228,7 +240,7 @@ impl Dovecot {
         let (script, compiled) = match checked {
             Ok(checked) => checked,
             Err(error) => {
-                let effect = if role == Role::Stored {
+                let effect = if matches!(role, Role::Stored | Role::Dormant) {
                     "is not copied"
                 } else {
                     "no longer runs"
@@ -258,6 +270,13 @@ impl Dovecot {
         }
         match role {
             Role::Stored => return None,
+            Role::Dormant => {
+                let detail = format!(
+                    "it is stored, but not active, because the old site delivered without Sieve; to let it run, use sieve activate {address} {name}"
+                );
+                plan.amend(item, Verdict::Changed, &detail);
+                return None;
+            }
             Role::Active => plan.step(
                 item,
                 Step::ActiveScript {

@@ -380,7 +380,9 @@ pub(crate) fn differences(statuses: &Statuses, reports: &BTreeMap<String, Mirror
     let mut found = Vec::new();
     for (address, report) in reports.iter().filter(|(address, _)| *address != PUBLIC) {
         let Some(folders) = statuses.get(address) else {
-            found.push(format!("{address}: doveadm lists no folders"));
+            found.push(format!(
+                "{address}: doveadm lists no folders; if the user has no home directory, create it"
+            ));
             continue;
         };
         for (name, status) in folders

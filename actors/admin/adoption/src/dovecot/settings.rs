@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
-use super::{Dovecot, configuration::Written};
+use super::{Dovecot, User, configuration::Written};
 use crate::{
     containers::UNPUBLISHED,
     host::Host,
@@ -167,8 +167,9 @@ const PLUGINS: &[Known] = &[
 ];
 
 impl Dovecot {
-    pub(crate) fn plan_settings(&self, plan: &mut Plan) -> anyhow::Result<()> {
+    pub(crate) fn plan_settings(&self, plan: &mut Plan, users: &[User]) -> anyhow::Result<()> {
         self.plan_ports(plan);
+        self.plan_separator(plan, users);
         self.plan_namespaces(plan);
         if self.get("ssl") != "no" {
             plan_certificate(
@@ -342,10 +343,19 @@ impl Dovecot {
         }
     }
 
-    fn plan_namespaces(&self, plan: &mut Plan) {
+    /// Without a setting, the separator depends on the format of each user's mail. The global location only counts if no session
+    /// can be asked.
+    fn plan_separator(&self, plan: &mut Plan, users: &[User]) {
         let namespaces = self.namespaces();
         let own = namespaces.iter().find(|namespace| namespace.has_inbox);
-        let separator = match own.map_or("", |own| self.get(&format!("namespace/{}/separator", own.name))) {
+        let setting = own.map_or("", |own| self.get(&format!("namespace/{}/separator", own.name)));
+        let answered = if setting.is_empty() {
+            self.ask_separator(plan, users)
+        } else {
+            None
+        };
+
+        let separator = match answered.as_deref().unwrap_or(setting) {
             "" if self.is_2_4 => {
                 let has_dots = !self.is_written("mailbox_list_layout")
                     || self
@@ -373,7 +383,10 @@ impl Dovecot {
             format!("folders are written like Projects{separator}2025"),
         );
         plan.set(item, &["imap", "separator"], separator);
+    }
 
+    fn plan_namespaces(&self, plan: &mut Plan) {
+        let namespaces = self.namespaces();
         let mut kinds = Vec::new();
         for namespace in &namespaces {
             let item = plan.kept(

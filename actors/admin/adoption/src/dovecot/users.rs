@@ -19,6 +19,10 @@ use crate::{
     step::{Password, Step},
 };
 
+const ONLY_PREFETCH: &str = "Dovecot has only the user database prefetch, which knows a user only during a login, so nobody's mail \
+    can be read. Add a userdb with the driver sql or ldap after it, with a query for the user's home, uid and gid (user_query) and \
+    one that lists the users (iterate_query), and run doveadm reload. Logins work as before";
+
 /// Finds the domains for which the site takes mail, given its users.
 pub(crate) type HostedDomains<'d> = &'d dyn Fn(&[User]) -> anyhow::Result<Vec<String>>;
 
@@ -84,6 +88,14 @@ impl User {
         self.refused_services.contains(service)
     }
 
+    /// The names with which the user may try to log in.
+    pub(crate) fn names(&self) -> BTreeSet<&str> {
+        let further = self.login_names.iter().map(String::as_str);
+        further
+            .chain([self.login.as_str(), self.address.as_str()])
+            .collect()
+    }
+
     /// A user without one can only send.
     pub(super) fn has_mailbox(&self) -> bool {
         self.entry != Entry::Missing
@@ -103,6 +115,10 @@ impl Dovecot {
             self.is_running(),
             "Dovecot is not running; it reads the mail for this command, so start it"
         );
+        let databases = self.sections("userdb");
+        let drivers = BTreeSet::from_iter(databases.map(|name| self.get(&format!("userdb/{name}/driver"))));
+        ensure!(drivers != BTreeSet::from(["prefetch"]), ONLY_PREFETCH);
+
         let listed = program::text(self.command("doveadm", &["user", "*"])).unwrap_or_default();
         // A panel may list an empty name for an administrator who has no address.
         let listed = BTreeSet::from_iter(listed.lines().filter(|login| !login.trim().is_empty()));

@@ -1,6 +1,9 @@
 //! Domains, aliases, forwards and catch-alls, from where Exim has said that each candidate goes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use super::{Exim, candidates::Domain, parts, routing::Effect};
 use crate::{
@@ -53,6 +56,24 @@ impl Accounts {
     }
 }
 
+/// The address of each user, by the path of the INBOX. A path that several users have belongs to none of them.
+pub(super) fn inboxes(users: &[User]) -> BTreeMap<PathBuf, String> {
+    let mut owners = BTreeMap::<PathBuf, Vec<&str>>::new();
+    for user in users {
+        if let Some(path) = user.inbox_path() {
+            owners.entry(path).or_default().push(&user.address);
+        }
+    }
+
+    let mut inboxes = BTreeMap::new();
+    for (path, addresses) in owners {
+        if let [address] = addresses[..] {
+            inboxes.insert(path, address.to_owned());
+        }
+    }
+    inboxes
+}
+
 /// What Exim does with the mail of an address, without following aliases of aliases.
 #[derive(Default, PartialEq, Eq)]
 struct Handling {
@@ -67,6 +88,21 @@ struct Handling {
     doubt: Option<String>,
 }
 
+impl Handling {
+    /// Leaves out the targets to which an account among the targets forwards. They would get the mail twice.
+    fn drop_forwarded(&mut self, address: &str, targets_of_accounts: &BTreeMap<String, BTreeSet<String>>) {
+        for account in self.targets.clone() {
+            if account != address
+                && self.targets.contains(&account)
+                && let Some(forwarded) = targets_of_accounts.get(&account)
+            {
+                self.targets
+                    .retain(|target| *target == account || target == address || !forwarded.contains(target));
+            }
+        }
+    }
+}
+
 impl Exim {
     /// Returns the addresses that exist, and an unknown one of each domain.
     pub(super) fn plan_addresses(
@@ -77,6 +113,14 @@ impl Exim {
     ) -> KnownAddresses {
         let names = BTreeSet::from_iter(domains.iter().map(|domain| domain.name.as_str()));
         let mut known = accounts.addresses.clone();
+
+        let mut targets_of_accounts = BTreeMap::new();
+        for domain in domains {
+            for account in accounts.in_domain(&domain.name) {
+                let handling = self.handling(domain, account, accounts, &names);
+                targets_of_accounts.insert(account.clone(), handling.targets);
+            }
+        }
 
         for domain in domains {
             let unknown = domain.unknown_address();
@@ -89,7 +133,7 @@ impl Exim {
                 .keys()
                 .filter(|address| **address != unknown)
             {
-                let handling = self.handling(domain, address, accounts, &names);
+                let mut handling = self.handling(domain, address, accounts, &names);
                 let is_named = domain.listed.contains(address) || accounts.addresses.contains(address);
                 let twin = alias_of.as_ref().map(|of| format!("{}@{of}", parts(address).0));
                 let mut steps = domain.deliveries(address).iter().map(|it| it.first_step(address));
@@ -99,6 +143,7 @@ impl Exim {
                         known.insert(address.clone());
                     }
                 } else if is_named || handling != of_unknown && handling != Handling::default() {
+                    handling.drop_forwarded(address, &targets_of_accounts);
                     plan_address(plan, address, handling, accounts);
                     known.insert(address.clone());
                 }

@@ -3,7 +3,11 @@
 //! Exim cannot list them. So the names and words in the files that it looks things up in are taken as candidates, and Exim is
 //! asked about each. A wrong candidate costs a question, and has no other effect.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
 
 use super::{
     Exim, THREADS,
@@ -13,7 +17,8 @@ use super::{
 };
 use crate::{
     host::Host,
-    mta::{Destination, Mta as _, OUTSIDER},
+    mta::{Destination, KnownAddresses, Mta as _, OUTSIDER},
+    plan::{Plan, some_of},
     program::in_parallel,
 };
 
@@ -55,12 +60,23 @@ impl Exim {
     pub(super) fn ask_domains(&self, accounts: &Accounts) -> anyhow::Result<Vec<Domain>> {
         let mut names = BTreeSet::from(USUAL_NAMES.map(str::to_owned));
         names.extend(accounts.short_logins().map(str::to_owned));
-        if self
-            .routers
-            .values()
-            .any(|router| router.is_on("check_local_user"))
-        {
-            names.extend(system_users_with_mail());
+        if self.serves_system_users() {
+            let queue = self.text(&["-bpr"])?;
+            // The recipients of a message are indented below its line.
+            let recipients = queue
+                .lines()
+                .filter(|line| line.starts_with("    "))
+                .flat_map(words);
+            let waiting = BTreeSet::from_iter(recipients.map(|address| parts(&address).0.to_owned()));
+
+            let has_mail =
+                |(name, home): &(String, PathBuf)| waiting.contains(name) || has_mail_files(name, home);
+            names.extend(
+                system_users()
+                    .into_iter()
+                    .filter(has_mail)
+                    .map(|(name, _)| name.to_lowercase()),
+            );
         }
         for router in self.routers.values() {
             names.extend(words_and_files(router.get("local_parts")));
@@ -80,6 +96,44 @@ impl Exim {
         })
         .into_iter()
         .collect()
+    }
+
+    fn serves_system_users(&self) -> bool {
+        self.routers
+            .values()
+            .any(|router| router.is_on("check_local_user"))
+    }
+
+    /// Exim takes mail for each user of the machine, such as `daemon`. Those who have never got any get no account.
+    pub(super) fn plan_idle_system_users(
+        &self,
+        plan: &mut Plan,
+        known: &KnownAddresses,
+        accounts: &Accounts,
+    ) -> anyhow::Result<()> {
+        if !self.serves_system_users() {
+            return Ok(());
+        }
+        let mut addresses = Vec::from_iter(system_users().iter().map(|(name, _)| self.qualify(name)));
+        addresses.retain(|address| !known.contains(address));
+        let mut trace = Trace::default();
+        self.trace(OUTSIDER, &addresses, &mut trace)?;
+
+        let is_idle = |delivery: &Delivery| matches!(self.effect(delivery), Effect::Reaches(mailbox @ Destination::SystemMailbox(_)) if accounts.owner(&mailbox).is_none());
+        addresses.retain(|address| {
+            trace
+                .deliveries
+                .get(address)
+                .is_some_and(|all| all.iter().any(is_idle))
+        });
+        if !addresses.is_empty() {
+            let detail = format!(
+                "Exim took mail for these users of the machine, who have none, and it is now refused: {}; use alias add for any that should get mail",
+                some_of(addresses)
+            );
+            plan.changed("exim:system-users", detail);
+        }
+        Ok(())
     }
 
     fn candidate_domains(&self, accounts: &Accounts) -> anyhow::Result<BTreeSet<String>> {
@@ -277,18 +331,19 @@ fn is_domain(word: &str) -> bool {
     has_top_level && word.split('.').all(is_label) && !word.starts_with("localhost.")
 }
 
-/// The users of the machine that have a mailbox, or a file that says what becomes of their mail.
-fn system_users_with_mail() -> Vec<String> {
+/// The name and the home directory of each user of the machine.
+fn system_users() -> Vec<(String, PathBuf)> {
     let mut users = Vec::new();
     for line in fs::read_to_string("/etc/passwd").unwrap_or_default().lines() {
-        let [name, _, _, _, _, home, ..] = Vec::from_iter(line.split(':'))[..] else {
-            continue;
-        };
-        let in_home =
-            [".forward", ".procmailrc", ".mailfilter", "Maildir"].map(|file| Path::new(home).join(file));
-        if Path::new("/var/mail").join(name).exists() || in_home.iter().any(|file| file.exists()) {
-            users.push(name.to_lowercase());
+        if let [name, _, _, _, _, home, ..] = Vec::from_iter(line.split(':'))[..] {
+            users.push((name.to_owned(), home.into()));
         }
     }
     users
+}
+
+/// Whether a user of the machine has a mailbox, or a file that says what becomes of their mail.
+fn has_mail_files(name: &str, home: &Path) -> bool {
+    let in_home = [".forward", ".procmailrc", ".mailfilter", "Maildir"].map(|file| home.join(file));
+    Path::new("/var/mail").join(name).exists() || in_home.iter().any(|file| file.exists())
 }

@@ -46,11 +46,18 @@ impl Options {
         self.0.contains_key(name)
     }
 
+    /// The names of the options whose values have one of these texts.
+    pub(super) fn that_mention(&self, texts: &[&str]) -> Vec<&str> {
+        let mentioning = self
+            .0
+            .iter()
+            .filter(|(_, value)| texts.iter().any(|text| value.contains(text)));
+        mentioning.map(|(name, _)| name.as_str()).collect()
+    }
+
     /// Whether any value has one of these texts.
     pub(super) fn mentions(&self, texts: &[&str]) -> bool {
-        self.0
-            .values()
-            .any(|value| texts.iter().any(|text| value.contains(text)))
+        !self.that_mention(texts).is_empty()
     }
 }
 

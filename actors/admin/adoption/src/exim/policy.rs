@@ -17,12 +17,13 @@ use super::{
     trial::Checks,
 };
 use crate::{
+    history::History,
     host::Host,
     mta::{
         Envelope, KnownAddresses, Mta as _, OUTSIDER, plan_local_senders, plan_message_size,
         plan_trusted_networks, plan_unchecked_senders,
     },
-    plan::Plan,
+    plan::{Plan, Verdict},
     program::in_parallel,
     sockets,
 };
@@ -65,7 +66,30 @@ impl Exim {
 
         plan_filters(plan, domains);
         plan_unlisted_tables(plan, domains);
-        self.plan_message_rules(plan)
+        self.plan_message_rules(plan, domains)
+    }
+
+    /// A panel has a router for each of its features, which looks up whether a user has chosen that. Only the logs tell if one has.
+    pub(super) fn excuse_unused_routers(&self, plan: &mut Plan, history: &History) {
+        if history.routers.is_empty() || !history.gaps.is_empty() {
+            return;
+        }
+        for (name, router) in &self.routers {
+            if !router.get("condition").contains("${lookup") || history.routers.contains(name) {
+                continue;
+            }
+
+            let of_router = format!("exim:router:{name}");
+            let losses = plan
+                .items
+                .iter_mut()
+                .filter(|item| item.verdict == Verdict::NotPossible);
+            for item in losses.filter(|item| item.name == of_router) {
+                item.verdict = Verdict::Changed;
+                "this router decides by the text of a message, and ends; the logs show no message that it has handled"
+                    .clone_into(&mut item.detail);
+            }
+        }
     }
 
     fn plan_main_options(
@@ -253,7 +277,7 @@ impl Exim {
     }
 
     /// What Exim does to a message after it has accepted it.
-    fn plan_message_rules(&self, plan: &mut Plan) -> anyhow::Result<()> {
+    fn plan_message_rules(&self, plan: &mut Plan, domains: &[&Domain]) -> anyhow::Result<()> {
         let written = self.options.get("system_filter");
         match self.expand_one(written.to_owned(), OUTSIDER)? {
             Ok(file) if file.is_empty() => {}
@@ -281,7 +305,19 @@ impl Exim {
                 .get(router.get("transport"))
                 .is_some_and(|it| it.get("driver") == "autoreply");
             let is_for_spam = router.mentions(&["spam", "Spam"]);
-            if router.mentions(&OF_THE_MESSAGE) && !is_reply && !is_for_spam {
+            if !router.mentions(&OF_THE_MESSAGE) || is_reply || is_for_spam {
+                continue;
+            }
+
+            let was_seen = domains
+                .iter()
+                .any(|domain| domain.trace.sources.redirecting_routers.contains(name));
+            if was_seen && router.that_mention(&OF_THE_MESSAGE) == ["condition"] {
+                let detail = format!(
+                    "the forwards of the router {name} are taken over, but no longer depend on the text of a message"
+                );
+                plan.changed(format!("exim:router:{name}"), detail);
+            } else {
                 let detail = format!(
                     "the router {name} decides by the text of a message, so its work was not seen, and ends; use sieve global put"
                 );

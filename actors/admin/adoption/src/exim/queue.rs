@@ -204,6 +204,17 @@ impl Exim {
             return true;
         }
 
+        // Exim records a delivery to a named file under its path, also if that is somebody's INBOX.
+        let path = delivery.named_target().filter(|target| target.starts_with('/'));
+        if let Some(path) = path.map(str::to_lowercase)
+            && message
+                .served
+                .iter()
+                .any(|served| served.starts_with(&format!("{path}:")))
+        {
+            return true;
+        }
+
         match self.effect(delivery) {
             Effect::Reaches(Destination::Command(command)) => message
                 .served

@@ -1,6 +1,9 @@
 //! Asks Exim where addresses go, with `-bt`. Its debugging output also tells which files it has read for that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 use anyhow::ensure;
 
@@ -76,6 +79,8 @@ pub(super) struct Sources {
     pub(super) databases: BTreeSet<String>,
     /// The addresses for which a filter has run, by its file.
     pub(super) filters: BTreeMap<String, BTreeSet<String>>,
+    /// The routers that have passed an address on to others.
+    pub(super) redirecting_routers: BTreeSet<String>,
 }
 
 /// The deliveries of each address that was asked about.
@@ -187,6 +192,9 @@ impl Exim {
             End::Deferred(reason) if reason == LOOP => Effect::Bounces,
             End::Deferred(reason) => Effect::Unknown(reason.clone()),
             End::Discarded => Effect::Reaches(Destination::Discarded),
+            End::Named(path) if let Some(owner) = self.inboxes.lock().get(Path::new(path)) => {
+                Effect::Reaches(Destination::Mailbox(owner.clone()))
+            }
             End::Named(target) => named_effect(target, &delivery.address),
             End::Transport => transport_effect(delivery, router, transport),
         }
@@ -382,6 +390,14 @@ impl Delivery {
         }
     }
 
+    /// The pipe or file that an alias names.
+    pub(super) fn named_target(&self) -> Option<&str> {
+        match &self.end {
+            End::Named(target) => Some(target),
+            _ => None,
+        }
+    }
+
     /// The address to which the one that was asked about has passed the mail. `None` if that address has this delivery itself.
     pub(super) fn first_step(&self, asked: &str) -> Option<&str> {
         let way = self.parents.iter().rev().chain([&self.address]);
@@ -443,6 +459,8 @@ impl Sources {
                 address = routed;
             } else if line.starts_with("calling ") {
                 last_file = None;
+            } else if let Some((router, _)) = line.split_once(" router generated ") {
+                self.redirecting_routers.insert(router.to_owned());
             } else if let Some((_, file)) = line.split_once(" bytes read from ") {
                 last_file = Some(file);
             } else if line.starts_with("data is a") && line.ends_with(" filter program") {

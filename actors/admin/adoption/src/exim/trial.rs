@@ -157,6 +157,12 @@ impl Exim {
         })
     }
 
+    /// Whether `verify = recipient` passes for a message from an ordinary sender.
+    fn verifies(&self, recipient: &str) -> anyhow::Result<bool> {
+        let command = self.command(&["-f", OUTSIDER, "-bv", "--", recipient]);
+        Ok(program::ask(command, Vec::new())?.status.success())
+    }
+
     fn without_rate_limits(&self, exim: Command) -> Command {
         if !self.uses_condition("ratelimit") {
             return exim;
@@ -188,18 +194,22 @@ fn decisive(replies: &str) -> Option<String> {
         .map(|reply| reply.trim_end().to_owned())
 }
 
-/// The condition about the client in the statement that has refused it, if that has one.
-fn judgement_of_client(debugging: &str) -> Option<&'static str> {
+/// The conditions that Exim has checked in the statement that has refused the client.
+fn refusing_conditions(debugging: &str) -> Vec<&str> {
     let has_refused = |statement: &&str| {
         let mut ends = statement.lines().filter(|line| line.contains("end of ACL "));
         ends.any(|end| !end.ends_with("ACCEPT"))
     };
-    let statement = debugging.rsplit("processing \"").find(has_refused)?;
-    let conditions = Vec::from_iter(
-        statement
-            .lines()
-            .filter(|line| line.trim_start().starts_with("check ")),
-    );
+    let statement = debugging.rsplit("processing \"").find(has_refused);
+    let lines = statement.unwrap_or_default().lines();
+    lines
+        .filter(|line| line.trim_start().starts_with("check "))
+        .collect()
+}
+
+/// The condition about the client in the statement that has refused it, if that has one.
+fn judgement_of_client(debugging: &str) -> Option<&'static str> {
+    let conditions = refusing_conditions(debugging);
     OF_THE_CLIENT
         .into_iter()
         .find(|part| conditions.iter().any(|condition| condition.contains(part)))
@@ -210,10 +220,27 @@ struct Port<'e> {
     port: u16,
 }
 
+impl Port<'_> {
+    /// Many sites refuse each made-up sender, so strangers are tried with the null sender. But a router may take an address from
+    /// every sender except that one. So if only routing has refused it, routing is asked again.
+    fn reply(&self, envelope: &Envelope) -> anyhow::Result<String> {
+        let session = self.exim.session(self.port, None, envelope)?;
+        let is_unroutable = session.reply.starts_with('5')
+            && refusing_conditions(&session.debugging)
+                .last()
+                .is_some_and(|condition| condition.contains("verify = recipient"));
+
+        if is_unroutable && envelope.from.is_empty() && self.exim.verifies(&envelope.to)? {
+            return Ok("250 for any sender but the null sender".to_owned());
+        }
+        Ok(session.reply)
+    }
+}
+
 impl TrialServer for Port<'_> {
     fn replies(&self, envelopes: &[Envelope], _: bool) -> anyhow::Result<Vec<String>> {
-        let reply = |envelope: &Envelope| anyhow::Ok(self.exim.session(self.port, None, envelope)?.reply);
-        in_parallel(envelopes, THREADS, reply).into_iter().collect()
+        let replies = in_parallel(envelopes, THREADS, |envelope| self.reply(envelope));
+        replies.into_iter().collect()
     }
 
     fn hold(&self, login: Option<String>, _: &str, _: &str) -> anyhow::Result<String> {

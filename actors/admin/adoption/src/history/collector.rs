@@ -193,6 +193,12 @@ impl Collector {
         }
     }
 
+    pub(super) fn router(&mut self, name: &str) {
+        if is_plain(name) && self.history.routers.len() < MAX_THINGS {
+            self.history.routers.insert(name.to_owned());
+        }
+    }
+
     pub(super) fn end(&mut self, queue_id: &str) {
         self.submissions.remove(queue_id);
     }

@@ -27,6 +27,13 @@ pub(super) fn split_id(text: &str) -> Option<(&str, &str)> {
 
 pub(super) fn read(text: &str, collector: &mut Collector) -> Option<()> {
     let (id, rest) = split_id(text)?;
+    if ["=> ", "-> ", "** "].iter().any(|flag| rest.starts_with(flag)) {
+        // A forged field can only add a name, and a router that seems used keeps its waiver.
+        for router in rest.split(' ').filter_map(|field| field.strip_prefix("R=")) {
+            collector.router(router.trim_end_matches(':'));
+        }
+    }
+
     match rest.split_once(' ').unwrap_or((rest, "")) {
         ("<=", fields) => read_arrival(id, fields, collector)?,
         ("=>" | "->", fields) => read_delivery(id, fields, collector)?,

@@ -145,12 +145,8 @@ impl OldRouting {
         tables: &PlannedAliases,
         plan: &mut Plan,
     ) -> Vec<(String, Fates)> {
-        let envelopes = Vec::from_iter(self.of_strangers.keys().map(|to| Envelope {
-            to: to.clone(),
-            ..Envelope::default()
-        }));
         let port = smtp.iter().find(|port| !port.is_for_users);
-        let replies = match port.map(|port| port.server.replies(&envelopes, true)) {
+        let replies = match port.map(|port| self.replies_to_strangers(port)) {
             // A port that takes nothing from strangers has its own item.
             Some(Ok(replies)) if !replies.iter().all(|reply| is_refusal(reply)) => Some(replies),
             Some(Err(error)) => {
@@ -178,6 +174,32 @@ impl OldRouting {
             }
         }
         refused
+    }
+
+    /// The null sender passes checks that a made-up sender fails. But some recipients, such as groups, refuse only the null sender.
+    fn replies_to_strangers(&self, port: &OldPort<'_>) -> anyhow::Result<Vec<String>> {
+        let envelope = |from: &str, to: &str| Envelope {
+            from: from.to_owned(),
+            to: to.to_owned(),
+            ..Envelope::default()
+        };
+        let bounces = Vec::from_iter(self.of_strangers.keys().map(|to| envelope("", to)));
+        let mut replies = port.server.replies(&bounces, true)?;
+
+        let mut refusals = Vec::new();
+        let mut ordinary = Vec::new();
+        for ((to, fates), reply) in self.of_strangers.iter().zip(&mut replies) {
+            if is_refusal(reply) && !fates.is_empty() {
+                refusals.push(reply);
+                ordinary.push(envelope(OUTSIDER, to));
+            }
+        }
+        for (refusal, reply) in refusals.into_iter().zip(port.server.replies(&ordinary, true)?) {
+            if reply.starts_with('2') {
+                *refusal = reply;
+            }
+        }
+        Ok(replies)
     }
 
     /// Keeps the recipients that a user may write to, although a stranger may not.
