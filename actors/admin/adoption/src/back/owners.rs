@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use message::EmailAddress;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -61,6 +62,11 @@ pub(crate) fn account_ids(server: &Server, users: &[User]) -> anyhow::Result<Acc
     Ok(ids)
 }
 
+/// Dovecot may write an international domain in ASCII, and the server shows it in Unicode.
+fn key_of(address: &str) -> String {
+    EmailAddress::parse_utf8(address).map_or(address.to_owned(), |address| address.lookup_key())
+}
+
 fn show(server: &Server, address: &str) -> anyhow::Result<Option<Shown>> {
     let answer = server.look_up("account show", json!({"address": address}))?;
     Ok(answer.map(serde_json::from_value).transpose()?)
@@ -88,7 +94,7 @@ impl<'u> Owners<'u> {
         adopted: &AccountIds,
         plan: &mut Plan,
     ) -> anyhow::Result<Self> {
-        let by_address = BTreeMap::from_iter(users.iter().map(|user| (user.address.as_str(), user)));
+        let by_address = BTreeMap::from_iter(users.iter().map(|user| (key_of(&user.address), user)));
         let by_id = BTreeMap::from_iter(
             users
                 .iter()
@@ -99,13 +105,13 @@ impl<'u> Owners<'u> {
         let mut owners = Self::default();
         for account in all_accounts(server)? {
             let address = &account.address;
-            match (by_id.get(&account.id), by_address.get(address.as_str())) {
+            match (by_id.get(&account.id), by_address.get(&key_of(address))) {
                 (Some(user), _) => owners.pair(account, user, plan),
                 (None, None) => {
                     owners.changed_addresses.insert(address.to_lowercase());
                     owners.without_user.push(account.address);
                 }
-                (None, Some(_)) if adopted.contains_key(address) => {
+                (None, Some(user)) if adopted.contains_key(&user.address) => {
                     owners.changed_addresses.insert(address.to_lowercase());
                     plan.impossible(
                         format!("{FAILED}{address}"),
@@ -132,7 +138,7 @@ impl<'u> Owners<'u> {
     fn pair(&mut self, account: Shown, user: &'u User, plan: &mut Plan) {
         let address = account.address;
         let login = &user.login;
-        if !address.eq_ignore_ascii_case(&user.address) {
+        if key_of(&address) != key_of(&user.address) {
             self.changed_addresses.insert(address.to_lowercase());
             plan.changed(
                 format!("user:{login}"),
@@ -163,7 +169,7 @@ impl<'u> Owners<'u> {
             let id = adopted.get(&user.address);
             let is_own = |account: &&Shown| match id {
                 Some(id) => *id == account.id,
-                None => account.address == user.address,
+                None => key_of(&account.address) == key_of(&user.address),
             };
             let login = &user.login;
 
