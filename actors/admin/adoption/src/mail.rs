@@ -1,7 +1,7 @@
 //! Copies the mail of many accounts at a time, with the operation `mirror copy`.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, Read as _, Write as _},
     net::Shutdown,
     os::unix::net::UnixStream,
@@ -45,6 +45,8 @@ pub(crate) struct MailCopy<'a> {
     pub(crate) reports: BTreeMap<String, MirrorReport>,
     /// Why the last copy of an account has failed.
     pub(crate) failures: BTreeMap<String, String>,
+    /// The accounts and names of left-out folders that are only files. They have no mail, so they are no loss.
+    pub(crate) false_folders: BTreeSet<(String, String)>,
 }
 
 impl<'a> MailCopy<'a> {
@@ -57,6 +59,7 @@ impl<'a> MailCopy<'a> {
             copied: AtomicU64::new(0),
             reports: BTreeMap::new(),
             failures: BTreeMap::new(),
+            false_folders: BTreeSet::new(),
         }
     }
 
@@ -177,7 +180,12 @@ impl<'a> MailCopy<'a> {
                 plan.changed(format!("mail:{account}"), note);
             }
             for left in &report.left_out {
-                plan.impossible(format!("mail:{account}/{}", left.what), &left.why);
+                let name = format!("mail:{account}/{}", left.what);
+                if self.false_folders.contains(&(account.clone(), left.what.clone())) {
+                    plan.changed(name, "Dovecot listed this file as a folder that could not be opened; it is no longer listed");
+                } else {
+                    plan.impossible(name, &left.why);
+                }
             }
         }
         for (account, why) in &self.failures {

@@ -45,9 +45,23 @@ pub(crate) fn plan_side_effects(plan: &mut Plan, dovecot: &Dovecot) {
 }
 
 fn plan_replies(plan: &mut Plan) {
+    // A script that the plan only stores answers nobody, unless a running script of its account includes it.
+    let mut with_running_script = BTreeSet::new();
+    let mut has_global_script = false;
+    for (_, step) in &plan.steps {
+        match step {
+            Step::ActiveScript { address, .. } => {
+                with_running_script.insert(address);
+            }
+            Step::GlobalScript { .. } => has_global_script = true,
+            _ => {}
+        }
+    }
+
     let mut accounts = Vec::new();
     for (_, step) in &plan.steps {
         match step {
+            Step::Script { address, .. } if !has_global_script && !with_running_script.contains(address) => {}
             Step::Vacation { address, .. } => accounts.push(address.clone()),
             Step::Script { address, script, .. } if has_command(script, "vacation") => {
                 accounts.push(address.clone())

@@ -309,8 +309,6 @@ impl Site {
         copy.report_in(&mut survey.plan);
         copy.confirm_in(&mut survey.plan);
         self.dovecot
-            .excuse_false_folders(&mut survey.plan, &survey.users, &copy.reports);
-        self.dovecot
             .check_folders(&mut survey.plan, &survey.scripts, &copy.reports);
     }
 }

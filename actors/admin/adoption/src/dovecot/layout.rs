@@ -5,11 +5,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use migration::mirror::MirrorReport;
-
 use super::{Dovecot, User, field};
 use crate::{
-    plan::{Plan, Verdict, some_of},
+    plan::{Plan, some_of},
     program,
 };
 
@@ -113,40 +111,18 @@ impl Dovecot {
         (separator.len() == 1).then(|| separator.to_owned())
     }
 
-    /// In a Maildir, Dovecot lists each name that begins with a dot as a folder, also a file such as `.dovecot.sieve`. Such a file
-    /// has no mail, so it is no loss that it cannot be copied.
-    pub(crate) fn excuse_false_folders(
-        &self,
-        plan: &mut Plan,
-        users: &[User],
-        reports: &BTreeMap<String, MirrorReport>,
-    ) {
+    /// In a Maildir, Dovecot lists each name that begins with a dot as a folder, also a file such as `.dovecot.sieve`.
+    pub(super) fn is_false_folder(&self, user: &User, folder: &str) -> bool {
+        let Some(maildir) = user.mail_directory() else {
+            return false;
+        };
         let namespaces = self.namespaces();
         let own = namespaces.iter().find(|namespace| namespace.has_inbox);
-        let prefix = own.map_or("", |own| own.prefix);
+        let name = own
+            .and_then(|own| folder.strip_prefix(own.prefix))
+            .unwrap_or(folder);
 
-        for user in users {
-            let (Some(report), Some(maildir)) = (reports.get(&user.address), user.mail_directory()) else {
-                continue;
-            };
-            if !self.host.exists(maildir.join("cur")) {
-                continue;
-            }
-
-            for left in &report.left_out {
-                let folder = left.what.strip_prefix(prefix).unwrap_or(&left.what);
-                let path = maildir.join(format!(".{}", folder.replace('/', ".")));
-                if !self.host.metadata(&path).is_ok_and(|it| it.is_file()) {
-                    continue;
-                }
-
-                let name = format!("mail:{}/{}", user.address, left.what);
-                for item in plan.items.iter_mut().filter(|item| item.name == name) {
-                    item.verdict = Verdict::Changed;
-                    "Dovecot listed this file as a folder that could not be opened; it is no longer listed"
-                        .clone_into(&mut item.detail);
-                }
-            }
-        }
+        let path = maildir.join(format!(".{}", name.replace('/', ".")));
+        self.host.exists(maildir.join("cur")) && self.host.metadata(&path).is_ok_and(|it| it.is_file())
     }
 }

@@ -172,6 +172,8 @@ impl<'d> Sessions<'d> {
             }
         }
 
+        self.find_false_folders(copy);
+
         // Read marks need the messages of the owner, who may have come later.
         let sees_others = |address: &&String| {
             copy.reports
@@ -195,7 +197,22 @@ impl<'d> Sessions<'d> {
             let mut job = self.job(address, &[])?;
             job.facts.wants_last_marks = true;
             Ok(job)
-        })
+        })?;
+        self.find_false_folders(copy);
+        Ok(())
+    }
+
+    fn find_false_folders(&self, copy: &mut MailCopy<'_>) {
+        for (address, report) in &copy.reports {
+            let Some(user) = self.users.get(address.as_str()) else {
+                continue;
+            };
+            for left in &report.left_out {
+                if self.dovecot.is_false_folder(user, &left.what) {
+                    copy.false_folders.insert((address.clone(), left.what.clone()));
+                }
+            }
+        }
     }
 
     /// Without the plugin for ACLs, any user sees all of them.

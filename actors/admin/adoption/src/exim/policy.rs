@@ -390,7 +390,7 @@ fn plan_unlisted_tables(plan: &mut Plan, domains: &[&Domain]) {
     let sources = || domains.iter().map(|domain| &domain.trace.sources);
     for kind in BTreeSet::from_iter(sources().flat_map(|sources| &sources.databases)) {
         let detail = format!(
-            "Exim looks addresses up in {kind}, which cannot be listed, so mail for its aliases and domains may be refused; use alias add"
+            "Exim looks addresses up in {kind}, which cannot be listed, so mail for its aliases and domains may be refused, and a catch-all may get mail that was refused; use alias add"
         );
         plan.impossible(format!("exim:lookup:{kind}"), detail);
     }

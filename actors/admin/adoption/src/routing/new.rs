@@ -52,7 +52,7 @@ fn follow_forwarding(
         // A target on another server takes no mail from a stranger.
         let mut next = what_if(server, target, Sender::Stranger)?;
         if next.is_empty() {
-            next = what_if(server, target, Sender::Account(account))?;
+            next = what_if(server, target, forwarder(server, account)?)?;
         }
         for fate in &next {
             follow_forwarding(server, fate.clone(), &next, depth + 1, fates)?;
@@ -62,6 +62,19 @@ fn follow_forwarding(
         fates.push(fate);
     }
     Ok(())
+}
+
+/// The forwarding of an account goes on during a ban on sending, but `whatif` would refuse the account as a sender.
+fn forwarder<'a>(server: &Server, account: &'a str) -> Result<Sender<'a>, Failure> {
+    let shown = server
+        .look_up("account show", json!({"address": account}))?
+        .unwrap_or_default();
+    let is_banned = shown.get("sending").is_some_and(|sending| sending == "banned");
+    Ok(if is_banned {
+        Sender::Root
+    } else {
+        Sender::Account(account)
+    })
 }
 
 fn what_if(server: &Server, address: &str, sender: Sender<'_>) -> Result<Fates, Failure> {
