@@ -157,8 +157,8 @@ def users_find_all_as_they_left_it(program):
         site.new.start()
         # Alice is above Dovecot's quota. That is named, but it is no loss, and costs her no message.
         site.plan("--copy")
-        details = {item["name"]: item["detail"] for item in site.plan("--switch")["items"]}
-        assert "is full" in details[f"routing:{ALICE}"]
+        switched = details(site.plan("--switch"))
+        assert "is full" in switched[f"routing:{ALICE}"]
         assert not is_old_site() and count(ALICE, "is new, too") == 1
 
 
