@@ -492,6 +492,10 @@ def no_catch_all_or_pattern_gets_the_mail_or_the_bounces_of_root(program):
             assert site.readers(subject) == [ALICE], subject
         assert site.readers("From a stranger") == [BOB]
 
+        site.run("alias add logcheck@example.org root@example.org")
+        assert site.sendmail("logcheck@example.org", subject="Through an alias").returncode == 0
+        assert site.readers("Through an alias") == [ALICE]
+
         for domain in ("example.org", "mail.example.org"):
             site.run(f"alias add r*@{domain} {BOB}")
             assert site.sendmail(f"root@{domain}", subject=f"Past the pattern of {domain}").returncode == 0

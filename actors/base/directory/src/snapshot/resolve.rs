@@ -214,6 +214,13 @@ impl DirectorySnapshot {
 
         for depth in first_depth..=MAX_ALIAS_DEPTH {
             for address in &level {
+                // An alias such as `logcheck` that names root must not end in a catch-all. An alias domain only renames.
+                let is_target = depth > usize::from(is_renamed) && !found.skips_catch_alls;
+                if is_target && let Some(root) = self.root_instead_of_catch_all(address) {
+                    found.others.push(self.route_to_root(&root));
+                    continue;
+                }
+
                 let elsewhere = self.follow(tenant, address, &mut found);
                 match elsewhere {
                     Some(resolution) if depth == 0 => return resolution,
@@ -310,7 +317,7 @@ impl DirectorySnapshot {
     }
 
     /// Whether an address is in a local domain of any tenant, where only a catch-all or the alias `*` could take its mail.
-    fn needs_catch_all(&self, address: &EmailAddress) -> bool {
+    pub(super) fn needs_catch_all(&self, address: &EmailAddress) -> bool {
         let Some(name) = address
             .domain()
             .name()

@@ -77,6 +77,18 @@ impl DirectorySnapshot {
         self.means_root(address) && self.is_owned(address) && !self.is_named(address)
     }
 
+    /// The [address of root](Self::root_address), if the target of an alias is root in the default domain, and only the catch-all of
+    /// that domain would take its mail.
+    pub(super) fn root_instead_of_catch_all(&self, target: &EmailAddress) -> Option<EmailAddress> {
+        if !self.is_root_in_default_domain(target) || !self.needs_catch_all(target) {
+            return None;
+        }
+
+        let has_catch_all = self.domains.get(target.domain().name()?)?.catch_all.is_some();
+        self.root_address()
+            .filter(|root| has_catch_all && self.is_root_address(root))
+    }
+
     /// The [address of root](Self::root_address), if it must replace this recipient: root in the default domain, unless that leads
     /// to somebody who was chosen for it, or to another server.
     pub fn root_instead_of(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
