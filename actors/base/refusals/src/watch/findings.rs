@@ -195,7 +195,7 @@ fn remedy_for_name(login: &OldLogin, directory: &DirectorySnapshot, renames: &Re
         .is_none()
     {
         return (
-            format!("There is no account {account}."),
+            format!("There is no account {account}. If it was deleted, use account undelete instead."),
             format!("account add {}", argument(account)),
         );
     }
@@ -285,7 +285,8 @@ fn recipient_finding(
         )
     } else if matches!(&targets[..], [only] if only.eq_ignore_ascii_case(&recipient.address)) {
         (
-            "It was a mailbox, and has no account here.".to_owned(),
+            "It was a mailbox, and has no account here. If it was deleted, use account undelete instead."
+                .to_owned(),
             format!("account add {written}"),
         )
     } else {
