@@ -263,7 +263,9 @@ def nobody_gets_the_mail_of_another(program):
         site.new.run(f"account rename {BOB} {robert}")
         mail_root(site)
 
-        losses = [f"copy:{erin}", f"deleted:{carol}", "queue:root"]
+        (site.directory / "sendmail.sock.spool/unfinished").write_text("")
+
+        losses = [f"copy:{erin}", f"deleted:{carol}", "queue:root", "queue:sendmail"]
         assert impossible(outcome := back(site, fails=True)) == losses, outcome
         outcome = back(site, *(f"--waive={name}" for name in losses))
 

@@ -189,6 +189,9 @@ fn copy_back(
     plan.changed("passwords", OLD_PASSWORDS);
     accounts.find_origins(&mut target.journal.way_back.guids, plan);
     queue::movable(&server, &target.journal.way_back, plan)?;
+    if let Some(socket) = target.config_file()?.sendmail_socket() {
+        queue::check_spool(socket, plan)?;
+    }
     if has_obstacles(plan, adoption) {
         return Ok(());
     }

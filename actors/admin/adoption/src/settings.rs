@@ -362,6 +362,12 @@ impl<'m> ConfigFile<'m> {
         .is_some()
     }
 
+    /// The socket of the server's `sendmail`, if it has one.
+    pub(crate) fn sendmail_socket(&self) -> Option<&Path> {
+        let path = ["server", "sendmail"].map(str::to_owned);
+        get(&self.document, &path)?.as_str().map(Path::new)
+    }
+
     fn errors(&self) -> Vec<ConfigError> {
         let source = Source::file("the configuration", self.document.to_string());
         config::parse(&[source], Profile::Production)

@@ -3,10 +3,11 @@
 //! Messages are first put on hold, so that none is delivered into a mailbox that has already gone back. Each is deleted here after the
 //! old MTA has taken it. A kill between the two sends that one message twice.
 
-use std::{collections::BTreeSet, env, fs};
+use std::{collections::BTreeSet, env, fs, path::Path};
 
 use anyhow::{Context as _, ensure};
 use base64ct::{Base64, Encoding as _};
+use sendmail::spool::Spool;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -92,6 +93,26 @@ fn export(server: &Server, id: &str, no_text: bool) -> anyhow::Result<Option<Exp
         Err(Failure::Refused(_)) if !waiting(server)?.contains(id) => Ok(None),
         answer => Ok(Some(serde_json::from_value(answer?)?)),
     }
+}
+
+/// Names the mail that `sendmail` has accepted and that is not in the queue yet, such as that for a full mailbox.
+pub(super) fn check_spool(socket: &Path, plan: &mut Plan) -> anyhow::Result<()> {
+    let spool = Spool::of(socket);
+    let path = spool.path();
+    if !path.exists() {
+        return Ok(());
+    }
+
+    let files = fs::read_dir(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let count = files.count();
+    if count > 0 {
+        let detail = format!(
+            "{count} messages of local programs wait in {}, and would stay there; mailq shows them, and the server's log why they wait",
+            path.display()
+        );
+        plan.impossible("queue:sendmail", detail);
+    }
+    Ok(())
 }
 
 /// The messages that can go to the old MTA. The others become items.
