@@ -52,6 +52,14 @@ pub trait Backend: MessageSource + Send + Sync {
             .find(|(grantee, _)| *grantee == user);
         Ok(entry.map_or(Rights::NONE, |(_, rights)| rights))
     }
+    /// Whether the user has logged in with a credential that opens only a part of the account.
+    fn is_restricted(&self) -> bool {
+        false
+    }
+    /// Those of the user's rights in a mailbox that the credential of the login leaves.
+    fn limit_rights(&self, _mailbox: MailboxRef, granted: Rights) -> Rights {
+        granted
+    }
     /// Whom an identifier in an ACL stands for. It may also be a group, or `anyone`.
     fn grantee(&self, identifier: &str) -> Option<AccountId> {
         self.account(identifier)

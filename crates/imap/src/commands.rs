@@ -1,5 +1,6 @@
 //! The table of commands. Each file has the grammar of a command, the states that allow it, and its effect; its tests are
 //! in `tests/transcripts/imap`. A command changes nothing before it is parsed completely.
+//! A restricted login can use only the commands that `restricted.rs` lists.
 
 mod acl;
 pub(crate) mod append;
@@ -18,6 +19,7 @@ mod metadata;
 pub(crate) mod notify;
 mod quota;
 mod rename;
+mod restricted;
 mod search;
 mod select;
 mod sort;
@@ -38,6 +40,8 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     cx.by_uid = args.space()?.accept("UID ");
     let name = args.word()?;
     cx.may_expunge = cx.by_uid || !matches!(name.as_str(), "FETCH" | "STORE" | "SEARCH" | "SORT" | "THREAD");
+    restricted::check(cx, &name)?;
+
     // The client may have seen a newer state on a connection to another server.
     if matches!(name.as_str(), "STATUS" | "LIST" | "NOOP") {
         cx.backend.catch_up().await?;

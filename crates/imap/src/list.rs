@@ -112,7 +112,7 @@ impl ListReplies {
 
         let with_name = |mailbox: VisibleMailbox| (namespace.shown(&mailbox.name), Arc::new(mailbox));
         let mailboxes = Vec::from_iter(namespace.list()?.into_iter().map(with_name));
-        let subscriptions = namespace.backend.subscriptions()?;
+        let subscriptions = namespace.subscriptions()?;
         let subscriptions = Vec::from_iter(subscriptions.iter().map(|name| namespace.shown(name.as_str())));
 
         let mut entries = hierarchy(&mailboxes, &subscriptions, is_listed);

@@ -1,6 +1,11 @@
 //! Mailboxes as one user sees them: their own without a prefix, shared ones under `Other Users/<address>/`, and public ones
 //! under `Public Folders/`. These are the stored forms of names; [`Naming`] says how clients write them. RFC 2342
+//!
+//! A restricted login sees less: fewer rights, fewer mailboxes, and no facts about the account as a whole.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
 #[cfg(doc)]
 use message::mailbox::Naming;
 pub use message::mailbox::{OTHER_USERS, PUBLIC_FOLDERS};
@@ -164,11 +169,40 @@ impl Namespace<'_> {
         .collect()
     }
 
+    /// The rights of this login in a mailbox.
     pub(crate) fn rights(self, mailbox: MailboxRef) -> Result<Rights> {
-        if mailbox.owner == self.user {
-            return Ok(Rights::ALL);
+        let granted = if mailbox.owner == self.user {
+            Rights::ALL
+        } else {
+            self.backend.rights(mailbox, self.user)?
+        };
+        Ok(self.backend.limit_rights(mailbox, granted))
+    }
+
+    /// The subscribed names. A restricted login gets only those of the mailboxes that it can see.
+    pub(crate) fn subscriptions(self) -> Result<Vec<MailboxName>> {
+        let mut subscriptions = self.backend.subscriptions()?;
+        if self.backend.is_restricted() {
+            let visible: BTreeSet<String> = self.list()?.into_iter().map(|mailbox| mailbox.name).collect();
+            subscriptions.retain(|name| visible.contains(name.as_str()));
         }
-        self.backend.rights(mailbox, self.user)
+        Ok(subscriptions)
+    }
+
+    /// The entries of a mailbox that the caller has found readable, or of the server. A restricted login gets none of the server.
+    pub(crate) fn metadata(self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>> {
+        if mailbox.is_none() && self.backend.is_restricted() {
+            return Ok(Vec::new());
+        }
+        self.backend.metadata(mailbox)
+    }
+
+    /// The usage and the limit of bytes, and of messages. To a restricted login, the account looks like one without a quota.
+    pub(crate) fn quota(self) -> Result<[(u64, Option<u64>); 2]> {
+        if self.backend.is_restricted() {
+            return Ok([(0, None); 2]);
+        }
+        self.backend.quota()
     }
 
     fn visible(self, info: MailboxInfo) -> Result<VisibleMailbox> {

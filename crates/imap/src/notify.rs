@@ -78,7 +78,6 @@ impl Notifications {
         condstore: bool,
     ) -> Result<Vec<u8>> {
         let subscriptions = namespace
-            .backend
             .subscriptions()?
             .iter()
             .map(ToString::to_string)
@@ -159,7 +158,7 @@ impl Notifications {
         }
         let mut octets = 0;
         for mailbox in annotated {
-            for (entry, value) in namespace.backend.metadata(mailbox)? {
+            for (entry, value) in namespace.metadata(mailbox)? {
                 octets += entry.len() + value.len();
                 if octets > MAX_METADATA_OCTETS {
                     return Err(no("[NOTIFICATIONOVERFLOW] too much metadata"));

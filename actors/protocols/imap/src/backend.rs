@@ -10,9 +10,10 @@ use ::mailbox::{
 use auth::{LoginName, LoginRequest, LoginStep};
 use bytes::Bytes;
 use connection::{
-    SessionSettings,
+    ConnectionState, SessionSettings,
     sasl::{Logins, Sasl},
 };
+use directory::credentials::access::Access;
 use imap::{
     ImapError, ImapSettings, NumberSet, Result,
     backend::{
@@ -65,6 +66,9 @@ pub struct Parts {
 pub(crate) struct StoreBackend {
     pub(crate) parts: Arc<Parts>,
     pub(crate) user: Option<(TenantId, AccountId)>,
+    /// What the credential of the login permits; nothing before the login.
+    pub(crate) access: Access,
+    pub(crate) connection: Arc<ConnectionState>,
     pub(crate) sasl: Sasl,
     pub(crate) waker: Waker,
     /// The accounts that NOTIFY reports on.
@@ -101,6 +105,7 @@ impl StoreBackend {
             .snapshot()
             .tenant(account)
             .zip(Some(account));
+        self.access = self.connection.access();
     }
 
     pub(crate) fn end_turn(&mut self) {
@@ -343,6 +348,14 @@ impl Backend for StoreBackend {
         mailbox::rights(&self.snapshot(), self.key(mailbox)?, user).map_err(unavailable)
     }
 
+    fn is_restricted(&self) -> bool {
+        !self.access.is_unrestricted()
+    }
+
+    fn limit_rights(&self, mailbox: MailboxRef, granted: Rights) -> Rights {
+        self.access.rights(mailbox.id, granted)
+    }
+
     fn grantee(&self, identifier: &str) -> Option<AccountId> {
         // Dovecot also has the second name. The nodes of version 1.0 know neither.
         let is_anyone = ["anyone", "authenticated"]
@@ -486,8 +499,8 @@ impl Backend for StoreBackend {
         let replaced = replaced.map(|(mailbox, uid)| Ok((self.key(mailbox)?, Uid::new(uid))));
         Box::pin(async move {
             let key = self.key(to)?;
-            // The search covers mailboxes that others may not read.
-            if key.account == self.user()?.1 {
+            // The search covers mailboxes that others, and a restricted login, may not read.
+            if key.account == self.user()?.1 && self.access.reads_all_folders() {
                 self.commits.join_thread(key).await;
             }
             self.commits.append(key, count, replaced.transpose()?).await

@@ -19,6 +19,7 @@ use connection::{
     ConnectionState, ExpectedInput, Input, Next, ProtocolInfo, Security, Session, SessionContext,
     SessionSettings, Turn, listener::refusal::RefusalReplies, sasl::Sasl, trace::TracedProtocol,
 };
+use directory::credentials::access::Access;
 use imap::{AfterTurn, ImapInput, ImapOutput, ImapServer, ImapSettings};
 use limits::Offence;
 use message::Tick;
@@ -122,6 +123,8 @@ impl Session for ImapSession {
         let mut backend = Box::new(StoreBackend {
             parts: Arc::clone(&parts),
             user: None,
+            access: Access::nothing(),
+            connection: Arc::clone(&connection),
             sasl: Sasl::new(&parts.logins, &connection, Protocol::Imap),
             waker: Arc::clone(&connection).into(),
             watch: parts.watchers.watch(Arc::clone(&connection).into()),

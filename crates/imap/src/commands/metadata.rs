@@ -40,9 +40,7 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
     args.end()?;
 
     let found = find(namespace, &name)?;
-    let mut stored = cx
-        .backend
-        .metadata(found.as_ref().map(|found| found.info.mailbox))?;
+    let mut stored = namespace.metadata(found.as_ref().map(|found| found.info.mailbox))?;
     stored.extend(
         found
             .as_ref()

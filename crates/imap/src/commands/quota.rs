@@ -44,7 +44,7 @@ pub(super) fn set(cx: &CommandContext<'_>) -> Completion {
 fn reply(cx: &CommandContext<'_>) -> Result<Option<String>> {
     let resources = [("STORAGE", 1024), ("MESSAGE", 1)]
         .into_iter()
-        .zip(cx.backend.quota()?);
+        .zip(cx.namespace()?.quota()?);
     let limited: Vec<String> = resources
         .filter_map(|((name, unit), (used, limit))| {
             Some(format!("{name} {} {}", used.div_ceil(unit), limit? / unit))

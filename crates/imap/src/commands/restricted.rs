@@ -1,0 +1,61 @@
+//! Which commands a [restricted](crate::backend::Backend::is_restricted) login may use.
+//!
+//! A command that is not listed here is refused before its arguments are read, so the refusal tells nothing about a mailbox.
+//! List a new command only if it finds mailboxes, rights and facts about the account through [`Namespace`](crate::namespace::Namespace).
+
+use crate::{
+    context::CommandContext,
+    failure::{Result, no},
+};
+
+/// These commands touch no mailbox.
+const ABOUT_CONNECTION: [&str; 10] = [
+    "AUTHENTICATE",
+    "CAPABILITY",
+    "COMPRESS",
+    "ENABLE",
+    "ID",
+    "LOGIN",
+    "LOGOUT",
+    "NAMESPACE",
+    "NOOP",
+    "STARTTLS",
+];
+
+/// These commands name mailboxes, and check the rights in each.
+const ABOUT_MAILBOXES: [&str; 12] = [
+    "APPEND",
+    "EXAMINE",
+    "GETMETADATA",
+    "GETQUOTA",
+    "GETQUOTAROOT",
+    "LIST",
+    "LSUB",
+    "MYRIGHTS",
+    "NOTIFY",
+    "SELECT",
+    "STATUS",
+    "XLIST",
+];
+
+/// These commands work in the selected mailbox, and check the rights there and in a destination.
+const ABOUT_MESSAGES: [&str; 13] = [
+    "CHECK", "CLOSE", "COPY", "EXPUNGE", "FETCH", "IDLE", "MOVE", "REPLACE", "SEARCH", "SORT", "STORE",
+    "THREAD", "UNSELECT",
+];
+
+/// Refuses a command that the login may not use. `name` is in upper case, and without the prefix UID.
+pub(super) fn check(cx: &CommandContext<'_>, name: &str) -> Result<()> {
+    if cx.session.user.is_none() || !cx.backend.is_restricted() {
+        return Ok(());
+    }
+
+    let is_listed =
+        ABOUT_CONNECTION.contains(&name) || ABOUT_MAILBOXES.contains(&name) || ABOUT_MESSAGES.contains(&name);
+    if !is_listed {
+        return Err(no(
+            "[NOPERM] this command is not possible with a restricted password",
+        ));
+    }
+    Ok(())
+}
