@@ -1,7 +1,7 @@
 //! Creating, changing, sharing and deleting collections.
 
 use data_encoding::BASE64URL_NOPAD;
-use directory::credentials::made;
+use directory::credentials::{access::Access, made};
 use message::id::{AccountId, MailboxId};
 use store::{
     command::{ChangeCollection, CollectionChange, Command, CreateCollection},
@@ -70,6 +70,17 @@ impl Groupware {
 impl User {
     /// The user's own collections, then those that are shared with it. The default ones are created if they are missing.
     pub async fn collections(&self) -> Result<Vec<Collection>> {
+        if self.access.is_unrestricted() {
+            return self.collections_with_defaults().await;
+        }
+
+        // A restricted credential does not see all default collections, and may create none.
+        let account = self.clone().with_access(Access::FULL);
+        Box::pin(account.collections_with_defaults()).await?;
+        self.read(|reader| reader.collections()).await
+    }
+
+    async fn collections_with_defaults(&self) -> Result<Vec<Collection>> {
         retry(|| async {
             let all = self.read(|reader| reader.collections()).await?;
             let repairs = self.repair_defaults(&all);

@@ -19,6 +19,7 @@ pub mod outgoing;
 mod reader;
 pub mod reminders;
 pub mod renames;
+mod restricted;
 pub mod scheduling;
 pub mod subscription;
 mod sync;

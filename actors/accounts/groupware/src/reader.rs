@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use calendar::{BusyType, Component};
 use data_encoding::BASE64URL_NOPAD;
+use directory::credentials::access::Access;
 use message::{
     id::{AccountId, MailboxId, TenantId},
     mailbox::{ModSeq, Uid},
@@ -75,7 +76,7 @@ pub struct Collection {
     pub access: AccessLevel,
     /// Its properties, and over them those that a grantee has set.
     pub properties: Properties,
-    /// Who has access. A grantee sees only itself.
+    /// Who has access. A grantee sees only itself, and so does a restricted credential of the owner.
     pub shares: Vec<(AccountId, AccessLevel)>,
     /// The token of its public link. Only the owner sees it.
     pub link: Option<String>,
@@ -133,7 +134,7 @@ impl Collection {
     /// Whether the user may see only the times of an item.
     #[must_use]
     pub fn hides(&self, item: &Item) -> bool {
-        self.access < AccessLevel::Owner
+        !self.is_own()
             && item.outline.as_ref().is_some_and(|it| it.private)
             && self
                 .shares
@@ -163,6 +164,8 @@ pub struct Reader<'r> {
     pub(crate) tenant: TenantId,
     pub(crate) account: AccountId,
     pub(crate) link: Option<MailboxKey>,
+    /// The restriction of the user's credential, if the caller has given one.
+    pub(crate) access: Option<&'r Access>,
     pub(crate) now: Timestamp,
     /// The time that does not follow jumps of the clock. The expiry of locks is compared with this time.
     pub(crate) steady_now: Timestamp,
@@ -184,12 +187,13 @@ impl<'r> Reader<'r> {
             tenant,
             account,
             link: None,
+            access: None,
             now,
             steady_now: now,
         }
     }
 
-    /// Reads with the rights of another account of the tenant, unchecked: for free-busy and scheduling.
+    /// Reads with the rights of another account of the tenant, unchecked: for free-busy and scheduling. A restriction stays.
     #[must_use]
     pub const fn as_owner(&self, account: AccountId) -> Self {
         Self { account, ..*self }
@@ -288,7 +292,7 @@ impl<'r> Reader<'r> {
             }
             None => return Ok(None),
         };
-        Ok(Some(Collection {
+        Ok(self.limited(Collection {
             key,
             kind: row.kind,
             name: row.name,
@@ -416,6 +420,12 @@ impl<'r> Reader<'r> {
 
     /// The octets that an account uses, and those that it and its tenant have left if there is a quota.
     pub fn quota(&self, owner: AccountId) -> Result<(u64, Option<u64>)> {
+        if self.restriction().is_some() {
+            return Err(GroupwareError::Forbidden(
+                "a restricted password or token does not see the quota",
+            ));
+        }
+
         let account = directory::account_state(self.view, self.tenant, owner)?;
         let account = account.ok_or(GroupwareError::NotFound)?;
         let tenant = directory::tenant_state(self.view, self.tenant)?.unwrap_or_default();

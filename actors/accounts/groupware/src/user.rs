@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use directory::{
     Directory,
-    credentials::{CredentialRef, long_requests::RequestCredential},
+    credentials::{CredentialRef, access::Access, long_requests::RequestCredential},
 };
 use limits::Limits;
 use message::id::{AccountId, TenantId};
@@ -57,6 +57,7 @@ impl Groupware {
             account,
             link: None,
             credential: None,
+            access: Access::FULL,
             condition: None,
         })
     }
@@ -75,6 +76,8 @@ pub struct User {
     pub(crate) link: Option<MailboxKey>,
     /// What the user has presented; for a guest, the maker of the link.
     pub(crate) credential: Option<Arc<RequestCredential>>,
+    /// The restriction of the credential, which lies above the rights of the account.
+    pub(crate) access: Access,
     condition: Option<Arc<Condition>>,
 }
 
@@ -105,6 +108,7 @@ impl User {
         read: impl FnOnce(&Reader<'_>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let (tenant, account, link) = (self.tenant, self.account, self.link);
+        let access = self.access.clone();
         let node = &self.groupware.node;
         let now = node.clock.timestamp();
         let steady_now = node.clock.steady();
@@ -114,7 +118,7 @@ impl User {
             read(&Reader {
                 link,
                 steady_now,
-                ..Reader::new(store, view, tenant, account, now)
+                ..Reader::new(store, view, tenant, account, now).with_access(&access)
             })
         });
         read.await?
@@ -122,6 +126,11 @@ impl User {
 
     /// Commits commands, all or none.
     pub async fn commit(&self, commands: Vec<Command>) -> Result<Outcome> {
+        if !self.access.is_unrestricted() {
+            // Boxed, so that the check does not enlarge the future of every write.
+            Box::pin(self.check_restricted_commit(&commands)).await?;
+        }
+
         Ok(self
             .groupware
             .node

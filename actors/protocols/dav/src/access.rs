@@ -44,6 +44,7 @@ pub(crate) fn level(session: &DavSession, resource: &DavResource) -> AccessLevel
     match resource.collection() {
         Some(collection) if collection.is_subscribed() => collection.access.min(AccessLevel::Read),
         Some(collection) => collection.access,
+        None if session.is_restricted() => AccessLevel::Read,
         None if resource.owner() == Some(session.user.account) => AccessLevel::Owner,
         None => AccessLevel::Read,
     }
@@ -58,6 +59,7 @@ pub(crate) fn privileges(reader: DavReader<'_>, resource: &DavResource) -> Resul
     let level = level(reader.session, resource);
     let beyond_level = match resource.kind {
         ResourceKind::Outbox(owner) if may_schedule_for(reader, owner)? => Some("schedule-send"),
+        _ if reader.session.is_restricted() => None,
         _ => resource.synchronized().map(|_| "write-properties"),
     };
 
@@ -91,6 +93,10 @@ pub(crate) fn supported() -> Xml {
 
 /// The entries of `acl`, which only the owner sees. Those of an item are inherited.
 pub(crate) fn acl(session: &DavSession, resource: &DavResource) -> Option<Vec<Xml>> {
+    if session.is_restricted() {
+        return None;
+    }
+
     let owner = resource.owner().filter(|owner| *owner == session.user.account)?;
     let entry = |(account, level)| {
         let granted = match level {

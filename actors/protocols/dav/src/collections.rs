@@ -64,6 +64,7 @@ pub(crate) async fn proppatch(mut call: DavCall) -> Result<Response> {
         call.resource.collection(),
         updates.as_slice(),
     ) {
+        _ if call.session.is_restricted() => all(DavStatus::Forbidden),
         (ResourceKind::Proxy(owner, level), _, [update]) if update.property.is(DAV, "group-member-set") => {
             if *owner != call.session.user.account {
                 return Err(access::NOT_OWNER.into());

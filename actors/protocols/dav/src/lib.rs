@@ -22,6 +22,7 @@ mod public_file;
 mod push;
 mod report;
 mod resource;
+mod restricted;
 mod session;
 
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -112,13 +113,18 @@ async fn route(groupware: &Groupware, site: &Site, request: Request) -> Result<R
         Err(refusal) => return Ok(refusal),
     };
     let account = credential.account.ok_or_else(DavError::not_found)?;
+    let access = groupware.directory.snapshot().access_of(&credential);
     let user = groupware
         .user(account)?
+        .with_access(access)
         .with_credential(credential, login::PURPOSE);
+    restricted::check_login(&user)?;
+
     if let Some(registration) = path
         .strip_prefix(push::REGISTRATIONS)
         .filter(|_| request.head.method == "DELETE")
     {
+        restricted::require_unrestricted(&user)?;
         return Box::pin(push::unsubscribe(&user, registration)).await;
     }
     let call = DavCall::new(DavSession::new(site, user), request).await?;
@@ -134,6 +140,8 @@ async fn route(groupware: &Groupware, site: &Site, request: Request) -> Result<R
 }
 
 async fn dispatch(call: DavCall) -> Result<Response> {
+    restricted::check_method(&call)?;
+
     let method = call.request.head.method.clone();
     match method.as_str() {
         "OPTIONS" => Ok(http::empty(StatusCode::OK)),

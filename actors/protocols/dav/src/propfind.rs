@@ -37,7 +37,8 @@ pub(crate) async fn propfind(mut call: DavCall) -> Result<Response> {
     let is_for_push =
         matches!(&wanted, WantedProperties::Only(names) if names.iter().any(|it| it.is(PUSH, "transports")));
     let mut requested = PropertyRequest::new(wanted, DataForm::default());
-    if is_for_push {
+    // Without the key, a client does not try to subscribe.
+    if is_for_push && !call.session.is_restricted() {
         let user = &call.session.user;
         requested.vapid_key = Some(
             http_listener::push::vapid_key(&user.groupware.node, user.tenant)

@@ -27,6 +27,7 @@ use crate::{
     pages::{self, AnswerPage, PageEnd, PageWriter},
     properties::{self, PropertyRequest},
     resource::{DavResource, HomeKind, ResourceKind},
+    restricted,
     session::DavReader,
 };
 
@@ -42,6 +43,8 @@ pub(crate) async fn report(mut call: DavCall) -> Result<Response> {
         limit,
     } = ReportRequest::parse(&body)?;
     drop(body);
+    restricted::check_report(&call.session, &kind)?;
+
     let (session, resource, limit) = (&call.session, call.resource, limit.unwrap_or(usize::MAX));
     let zone = match &kind {
         DavReport::Query(_, Some(given)) => Some(given.as_str()),
@@ -112,6 +115,7 @@ pub(crate) async fn report(mut call: DavCall) -> Result<Response> {
 
 /// The properties of the principals in the resource's access control list. RFC 3744 §9.2
 async fn acl_principals(call: DavCall, body: Xml) -> Result<Response> {
+    restricted::require_unrestricted(&call.session.user)?;
     if call.depth(Depth::Zero)? != Depth::Zero {
         return Err(Malformed("acl-principal-prop-set needs a Depth of 0").into());
     }

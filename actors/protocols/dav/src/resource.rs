@@ -257,6 +257,9 @@ impl DavReader<'_> {
         let Some(account) = self.session.account(address) else {
             return Ok(nothing);
         };
+        if !self.knows_account(account)? {
+            return Ok(nothing);
+        }
         let is_own = account == self.session.user.account;
         Ok(match (home, rest) {
             (None, []) => (ResourceKind::Principal(account), rest),

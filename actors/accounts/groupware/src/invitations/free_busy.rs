@@ -7,7 +7,8 @@ use calendar::{
 use message::{AccountId, EmailAddress};
 
 use crate::{
-    Collection, CollectionKind, ItemOutline, Reader, Result, TIME_ZONE, TOP, TRANSPARENT, User, busy_type,
+    Collection, CollectionKind, GroupwareError, ItemOutline, Reader, Result, TIME_ZONE, TOP, TRANSPARENT,
+    User, busy_type,
     scheduling::{Scheduling, calendar_account},
 };
 
@@ -27,6 +28,13 @@ impl User {
         address: &EmailAddress,
         range: TimeRange,
     ) -> Result<Option<Vec<BusyPeriod>>> {
+        // Without this, everybody would seem to be free.
+        if self.access.collections(CollectionKind::Calendar).is_none() {
+            return Err(GroupwareError::Forbidden(
+                "the password or token does not open calendars",
+            ));
+        }
+
         let owner = calendar_account(&self.groupware.directory.snapshot(), address);
         let Some(owner) = owner.filter(|_| self.is_colleague(address)) else {
             return Ok(None);

@@ -156,6 +156,10 @@ pub struct Mailing(pub Vec<(Accept, Arc<PendingBlob>)>);
 impl Mailing {
     /// Counts, scans, signs and writes the drafts.
     pub(crate) async fn of(user: &User, drafts: Vec<MailDraft>) -> Result<Self> {
+        for draft in &drafts {
+            user.check_sending(&draft.from)?;
+        }
+
         let mut mailing = Self::default();
         for draft in drafts {
             if user.groupware.directory.is_suspended(user.account) {

@@ -136,7 +136,7 @@ pub(super) static LIVE: &[LiveProperty] = &[
     stored(APPLE, "calendar-color", COLOR, |it| text(it.stored(COLOR))),
     stored(CALDAV, "schedule-calendar-transp", TRANSPARENT, |it| elements(it.calendar().map(|calendar| {
         // Free-busy is made of a user's own calendars only.
-        let counts = calendar.access == AccessLevel::Owner && it.stored(TRANSPARENT).is_none();
+        let counts = calendar.is_own() && it.stored(TRANSPARENT).is_none();
         [Xml::new(CALDAV, if counts { "opaque" } else { "transparent" })]
     }))),
     // With this property macOS asks for a subscription. If it were stored, the result would be an empty calendar.

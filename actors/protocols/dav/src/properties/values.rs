@@ -107,7 +107,7 @@ impl PropertySubject<'_> {
         };
         let (name, owner) = (collection.display_name(), collection.owner());
         // Most calendars have the same name. A grantee sees whose it is, until it gives it a name of its own.
-        if collection.access != AccessLevel::Owner
+        if !collection.is_own()
             && self
                 .reader
                 .store
@@ -141,11 +141,20 @@ impl PropertySubject<'_> {
         let has_events =
             home == Some(HomeKind::Calendars) || matches!(self.resource.kind, ResourceKind::Inbox(_));
         let has_cards = home == Some(HomeKind::Contacts);
+        let finds_people = !self.session().is_restricted();
         let reports = [
             (DAV, "expand-property", true),
-            (DAV, "acl-principal-prop-set", self.resource.owner().is_some()),
-            (DAV, "principal-property-search", home.is_none()),
-            (DAV, "principal-search-property-set", home.is_none()),
+            (
+                DAV,
+                "acl-principal-prop-set",
+                finds_people && self.resource.owner().is_some(),
+            ),
+            (DAV, "principal-property-search", finds_people && home.is_none()),
+            (
+                DAV,
+                "principal-search-property-set",
+                finds_people && home.is_none(),
+            ),
             (DAV, "sync-collection", self.resource.synchronized().is_some()),
             (CALDAV, "calendar-query", has_events),
             (CALDAV, "calendar-multiget", has_events),
@@ -163,6 +172,10 @@ impl PropertySubject<'_> {
 
     /// The octets that the owner has used, and may still use. Only those who can add something see them.
     pub(super) fn quota(&self) -> Result<Option<(u64, Option<u64>)>> {
+        if self.session().is_restricted() {
+            return Ok(None);
+        }
+
         let is_collection = match self.resource.kind {
             ResourceKind::Home(..) => true,
             _ => self.resource.collection().is_some() && self.resource.document().is_none(),
@@ -241,6 +254,12 @@ impl PropertySubject<'_> {
     }
 
     fn addresses(&self) -> Option<impl Iterator<Item = String>> {
+        // Only a calendar client needs the aliases, to find the user among the attendees.
+        self.session()
+            .user
+            .access()
+            .collections(CollectionKind::Calendar)?;
+
         let addresses = self.session().directory.own_addresses(self.principal()?);
         Some(addresses.into_iter().map(|address| address.to_string()))
     }
@@ -293,7 +312,7 @@ impl PropertySubject<'_> {
     fn delegated(&self) -> Result<Option<impl Iterator<Item = Collection>>> {
         let is_own = self.principal() == Some(self.session().user.account);
         let calendars = is_own.then(|| self.first_calendars()).transpose()?;
-        Ok(calendars.map(|all| all.filter(|it| it.access != AccessLevel::Owner)))
+        Ok(calendars.map(|all| all.filter(|it| !it.is_own())))
     }
 
     pub(super) fn groups(&self) -> Result<Option<impl Iterator<Item = String>>> {
@@ -315,7 +334,7 @@ impl PropertySubject<'_> {
         let shares = calendar
             .iter()
             .flat_map(|it| &it.shares)
-            .filter(|share| share.1 == level);
+            .filter(|share| share.0 != owner && share.1 == level);
         Ok(Some(
             shares
                 .map(|share| self.session().principal_url(share.0))
