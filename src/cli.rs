@@ -23,6 +23,7 @@ mod printer;
 mod progress;
 #[cfg(test)]
 mod reference;
+mod restriction;
 mod sendmail;
 mod serve;
 mod setup;

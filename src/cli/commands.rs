@@ -29,7 +29,7 @@ use super::{
     import::Files,
     input, locked, offline, password,
     printer::{Printer, print},
-    runtime,
+    restriction, runtime,
 };
 use crate::{
     boot::has_store,
@@ -219,6 +219,12 @@ fn on_server(
             Err(why) => return Ok(why.problem(&target.data).into()),
         };
     }
+    if restriction::is_wanted(&request)
+        && let Some(refusal) = restriction::refusal(&mut client, &request)?
+    {
+        return Ok(refusal);
+    }
+
     let mut end = client.ask(&request, &mut |frame| printer.frame(frame))?;
     // The caller, often root, may well have the right that the server lacks.
     let denials = [Errno::ACCESS, Errno::ROFS].map(|errno| io::Error::from(errno).to_string());

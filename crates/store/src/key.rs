@@ -9,6 +9,7 @@ pub mod access;
 pub mod acme;
 pub mod alert;
 pub mod api;
+pub mod assistant;
 pub mod blob;
 pub mod bucket;
 pub mod bulk;
@@ -36,6 +37,7 @@ pub mod outbound;
 pub mod outbox;
 pub mod people;
 pub mod recovery;
+pub mod restriction;
 pub mod retention;
 pub mod script;
 pub mod spool;
@@ -76,6 +78,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         acme::TABLES,
         alert::TABLES,
         api::TABLES,
+        assistant::TABLES,
         blob::TABLES,
         cluster::TABLES,
         collection::TABLES,
@@ -104,6 +107,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         outbound::TABLES,
         outbox::TABLES,
         people::TABLES,
+        restriction::TABLES,
         retention::TABLES,
         script::TABLES,
         spool::TABLES,

@@ -12,6 +12,7 @@ use directory::{
     commit,
     credentials::{
         CredentialRef, CredentialSource,
+        access::Access,
         connections::CredentialEnd,
         factor_rule,
         rights::{Rights, chain, require_tenants},
@@ -38,6 +39,9 @@ use crate::{
     postdated::is_postdated_session,
 };
 
+/// The beginning of the secret of a restricted token. That of other tokens has a hexadecimal digit after `ang_`.
+pub(crate) const RESTRICTED_PREFIX: &str = "ang_r";
+
 /// The secret of a token, a session or a link.
 pub struct CredentialSecret(pub String);
 
@@ -58,6 +62,10 @@ impl CredentialSecret {
     }
 
     pub(crate) fn hash(&self) -> [u8; 32] {
+        // A build that does not know restrictions computes the plain hash, so it does not even find such a token.
+        if self.0.starts_with(RESTRICTED_PREFIX) {
+            return self.derive("angarium restricted token");
+        }
         blake3::hash(self.0.as_bytes()).into()
     }
 
@@ -134,6 +142,7 @@ pub struct Credential {
     /// A key that is derived from its secret, and is stored nowhere.
     pub key: [u8; 32],
     grant: Grant,
+    access: Access,
     is_session: bool,
     is_background: bool,
     circumstances: Circumstances,
@@ -216,6 +225,7 @@ impl Credential {
             id: found.id.clone(),
             key: secret.derive("angarium credential key"),
             grant,
+            access: snapshot.access_of_stored(&found.id),
             is_session: is_cookie,
             is_background,
             circumstances,
@@ -242,6 +252,12 @@ impl Credential {
             },
             Protocol::Web,
         )
+    }
+
+    /// What it may do within its account. Only a token can be restricted.
+    #[must_use]
+    pub const fn access(&self) -> &Access {
+        &self.access
     }
 
     /// Whether it is the session of a browser.

@@ -4,25 +4,34 @@ use std::time::Duration;
 
 use directory::access::IndexedCredential;
 use directory::credentials::{
+    CredentialSource,
+    access::{Access, Restriction},
+    restricting::{RestrictionDetails, TokenRestrictionOptions, commit_restricted},
     rights::{Rights, chain, grantable, overlap, require_api},
     roles::includes,
 };
 use message::{
     address::{DomainName, EmailAddress, is_unfit},
+    id::{AccountId, TenantId},
     time::Timestamp,
 };
 use operation_schema::{Problem, Scope, Scopes, Spec, Time, words::quoted};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use store::record::{
-    access::{CredentialKind, Grant, Maker, StoredCredential},
-    ban::Network,
-    tenant::Status,
+use store::{
+    command::{Command, Save},
+    key::access::CREDENTIALS,
+    record::{
+        access::{CredentialKind, Grant, Maker, StoredCredential},
+        ban::Network,
+        restriction::{RESTRICTED_SCOPE, RestrictedCredential},
+        tenant::Status,
+    },
 };
 
 use crate::{
-    credential::{CredentialSecret, id_of, save},
+    credential::{CredentialSecret, RESTRICTED_PREFIX, id_of, save},
     grants::{GrantDetails, RoleName, grant, in_tenant},
     rights::{MAX_CHAIN, Principal, newest_first},
 };
@@ -59,6 +68,8 @@ pub struct TokenAdd {
     network: Vec<Arg<Network>>,
     /// How long it is valid, such as 90d; required for the mail of other people
     expires: Option<Arg<Duration>>,
+    #[serde(flatten)]
+    restriction: TokenRestrictionOptions,
 }
 
 /// A new token.
@@ -68,6 +79,10 @@ pub struct CreatedToken {
     id: String,
     /// Remarks.
     notes: Vec<String>,
+    /// Only for a restricted token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-json-only" = true))]
+    restriction: Option<RestrictionDetails>,
 }
 
 fn names(scopes: Scopes) -> Vec<String> {
@@ -91,8 +106,25 @@ impl Operation for TokenAdd {
             (None, Some(session)) => session.record.maker.clone(),
             (None, None) => Maker::Local,
         };
+
+        let restriction = self.restriction(context, &principal, &maker, &grant).await?;
+        let access = restriction.clone().map_or(Access::FULL, Access::from);
+        let (scopes, prefix, noun) = if access.is_unrestricted() {
+            let scopes = self.scopes(&self.scope, &principal, &maker, &grant, now)?;
+            (names(scopes), "ang_", "token")
+        } else {
+            // The maker needs the scopes that the restriction implies, but the record names none of them.
+            self.scopes(&names(access.scopes()), &principal, &maker, &grant, now)?;
+            (
+                vec![RESTRICTED_SCOPE.to_owned()],
+                RESTRICTED_PREFIX,
+                "restricted token",
+            )
+        };
+        let details = details(context, call, &grant, Some(access)).await?;
+
         let kind = CredentialKind::Token {
-            scopes: names(self.scopes(&principal, &maker, &grant, now)?),
+            scopes,
             networks: self.networks(parent)?,
             made_by: call.caller.name.clone(),
         };
@@ -105,10 +137,10 @@ impl Operation for TokenAdd {
             self.expires.map(|lifetime| now + lifetime.0),
             parent.and_then(|it| it.record.expires),
         ];
-        let secret = CredentialSecret::generate("ang_");
+        let secret = CredentialSecret::generate(prefix);
         let id = id_of(&secret.hash());
         let what = format!(
-            "create the token {} with the role {}",
+            "create the {noun} {} with the role {}",
             quoted(&self.name),
             RoleName::of(&grant).word()
         );
@@ -116,6 +148,7 @@ impl Operation for TokenAdd {
             .change(what)
             .with("name", self.name.as_str())
             .with("role", RoleName::of(&grant).word())
+            .with("restricted", restriction.is_some())
             .undone_by(format!("token delete {id}"));
         let record = StoredCredential {
             hash: secret.hash(),
@@ -129,11 +162,15 @@ impl Operation for TokenAdd {
         };
         let at = context.clone();
         let work = async move {
-            save(&at, &record).await?;
+            match restriction {
+                Some(restriction) => save_restricted(&at, &record, restriction).await?,
+                None => save(&at, &record).await?,
+            }
             Ok(CreatedToken {
                 token: secret.0,
                 id,
                 notes,
+                restriction: details,
             })
         };
         change.make(context, work).await
@@ -180,8 +217,34 @@ impl TokenAdd {
         grant(context, role, principal.domains(&self.domain)?, account).await
     }
 
+    /// The restriction that the request asks for, if any.
+    async fn restriction(
+        &self,
+        context: &AdminContext,
+        principal: &Principal<'_>,
+        maker: &Maker,
+        grant: &Grant,
+    ) -> Result<Option<Restriction>, Problem> {
+        if !self.restriction.is_given() {
+            return Ok(None);
+        }
+        let owner = owner_of(grant)?;
+        if !self.scope.is_empty() {
+            return Err(Problem::usage("a restricted token has no scopes to choose").in_field("scope"));
+        }
+
+        // Before the folders are looked up, because the answer would tell which of them exist.
+        if self.restriction.names_folders() {
+            let reading = [Scope::MailRead.name().to_owned()];
+            self.scopes(&reading, principal, maker, grant, context.clock.timestamp())?;
+        }
+        self.restriction.restriction(context, owner).await
+    }
+
+    /// The scopes with the `wanted` names, if the maker may give them. Without names, the usual scopes of the role.
     fn scopes(
         &self,
+        wanted: &[String],
         principal: &Principal<'_>,
         maker: &Maker,
         grant: &Grant,
@@ -196,7 +259,7 @@ impl TokenAdd {
         } else {
             Scopes::MAIL
         };
-        if self.scope.is_empty() {
+        if wanted.is_empty() {
             return Ok(role
                 .scopes()
                 .without(explicit)
@@ -216,9 +279,9 @@ impl TokenAdd {
                 Problem::usage(format!("the role {} has no scope {name:?}", role.word())).in_field("scope"),
             ),
         };
-        let others = self.scope.iter().filter(|name| *name != Scopes::MASKS_WRITE);
+        let others = wanted.iter().filter(|name| *name != Scopes::MASKS_WRITE);
         let scopes: Scopes = others.map(check).collect::<Result<_, _>>()?;
-        if !self.scope.iter().any(|name| name == Scopes::MASKS_WRITE) {
+        if !wanted.iter().any(|name| name == Scopes::MASKS_WRITE) {
             return Ok(scopes);
         }
 
@@ -249,6 +312,43 @@ impl TokenAdd {
             None if wanted.is_empty() => Ok(own.clone()),
             None => Ok(wanted),
         }
+    }
+}
+
+/// The account of a token that is to be restricted.
+fn owner_of(grant: &Grant) -> Result<(TenantId, AccountId), Problem> {
+    let owner = grant.tenant().zip(grant.account());
+    owner.ok_or_else(|| Problem::usage("a restricted token is for one account; name it").in_field("account"))
+}
+
+/// Stores a token together with its restriction.
+async fn save_restricted(
+    context: &AdminContext,
+    record: &StoredCredential,
+    restriction: Restriction,
+) -> Result<(), Problem> {
+    let (tenant, account) = owner_of(&record.grant)?;
+    let id = id_of(&record.hash);
+    let save = Command::Save(Save::new(&CREDENTIALS, tenant, &id, record)?);
+
+    let restricted = RestrictedCredential {
+        source: CredentialSource::Token(id),
+        protocols: Vec::new(),
+        restriction,
+    };
+    commit_restricted(context, (tenant, account), restricted, vec![save]).await
+}
+
+/// Describes the restriction of a token with this role. Only the token of an account can have one.
+async fn details(
+    context: &AdminContext,
+    call: &Call,
+    grant: &Grant,
+    access: Option<Access>,
+) -> Result<Option<RestrictionDetails>, Problem> {
+    match grant.tenant().zip(grant.account()) {
+        Some(owner) => RestrictionDetails::of(context, &call.caller, owner, access).await,
+        None => Ok(None),
     }
 }
 
@@ -307,7 +407,13 @@ pub struct TokenRow {
     created: Time,
     made_by: String,
     networks: Vec<String>,
+    /// A restricted token has only "restricted" here.
     scopes: Vec<String>,
+    /// What it may do, in words; null if it is not restricted.
+    restricted_to: Option<String>,
+    /// The same for programs.
+    #[schemars(extend("x-code" = true))]
+    restriction: Option<RestrictionDetails>,
 }
 
 impl Operation for TokenList {
@@ -318,7 +424,7 @@ impl Operation for TokenList {
         let context = &in_tenant(context, self.tenant).await?;
         let principal = Principal::of(context, &call.caller).await?;
         let (snapshot, now) = (&principal.snapshot, context.clock.timestamp());
-        let row = |token: &IndexedCredential| {
+        let row = |token: &IndexedCredential, restriction: Option<RestrictionDetails>| {
             let record = token.record.clone();
             let CredentialKind::Token {
                 scopes,
@@ -344,9 +450,18 @@ impl Operation for TokenList {
                 made_by,
                 networks: networks.iter().map(ToString::to_string).collect(),
                 scopes,
+                restricted_to: restriction.as_ref().map(ToString::to_string),
+                restriction,
             })
         };
-        Ok(principal.tokens(context).into_iter().filter_map(row).collect())
+
+        let mut rows = Vec::new();
+        for token in principal.tokens(context) {
+            let access = snapshot.access_of_token(token);
+            let restriction = details(context, call, &token.record.grant, access).await?;
+            rows.extend(row(token, restriction));
+        }
+        Ok(rows)
     }
 }
 

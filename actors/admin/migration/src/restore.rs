@@ -19,7 +19,7 @@ use groupware::{
 };
 use import_files::{Folder, Mail};
 use message::{
-    AccountId, EmailAddress,
+    AccountId, EmailAddress, TenantId,
     id::Id,
     mailbox::{MailboxName, SEPARATOR},
 };
@@ -34,7 +34,8 @@ use store::{
     },
     key::{
         access::SECOND_FACTORS, credential::PROVENANCES, logins::ACCOUNT_RESTRICTIONS, mailbox::MailboxKey,
-        organisation::PROFILE_DETAILS, recovery::RECOVERIES, retention::ACCOUNT_ERASURES,
+        organisation::PROFILE_DETAILS, recovery::RECOVERIES, restriction::RESTRICTED_CREDENTIALS,
+        retention::ACCOUNT_ERASURES,
     },
     read::{
         collection,
@@ -47,6 +48,7 @@ use store::{
         people::Profile,
         script::MailRules,
     },
+    view::View,
 };
 use supervision::blocking;
 
@@ -182,6 +184,27 @@ fn is_same_person(in_backup: AccountId, now: AccountId) -> bool {
     now == in_backup || is_restoration_of(now, in_backup)
 }
 
+/// The passwords come back, so their networks and restrictions must come back too. The folders get new ids, so a restriction to
+/// named folders no longer opens them.
+fn limits_of_passwords(
+    view: &View,
+    (old_tenant, old_account): (TenantId, AccountId),
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<Vec<Command>, Problem> {
+    let old_name = old_account.to_string();
+    let name = account.to_string();
+
+    let mut saves = Vec::new();
+    if let Some(record) = store::read::record(view, &ACCOUNT_RESTRICTIONS.named(old_tenant, &old_name))? {
+        saves.push(Save::new(&ACCOUNT_RESTRICTIONS, tenant, &name, &record)?);
+    }
+    if let Some(record) = store::read::record(view, &RESTRICTED_CREDENTIALS.named(old_tenant, &old_name))? {
+        saves.push(Save::new(&RESTRICTED_CREDENTIALS, tenant, &name, &record)?);
+    }
+    Ok(saves.into_iter().map(Command::Save).collect())
+}
+
 /// Creates the account with its passwords, second factor, name, groups, limits, scripts and rules, in one command.
 async fn create_again(
     context: &AdminContext,
@@ -249,14 +272,7 @@ async fn create_again(
             let save = Save::new(&PROFILE_DETAILS, tenant, &account.to_string(), &details)?;
             commands.push(Command::Save(save));
         }
-        // The passwords come back, so the networks to which they were limited must come back too.
-        if let Some(restrictions) = store::read::record(
-            &view,
-            &ACCOUNT_RESTRICTIONS.named(old.tenant, &old.id.to_string()),
-        )? {
-            let save = Save::new(&ACCOUNT_RESTRICTIONS, tenant, &account.to_string(), &restrictions)?;
-            commands.push(Command::Save(save));
-        }
+        commands.extend(limits_of_passwords(&view, (old.tenant, old.id), tenant, account)?);
         let after = Profile {
             invitation: None,
             ..people::profile(&view, old.tenant, old.id)?

@@ -16,7 +16,7 @@ use directory::{
     authenticator::{
         ANSWER_LIMIT, LoginAttempt, LoginPermit, Msg, PasswordRefusal, VerifierResult, verify_password,
     },
-    credentials::{CredentialRef, CredentialSource},
+    credentials::{CredentialRef, CredentialSource, Fingerprint},
     history::LoginRecorder,
 };
 use limits::{Limits, Offence};
@@ -58,7 +58,7 @@ impl Logins {
         Some(used.name.clone())
     }
 
-    /// Adds a log-in to the access history. `given` is the password, if it has the form of an app password.
+    /// Adds a log-in to the access history, and notes the use of an app password. `given` is the password, if it has the form of an app password.
     pub fn record(
         &self,
         account: AccountId,
@@ -67,7 +67,8 @@ impl Logins {
         mechanism: &str,
         given: Option<&AppPassword>,
     ) {
-        let with = match (given.and_then(|it| self.app_password(account, it)), mechanism) {
+        let app_password = given.and_then(|it| self.app_password(account, it));
+        let with = match (&app_password, mechanism) {
             (Some(name), _) => format!("the app password \"{name}\""),
             (None, "EXTERNAL") => "a certificate".to_owned(),
             (None, "OAUTHBEARER" | "XOAUTH2") => "a token of the OpenID provider".to_owned(),
@@ -75,9 +76,15 @@ impl Logins {
             (None, "passkey") => "a passkey".to_owned(),
             (None, _) => "the password".to_owned(),
         };
-        if let Some(tenant) = self.directory.snapshot().tenant(account) {
+        let Some(tenant) = self.directory.snapshot().tenant(account) else {
+            return;
+        };
+
+        self.recorder
+            .record(tenant, account, format!("{protocol} with {with}"), peer);
+        if let Some(given) = given.filter(|_| app_password.is_some()) {
             self.recorder
-                .record(tenant, account, format!("{protocol} with {with}"), peer);
+                .record_app_password(tenant, account, Fingerprint::of(&given.hash()));
         }
     }
 

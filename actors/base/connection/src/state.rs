@@ -16,6 +16,7 @@ use std::{
 use auth::sasl::lines::ClientSecurity;
 use directory::credentials::{
     CredentialRef,
+    access::Access,
     connections::{HeldCredential, Holder},
 };
 use limits::AccountPermit;
@@ -164,6 +165,14 @@ impl ConnectionState {
         self.held_credential()
             .as_ref()
             .map(|held| held.credential().clone())
+    }
+
+    /// What the credential of the login may do within its account. Before a login that is nothing.
+    #[must_use]
+    pub fn access(&self) -> Access {
+        let held = self.held_credential();
+        held.as_ref()
+            .map_or_else(Access::nothing, |held| held.access().clone())
     }
 
     pub(crate) fn held_credential(&self) -> MutexGuard<'_, Option<HeldCredential>> {

@@ -499,7 +499,7 @@ impl State {
 
         credentials.app_passwords.iter().any(|known| {
             given.matches(&known.hash)
-                && known.opens(attempt.protocol, now)
+                && snapshot.app_password_opens(account, known, attempt.protocol, now)
                 && snapshot.password_works_from(account, Some(known), attempt.peer)
         })
     }

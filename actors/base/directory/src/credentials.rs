@@ -6,20 +6,24 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | [`access`] | what a credential may do within its account |
 //! | [`connections`] | closes idle connections whose credential has ended |
 //! | [`long_requests`] | ends imports and downloads whose credential has ended |
 //! | [`made`] | names the records of scheduled mail and public links |
 //! | [`provenance`] | records who has made a link or a deferred action |
+//! | [`restricting`] | makes and describes restricted app passwords and tokens |
 //! | [`rights`] | what a token or a web session permits now |
 //! | [`roles`] | the roles, and which includes which |
 //! | [`sessions`] | how long a web session and its administrative role last |
 
+pub mod access;
 pub mod connections;
 pub mod factor_rule;
 pub mod invitations;
 pub mod long_requests;
 pub mod made;
 pub mod provenance;
+pub mod restricting;
 pub mod rights;
 pub mod roles;
 pub mod sessions;
@@ -240,14 +244,11 @@ impl DirectorySnapshot {
                 Ok(())
             }
             CredentialSource::AppPassword(fingerprint) => {
-                let passwords = credential.account.and_then(|account| self.credentials(account));
-                let mut known = passwords
-                    .into_iter()
-                    .flat_map(|passwords| &passwords.app_passwords);
-                let found = known.find(|known| Fingerprint::of(&known.hash) == *fingerprint);
+                let account = credential.account.ok_or(Ended::AppPasswordEnded)?;
+                let found = self.app_password(account, *fingerprint);
 
                 let is_valid = found.is_some_and(|found| match protocol {
-                    Some(protocol) => found.opens(protocol, now),
+                    Some(protocol) => self.app_password_opens(account, found, protocol, now),
                     None => found.expires.is_none_or(|end| now < end),
                 });
                 if is_valid {

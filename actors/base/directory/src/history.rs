@@ -1,8 +1,10 @@
 //! Who has used an account and when: its log-ins, and what administrators and their tokens have done with its mail or passwords.
 
+pub(crate) mod app_passwords;
+
 use std::{
     collections::HashSet,
-    hash::{BuildHasher as _, RandomState},
+    hash::{BuildHasher as _, Hash, RandomState},
     net::IpAddr,
     sync::Arc,
     time::Duration,
@@ -65,12 +67,7 @@ impl LoginRecorder {
     /// Records a log-in in the background: a full disk must not keep people from deleting mail.
     pub fn record(&self, tenant: TenantId, account: AccountId, what: String, peer: IpAddr) {
         let (now, peer) = (self.node.clock.latest(), peer.to_canonical());
-        let period = now.as_secs() / PERIOD;
-        let mut recorded = self.recorded.lock();
-        if recorded.0 != period || recorded.1.len() >= MAX_REMEMBERED {
-            *recorded = (period, HashSet::new());
-        }
-        if !recorded.1.insert(self.hasher.hash_one((account, &what, peer))) {
+        if !self.is_new_in_period((account, &what, peer), now) {
             return;
         }
         let (node, access) = (self.node.clone(), access(None, what, Some(peer), now));
@@ -83,6 +80,16 @@ impl LoginRecorder {
                 tracing::warn!(target: "angarium::security", %account, %peer, %why, "cannot record a log-in in the access history");
             }
         }));
+    }
+
+    /// Remembers a use, and returns whether it is the first of its kind in the current period.
+    fn is_new_in_period(&self, used: impl Hash, now: Timestamp) -> bool {
+        let period = now.as_secs() / PERIOD;
+        let mut recorded = self.recorded.lock();
+        if recorded.0 != period || recorded.1.len() >= MAX_REMEMBERED {
+            *recorded = (period, HashSet::new());
+        }
+        recorded.1.insert(self.hasher.hash_one(used))
     }
 }
 

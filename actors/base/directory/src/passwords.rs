@@ -10,13 +10,21 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{
     command::{AddAppPassword, AddIdentity, Batch, Command, RemoveAppPassword, RemoveIdentity, SetPassword},
-    record::directory::{self as records, Identity, Protocol},
+    record::{
+        directory::{self as records, Identity, Protocol},
+        restriction::RestrictedCredential,
+    },
 };
 
 use super::{
     accounts::{FoundAccount, find},
-    argument, commit, current_snapshot,
-    history::record_use,
+    argument, commit,
+    credentials::{
+        CredentialSource, Fingerprint,
+        restricting::{RestrictionDetails, RestrictionOptions, commit_restricted},
+    },
+    current_snapshot,
+    history::{app_passwords::last_uses, record_use},
     new_password::NewPassword,
     profiles,
     restrictions::{Networks, RestrictionEdit},
@@ -90,6 +98,27 @@ impl From<AppPasswordProtocol> for Protocol {
     }
 }
 
+/// The protocols that keep to a restriction. ManageSieve and ActiveSync do not, so they refuse restricted passwords.
+const RESTRICTED_PROTOCOLS: [Protocol; 5] = [
+    Protocol::Smtp,
+    Protocol::Pop3,
+    Protocol::Imap,
+    Protocol::Dav,
+    Protocol::Jmap,
+];
+
+/// The protocols of a restricted password, from those of its request.
+fn restricted_protocols(wanted: Vec<Protocol>) -> Result<Vec<Protocol>, Problem> {
+    if let Some(other) = wanted.iter().find(|it| !RESTRICTED_PROTOCOLS.contains(it)) {
+        let problem = Problem::usage(format!("{other} does not take restricted passwords"));
+        return Err(problem.in_field("protocol"));
+    }
+
+    let mut protocols = RESTRICTED_PROTOCOLS.to_vec();
+    protocols.retain(|it| wanted.is_empty() || wanted.contains(it));
+    Ok(protocols)
+}
+
 /// Create a password for one mail program and show it, only this once
 #[derive(Deserialize, JsonSchema)]
 pub struct AppPasswordAdd {
@@ -105,12 +134,18 @@ pub struct AppPasswordAdd {
     expires: Option<Arg<Duration>>,
     /// The only networks from which it works, such as 127.0.0.0/8,::1; all unless given
     password_networks: Option<Arg<Networks>>,
+    #[serde(flatten)]
+    restriction: RestrictionOptions,
 }
 
 /// A new app password.
 #[derive(Serialize, JsonSchema)]
 pub struct CreatedAppPassword {
     app_password: String,
+    /// Only for a restricted password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-json-only" = true))]
+    restriction: Option<RestrictionDetails>,
 }
 
 impl Operation for AppPasswordAdd {
@@ -130,10 +165,25 @@ impl Operation for AppPasswordAdd {
             .password_networks
             .map(|networks| networks.0.0)
             .unwrap_or_default();
-        let mut restrictions = None;
+        let mut network_limits = None;
         if !networks.is_empty() {
-            restrictions = Some(RestrictionEdit::begin(context, tenant, id).await?);
+            network_limits = Some(RestrictionEdit::begin(context, tenant, id).await?);
         }
+
+        let mut protocols: Vec<Protocol> = self.protocol.into_iter().map(Into::into).collect();
+        let restriction = self.restriction.restriction(context, (tenant, id)).await?;
+        let mut details = None;
+        if let Some(restriction) = &restriction {
+            protocols = restricted_protocols(protocols)?;
+            let access = Some(restriction.clone().into());
+            details = RestrictionDetails::of(context, &call.caller, (tenant, id), access).await?;
+        }
+        let is_restricted = restriction.is_some();
+        let noun = if is_restricted {
+            "restricted app password"
+        } else {
+            "app password"
+        };
 
         record_use(context, call, &account, "added an app password").await?;
         let (address, name) = (account.record.address, quoted(&self.name));
@@ -141,33 +191,43 @@ impl Operation for AppPasswordAdd {
         let work = async move {
             let password = AppPassword::generate(rand::random());
             let created = at.clock.timestamp();
-            let protocols: Vec<Protocol> = self.protocol.into_iter().map(Into::into).collect();
+            // The record of a restricted password opens no protocol, so it is useless without its restriction.
+            let fully_opened = match &restriction {
+                Some(_) => Some(Vec::new()),
+                None => (!protocols.is_empty()).then(|| protocols.clone()),
+            };
+            let app_password = records::AppPassword {
+                name: self.name,
+                hash: password.hash(),
+                protocols: fully_opened,
+                created,
+                expires: self.expires.map(|lifetime| created + lifetime.0),
+            };
+            let restricted = restriction.map(|restriction| RestrictedCredential {
+                source: CredentialSource::AppPassword(Fingerprint::of(&app_password.hash)),
+                protocols,
+                restriction,
+            });
+
+            let mut side_records = Vec::new();
+            if let Some(mut network_limits) = network_limits {
+                network_limits.limit_app_password(&app_password, networks);
+                side_records.push(network_limits.command()?);
+            }
             let add = AddAppPassword {
                 tenant,
                 account: id,
-                app_password: records::AppPassword {
-                    name: self.name,
-                    hash: password.hash(),
-                    protocols: (!protocols.is_empty()).then_some(protocols),
-                    created,
-                    expires: self.expires.map(|lifetime| created + lifetime.0),
-                },
+                app_password,
             };
+            commit_app_password(&at, add, side_records, restricted).await?;
 
-            // One batch, so that the password never exists without its networks.
-            let command = match restrictions {
-                Some(mut restrictions) => {
-                    restrictions.limit_app_password(&add.app_password, networks);
-                    Command::Batch(Batch(vec![restrictions.command()?, Command::AddAppPassword(add)]))
-                }
-                None => Command::AddAppPassword(add),
-            };
-            commit(&at, command).await?;
             Ok(CreatedAppPassword {
                 app_password: password.reveal().as_str().to_owned(),
+                restriction: details,
             })
         };
-        call.change(format!("create the app password {name} of {address}"))
+        call.change(format!("create the {noun} {name} of {address}"))
+            .with("restricted", is_restricted)
             .with("name", name.to_string())
             .undone_by(format!(
                 "account app-password remove {} {name}",
@@ -176,6 +236,27 @@ impl Operation for AppPasswordAdd {
             .make(context, work)
             .await
     }
+}
+
+/// Commits one batch, so that the password never exists without its networks or its restriction.
+async fn commit_app_password(
+    context: &AdminContext,
+    add: AddAppPassword,
+    mut commands: Vec<Command>,
+    restricted: Option<RestrictedCredential>,
+) -> Result<(), Problem> {
+    let owner = (add.tenant, add.account);
+    if commands.is_empty() && restricted.is_none() {
+        commit(context, Command::AddAppPassword(add)).await?;
+        return Ok(());
+    }
+
+    commands.push(Command::AddAppPassword(add));
+    if let Some(restricted) = restricted {
+        return commit_restricted(context, owner, restricted, commands).await;
+    }
+    commit(context, Command::Batch(Batch(commands))).await?;
+    Ok(())
 }
 
 /// List the app passwords of an account
@@ -196,31 +277,53 @@ pub struct AppPasswordRow {
     created: Time,
     /// The networks from which it works; empty for all.
     networks: Vec<String>,
+    /// Its last recorded login. Later logins within the same hour are not recorded.
+    last_used: Option<Time>,
+    /// What it may do, in words; null if it is not restricted.
+    restricted_to: Option<String>,
+    /// The same for programs.
+    #[schemars(extend("x-code" = true))]
+    restriction: Option<RestrictionDetails>,
 }
 
 impl Operation for AppPasswordList {
     const SPEC: Spec = Spec::read("account app-password list");
     type Answer = Vec<AppPasswordRow>;
 
-    async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let account = find(context, &self.address).await?;
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
+        let FoundAccount {
+            tenant, id, record, ..
+        } = find(context, &self.address).await?;
         let snapshot = current_snapshot(context).await?;
+        let uses = context.read(move |store| last_uses(&store.snapshot(), tenant, id));
+        let uses = uses.await?.unwrap_or_default();
 
-        let row = |password: records::AppPassword| AppPasswordRow {
-            networks: Vec::from_iter(
-                snapshot
-                    .app_password_networks(account.id, &password)
-                    .iter()
-                    .map(ToString::to_string),
-            ),
-            name: password.name,
-            protocols: password
-                .protocols
-                .map(|protocols| protocols.iter().map(|it| it.word()).collect()),
-            expires: password.expires.map(Into::into),
-            created: password.created.into(),
-        };
-        Ok(account.record.app_passwords.into_iter().map(row).collect())
+        let mut rows = Vec::new();
+        for password in record.app_passwords {
+            let fingerprint = Fingerprint::of(&password.hash);
+            let last_use = uses.0.iter().find(|(known, _)| *known == fingerprint);
+            let networks = snapshot.app_password_networks(id, &password);
+
+            let access = snapshot.access_of_app_password(id, &password);
+            let restriction = RestrictionDetails::of(context, &call.caller, (tenant, id), access).await?;
+            let protocols = if password.is_restricted() {
+                Some(snapshot.restricted_protocols(id, &password))
+            } else {
+                password.protocols.as_deref()
+            };
+
+            rows.push(AppPasswordRow {
+                name: password.name.clone(),
+                protocols: protocols.map(|protocols| protocols.iter().map(|it| it.word()).collect()),
+                expires: password.expires.map(Into::into),
+                created: password.created.into(),
+                networks: networks.iter().map(ToString::to_string).collect(),
+                last_used: last_use.map(|(_, time)| (*time).into()),
+                restricted_to: restriction.as_ref().map(ToString::to_string),
+                restriction,
+            });
+        }
+        Ok(rows)
     }
 }
 

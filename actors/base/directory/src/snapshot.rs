@@ -17,6 +17,7 @@ pub(crate) mod pages;
 mod parts;
 mod policy;
 mod resolve;
+mod restricted_credentials;
 mod restrictions;
 mod return_path;
 mod root_mail;
@@ -78,6 +79,7 @@ pub struct DirectorySnapshot {
     validity: validity::ValidityIndex,
     login_names: login_names::LoginNameIndex,
     restrictions: restrictions::RestrictionIndex,
+    restricted: restricted_credentials::RestrictedIndex,
     /// The names of the LDAP directories in the configuration.
     ldap_sources: Arc<HashSet<String>>,
     /// What each tier of the configuration turns off, by the name of the tier.

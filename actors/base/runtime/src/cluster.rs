@@ -10,7 +10,7 @@ use crate::share::WorkShare;
 
 /// The newest format of records, forwarded commands and log entries that this build supports. A build that adds one raises this,
 /// and uses the new format only when [all nodes know it](crate::node::Node::has_format_level).
-pub const FORMAT_LEVEL: u32 = 13;
+pub const FORMAT_LEVEL: u32 = 14;
 
 /// An answer that depends on other nodes.
 pub type RemoteAnswer<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;

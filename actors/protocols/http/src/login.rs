@@ -3,6 +3,7 @@
 mod account;
 mod basic;
 mod browser;
+mod entrance;
 pub(crate) mod loading;
 mod oidc;
 mod passkeys;
@@ -24,6 +25,7 @@ use store::record::directory::Protocol;
 pub use self::{
     basic::{CHALLENGE, app_password, basic, basic_credential, ready},
     browser::{is_same_origin, origin},
+    entrance::Entrance,
     oidc::LoginProvider,
     proof::ask_for_proof,
 };
@@ -45,12 +47,22 @@ const RETRY: Duration = Duration::from_secs(60);
 /// The token or session of a request. It reads only memory.
 ///
 /// # Errors
-/// When there is no valid one, or another site has made the browser send the request.
+/// When there is no valid one, the token is restricted, or another site has made the browser send the request.
 pub fn authenticate(site: &Site, request: &Request) -> Result<Credential, Problem> {
     authenticate_with(Credential::verify, site, request)
 }
 
-/// The same for what a session may do while it is overdue with a required second factor: describe itself, and set one up.
+/// Like [`authenticate`], but also takes restricted tokens. The caller must keep to [`Credential::access`].
+///
+/// # Errors
+/// When there is no valid token or session, or it is not one for this entrance.
+pub fn authenticate_at(entrance: Entrance, site: &Site, request: &Request) -> Result<Credential, Problem> {
+    let credential = presented(Credential::verify, site, request)?;
+    entrance.admit(&credential)?;
+    Ok(credential)
+}
+
+/// Like [`authenticate`], for what a session may do while it is overdue with a required second factor: describe itself, and set one up.
 fn authenticate_for_setup(site: &Site, request: &Request) -> Result<Credential, Problem> {
     authenticate_with(Credential::verify_for_setup, site, request)
 }
@@ -58,6 +70,13 @@ fn authenticate_for_setup(site: &Site, request: &Request) -> Result<Credential, 
 type Verifier = fn(&AdminContext, &Presented<'_>) -> Result<Option<Credential>, Problem>;
 
 fn authenticate_with(verifier: Verifier, site: &Site, request: &Request) -> Result<Credential, Problem> {
+    let credential = presented(verifier, site, request)?;
+    credential.access().require_unrestricted("this request")?;
+    Ok(credential)
+}
+
+/// The valid token or session of a request, restricted or not.
+fn presented(verifier: Verifier, site: &Site, request: &Request) -> Result<Credential, Problem> {
     if !request.head.headers.contains_key("authorization") {
         return session_in(Slot::of(request)?, verifier, site, request);
     }

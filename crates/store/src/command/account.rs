@@ -26,6 +26,7 @@ use crate::{
         mailbox::{MailboxKey, account_state, metadata, name, shared, subscriptions, tenant_state},
         people::{SENDER_RULES, deleted_account, profile},
         recovery::RECOVERIES,
+        restriction::{APP_PASSWORD_USES, RESTRICTED_CREDENTIALS},
     },
     record::{
         directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Password},
@@ -190,6 +191,7 @@ impl DeleteAccount {
             SENDER_RULES.named(self.tenant, &id),
             PASSKEYS.named(self.tenant, &id),
             ACCOUNT_RESTRICTIONS.named(self.tenant, &id),
+            RESTRICTED_CREDENTIALS.named(self.tenant, &id),
         ] {
             if tx.exists(&key)? {
                 tx.notify(Change::Access(key.clone()));
@@ -199,6 +201,7 @@ impl DeleteAccount {
         for key in [
             profile(self.tenant, self.account),
             RECOVERIES.named(self.tenant, &id),
+            APP_PASSWORD_USES.named(self.tenant, &id),
         ] {
             if tx.exists(&key)? {
                 tx.delete(key);

@@ -4,6 +4,7 @@ use super::{
     Key, Table, TableId,
     credential::{ACCESS_EPOCHS, SESSION_DETAILS, SESSION_POLICIES},
     logins::{ACCOUNT_RESTRICTIONS, LOGIN_NAMES},
+    restriction::RESTRICTED_CREDENTIALS,
     tables,
 };
 use crate::record::access::{AccessHistory, Grant, Passkeys, SecondFactor, StoredCredential};
@@ -22,7 +23,7 @@ tables! {
 }
 
 /// The tables of which the directory keeps a summary, to decide who may log in and whether a credential still holds.
-pub(crate) fn validity_tables() -> [TableId; 6] {
+pub(crate) fn validity_tables() -> [TableId; 7] {
     [
         *ACCESS_EPOCHS,
         *PASSKEYS,
@@ -30,6 +31,7 @@ pub(crate) fn validity_tables() -> [TableId; 6] {
         *SESSION_POLICIES,
         *LOGIN_NAMES,
         *ACCOUNT_RESTRICTIONS,
+        *RESTRICTED_CREDENTIALS,
     ]
 }
 

@@ -19,7 +19,7 @@ pub fn keys(view: &View) -> Result<Vec<Key>, StoreError> {
     of_accounts.chain(CREDENTIALS.keys(view)?).collect()
 }
 
-/// The keys of a tenant's epochs, passkeys, details of sessions, policy for sessions, login names and restrictions of accounts.
+/// The keys of a tenant's epochs, passkeys, details of sessions, policy for sessions, login names, and restrictions of accounts and credentials.
 pub fn validity_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError> {
     let ranges = validity_tables().map(|table| table.of_tenant(tenant));
     ranges.into_iter().flat_map(|range| view.keys(range)).collect()

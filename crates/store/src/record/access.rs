@@ -10,7 +10,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::ban::Network;
+use super::{ban::Network, restriction::RESTRICTED_SCOPE};
 
 /// A role, and what it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +88,15 @@ impl StoredCredential {
     #[must_use]
     pub const fn is_token(&self) -> bool {
         matches!(self.kind, CredentialKind::Token { .. })
+    }
+
+    /// Whether it is a token whose rights are in a [record of their own](super::restriction::RestrictedCredentials).
+    #[must_use]
+    pub fn is_restricted(&self) -> bool {
+        match &self.kind {
+            CredentialKind::Token { scopes, .. } => scopes.iter().any(|scope| scope == RESTRICTED_SCOPE),
+            _ => false,
+        }
     }
 
     /// Whether it is a session.

@@ -202,7 +202,7 @@ pub struct AppPassword {
     pub name: String,
     /// Its hash. The password is long and random, so that one round of a fast hash is enough.
     pub hash: [u8; APP_PASSWORD_HASH_OCTETS],
-    /// The protocols that accept it; `None` for all.
+    /// The protocols that accept it; `None` for all. The list of a [restricted](super::restriction) one is empty.
     pub protocols: Option<Vec<Protocol>>,
     /// When it was created.
     pub created: Timestamp,
@@ -211,7 +211,13 @@ pub struct AppPassword {
 }
 
 impl AppPassword {
-    /// Whether a protocol accepts it at this time.
+    /// Whether its rights are in a [record of their own](super::restriction::RestrictedCredentials).
+    #[must_use]
+    pub fn is_restricted(&self) -> bool {
+        self.protocols.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Whether a protocol accepts it at this time, with all rights of the account.
     #[must_use]
     pub fn opens(&self, protocol: Protocol, now: Timestamp) -> bool {
         let is_valid = self.expires.is_none_or(|end| now < end);

@@ -46,10 +46,21 @@ pub(super) fn tokens(search: &mut Search<'_>) -> Result<(), Problem> {
             CredentialKind::Session { peer, client, .. } => {
                 search.ended("session", format!("from {peer}, {client}"))
             }
-            _ => search.ended("token", &credential.record.name),
+            _ => search.ended(
+                "token",
+                marked(&credential.record.name, credential.record.is_restricted()),
+            ),
         }
     }
     Ok(())
+}
+
+/// The name of a token or an app password, with a remark if it does not open the whole account.
+fn marked(name: &str, is_restricted: bool) -> String {
+    if is_restricted {
+        return format!("{name} (restricted)");
+    }
+    name.to_owned()
 }
 
 /// The record of a remembered device stays for a year, also when it has long been logged out.
@@ -67,7 +78,7 @@ pub(super) fn app_passwords(search: &mut Search<'_>) -> Result<(), Problem> {
     let account = search.account;
     for password in &account.record.app_passwords {
         if password.expires.is_none_or(|end| search.now < end) {
-            search.ended("app password", &password.name);
+            search.ended("app password", marked(&password.name, password.is_restricted()));
         }
         search
             .found

@@ -5,8 +5,13 @@ use fixture::{Fixture, LOGIN, PASSWORD};
 use message::time::Timestamp;
 use runtime::admin::DEFAULT_TENANT;
 use store::{
-    command::{AddAppPassword, Command, SetPassword},
-    record::directory as records,
+    command::{AddAppPassword, Command, Save, SetPassword},
+    key::restriction::RESTRICTED_CREDENTIALS,
+    record::{
+        credential::{CredentialSource, Fingerprint},
+        directory as records,
+        restriction::{RestrictedCredential, RestrictedCredentials, Restriction},
+    },
 };
 use supervision::{Address, Value, alone};
 use tokio::task::JoinSet;
@@ -149,6 +154,61 @@ async fn an_app_password_works_for_its_protocols_until_it_expires() {
         PasswordResult::Wrong
     );
     assert_eq!(verify(&authenticator, me(), PASSWORD).await, correct);
+}
+
+#[tokio::test]
+async fn a_restricted_app_password_works_only_with_its_restriction() {
+    let fixture = Fixture::new().await;
+    let password = AppPassword::generate(rand::random());
+    let record = records::AppPassword {
+        name: "backup".to_owned(),
+        hash: password.hash(),
+        protocols: Some(Vec::new()),
+        created: fixture.clock.timestamp(),
+        expires: None,
+    };
+    // This is all that an earlier version asks.
+    let now = fixture.clock.timestamp();
+    assert!(!Protocol::ALL.iter().any(|protocol| record.opens(*protocol, now)));
+
+    let commit = async |command| {
+        fixture.store.propose(fixture.proposal(command)).await.unwrap();
+    };
+    let logs_in = async |protocol| {
+        let authenticator = start(&fixture, |auth| auth.free_failures = 100);
+        let attempt = LoginAttempt {
+            protocol,
+            ..attempt(LOGIN, PEER)
+        };
+        let given = password.reveal().to_string();
+        verify(&authenticator, attempt, &given).await == PasswordResult::Correct(fixture.account)
+    };
+
+    commit(Command::AddAppPassword(AddAppPassword {
+        tenant: DEFAULT_TENANT,
+        account: fixture.account,
+        app_password: record,
+    }))
+    .await;
+    assert!(!logs_in(Protocol::Imap).await, "its restriction is missing");
+
+    let restricted = RestrictedCredentials(vec![RestrictedCredential {
+        source: CredentialSource::AppPassword(Fingerprint::of(&password.hash())),
+        protocols: vec![Protocol::Imap],
+        restriction: Restriction::default(),
+    }]);
+    let name = fixture.account.to_string();
+    let save = Save::new(&RESTRICTED_CREDENTIALS, DEFAULT_TENANT, &name, &restricted).unwrap();
+    commit(Command::Save(save)).await;
+    assert!(logs_in(Protocol::Imap).await);
+    for protocol in [
+        Protocol::Pop3,
+        Protocol::ManageSieve,
+        Protocol::ActiveSync,
+        Protocol::Web,
+    ] {
+        assert!(!logs_in(protocol).await, "{protocol}");
+    }
 }
 
 #[tokio::test]

@@ -25,7 +25,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{CredentialRef, Ended, Purpose};
+use super::{CredentialRef, Ended, Purpose, access::Access};
 use crate::{Args, Directory, DirectorySnapshot};
 
 /// How long a node that is cut off keeps its logged-in connections.
@@ -91,6 +91,7 @@ impl Entry {
 /// The credential of one connection. It is watched until this is dropped.
 pub struct HeldCredential {
     entry: Arc<Entry>,
+    access: Access,
     number: u64,
     all: Arc<OpenCredentials>,
 }
@@ -100,6 +101,12 @@ impl HeldCredential {
     #[must_use]
     pub fn credential(&self) -> &CredentialRef {
         &self.entry.credential
+    }
+
+    /// What the credential may do within its account.
+    #[must_use]
+    pub const fn access(&self) -> &Access {
+        &self.access
     }
 
     /// Decides whether the connection may go on. This reads only memory.
@@ -160,6 +167,7 @@ impl Directory {
         protocol: Protocol,
         holder: Weak<dyn Holder>,
     ) -> HeldCredential {
+        let access = self.snapshot.load().access_of(&credential);
         let all = Arc::clone(&self.open_credentials);
         let number = all.next_number.fetch_add(1, Relaxed);
         let entry = Arc::new(Entry {
@@ -170,7 +178,12 @@ impl Directory {
         });
 
         all.entries.lock().insert(number, Arc::clone(&entry));
-        HeldCredential { entry, number, all }
+        HeldCredential {
+            entry,
+            access,
+            number,
+            all,
+        }
     }
 }
 

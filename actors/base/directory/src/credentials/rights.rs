@@ -149,6 +149,12 @@ impl Rights {
         if let CredentialKind::Token { scopes, .. } = &record.kind {
             rights.scopes = scopes.iter().filter_map(|name| Scope::named(name)).collect();
         }
+        if record.is_restricted() {
+            let access = snapshot.access_of_token(credential);
+            let lost =
+                || Problem::unauthorized("the restriction of the token cannot be read; make a new token");
+            rights.scopes = access.ok_or_else(lost)?.scopes();
+        }
         let grantable = grantable(snapshot, &record.maker, &record.grant, now);
         let is_within = grantable.is_some_and(|scopes| is_subset(rights.scopes, scopes));
         // No role has this scope, so the maker's right to give it was checked when the token was made.

@@ -19,6 +19,7 @@ use store::{
         logins::ACCOUNT_RESTRICTIONS,
         organisation::{FACTOR_RULES, SELF_SERVICE_RULES},
         people::SENDER_RULES,
+        restriction::RESTRICTED_CREDENTIALS,
         tenant::ONLY,
     },
     read::{directory, mailbox::shared_with, people::groups_of},
@@ -313,6 +314,7 @@ impl DirectorySnapshot {
             Change::Access(ACCESS_EPOCHS.named(tenant, &name)),
             Change::Access(PASSKEYS.named(tenant, &name)),
             Change::Access(ACCOUNT_RESTRICTIONS.named(tenant, &name)),
+            Change::Access(RESTRICTED_CREDENTIALS.named(tenant, &name)),
         ])
     }
 }

@@ -95,6 +95,7 @@ impl DirectorySnapshot {
         self.validity.update(view, key);
         self.login_names.update(view, key);
         self.restrictions.update(view, key);
+        self.restricted.update(view, key);
     }
 
     /// Uses new settings.

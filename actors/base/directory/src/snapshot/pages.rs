@@ -229,6 +229,7 @@ impl DirectorySnapshot {
         all.extend(self.validity.keys());
         all.extend(self.login_names.keys());
         all.extend(self.restrictions.keys());
+        all.extend(self.restricted.keys());
         for (name, domain) in &self.domains {
             all.push(keys::domain(domain.tenant, name));
         }

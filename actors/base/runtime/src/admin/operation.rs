@@ -41,6 +41,7 @@ pub struct Registered {
     pub route: Option<HttpRoute>,
     needs_leader: bool,
     has_input: bool,
+    takes_restricted: bool,
     sensitivity: fn(&Map<String, Value>) -> Sensitivity,
     start: for<'a> fn(
         &'a AdminContext,
@@ -60,6 +61,7 @@ impl Registered {
             route: None,
             needs_leader: false,
             has_input: false,
+            takes_restricted: false,
             sensitivity: |_| Sensitivity::Ordinary,
             // This exists once for each operation. For an owned `Value`, serde would add code for arrays and for dropping it.
             start: |context, call, request| {
@@ -128,6 +130,19 @@ impl Registered {
     #[must_use]
     pub const fn has_input(&self) -> bool {
         self.has_input
+    }
+
+    /// A restricted token may call it. The operation must then keep to the caller's restriction itself.
+    #[must_use]
+    pub const fn for_restricted(mut self) -> Self {
+        self.takes_restricted = true;
+        self
+    }
+
+    /// Whether it is [`Self::for_restricted`].
+    #[must_use]
+    pub const fn takes_restricted(&self) -> bool {
+        self.takes_restricted
     }
 
     /// A web session needs a recent login or proof for it.

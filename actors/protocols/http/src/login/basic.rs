@@ -30,18 +30,24 @@ pub async fn ready(site: &Site) -> Result<(), Problem> {
     site.logins.directory.catch_up().await
 }
 
-/// The account that sends a request, once this node is [`ready`].
+/// The account that sends a request, once this node is [`ready`]. A restricted app password is refused.
 ///
 /// # Errors
 /// The response that refuses it.
 pub async fn basic(site: &Site, request: &Request, protocol: Protocol) -> Result<AccountId, Response> {
-    match log_in(site, request, protocol).await {
-        Ok((account, _)) => Ok(account),
+    let (account, credential) = log_in(site, request, protocol)
+        .await
+        .map_err(|problem| refusal(&problem))?;
+
+    let access = site.logins.directory.snapshot().access_of(&credential);
+    match access.require_unrestricted("this request") {
+        Ok(()) => Ok(account),
         Err(problem) => Err(refusal(&problem)),
     }
 }
 
 /// Like [`basic`], but returns the credential, for whatever outlasts the request. It has an account.
+/// It may be a restricted app password, so the caller must keep to its [access](directory::DirectorySnapshot::access_of).
 ///
 /// # Errors
 /// The response that refuses it.

@@ -11,6 +11,7 @@ use store::{
         Table,
         access::CREDENTIALS,
         api::IDEMPOTENT_REQUESTS,
+        assistant::ASSISTANT_READS,
         collection::{DEVICES, LOCKS, PUSH_SUBSCRIPTIONS, RESOURCES},
         credential::{ACCESS_EPOCHS, PROVENANCES, SESSION_DETAILS},
         directory::HELD_POSTS,
@@ -26,6 +27,7 @@ use store::{
         organisation::PROFILE_DETAILS,
         outbound::SUPPRESSIONS,
         people::OWN_SEEN,
+        restriction::{APP_PASSWORD_USES, RESTRICTED_CREDENTIALS},
         trail::{TENANT_AUDIT, TRACKED},
         zone::TLS_REPORTS,
     },
@@ -177,6 +179,21 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
     },
     |view, search, _| {
         first(view, search, &ACCOUNT_RESTRICTIONS, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, now| {
+        first(view, search, &ASSISTANT_READS, |name, it| {
+            it.expires < now || is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &RESTRICTED_CREDENTIALS, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &APP_PASSWORD_USES, |name, _| {
             is_of_deleted_account(view, search, name)
         })
     },

@@ -1,0 +1,137 @@
+//! Shows a restriction in lists: as fields for programs, and as one line for people.
+
+use std::fmt;
+
+use message::{AccountId, MailboxId, TenantId};
+use operation_schema::{Problem, Role, Scope};
+use runtime::admin::{AdminContext, Caller};
+use schemars::JsonSchema;
+use serde::Serialize;
+use store::{read::mailbox::names, record::collection::AccessLevel};
+
+use super::CollectionAccess;
+use crate::credentials::access::{Access, READING};
+
+/// What a restricted app password or token may do.
+#[derive(Default, Serialize, JsonSchema)]
+pub struct RestrictionDetails {
+    /// Whether it reads every folder.
+    all_folders: bool,
+    /// The folders that it only reads. Deleted ones are left out. Callers who may not read the account's mail get ids, not names.
+    read: Vec<String>,
+    /// The folders whose messages it also changes.
+    write: Vec<String>,
+    /// Whether it adds messages to Drafts.
+    drafts: bool,
+    /// The addresses from which it sends.
+    send_from: Vec<String>,
+    calendars: Option<CollectionAccess>,
+    contacts: Option<CollectionAccess>,
+    /// The scopes of a token for MCP, which opens nothing else.
+    mcp: Vec<&'static str>,
+    /// Whether the record of the restriction is lost. The credential then opens nothing.
+    damaged: bool,
+}
+
+impl RestrictionDetails {
+    /// `None` for an unrestricted credential. `access` is `None` if the restriction is missing or damaged.
+    ///
+    /// # Errors
+    /// When the folders of the account cannot be read.
+    pub async fn of(
+        context: &AdminContext,
+        caller: &Caller,
+        (tenant, account): (TenantId, AccountId),
+        access: Option<Access>,
+    ) -> Result<Option<Self>, Problem> {
+        let Some(access) = access else {
+            return Ok(Some(Self {
+                damaged: true,
+                ..Self::default()
+            }));
+        };
+        let Some(restriction) = access.restriction() else {
+            return Ok(None);
+        };
+
+        let folders = context
+            .read(move |store| names(&store.snapshot(), tenant, account))
+            .await?;
+        let reads_mail = caller.role == Role::Administrator && caller.scopes.has(Scope::MailRead);
+        let shows_names = reads_mail || caller.account == Some((tenant, account));
+        let label = |wanted: MailboxId| {
+            let (name, id) = folders.iter().find(|(_, id)| *id == wanted)?;
+            Some(if shows_names {
+                name.to_string()
+            } else {
+                id.to_string()
+            })
+        };
+
+        let mut details = Self {
+            all_folders: restriction.reads_all_folders,
+            drafts: restriction.drafts.and_then(label).is_some(),
+            send_from: restriction.senders.iter().map(ToString::to_string).collect(),
+            calendars: restriction.calendars.map(collection_access),
+            contacts: restriction.contacts.map(collection_access),
+            mcp: restriction.mcp.iter().map(|scope| scope.word()).collect(),
+            ..Self::default()
+        };
+        for (id, rights) in &restriction.folders {
+            if *rights == READING {
+                details.read.extend(label(*id));
+            } else {
+                details.write.extend(label(*id));
+            }
+        }
+        Ok(Some(details))
+    }
+}
+
+fn collection_access(level: AccessLevel) -> CollectionAccess {
+    if level >= AccessLevel::Write {
+        CollectionAccess::Write
+    } else {
+        CollectionAccess::Read
+    }
+}
+
+impl fmt::Display for RestrictionDetails {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.damaged {
+            return f.write_str("nothing: its restriction is damaged");
+        }
+
+        let mut parts = Vec::new();
+        if !self.mcp.is_empty() {
+            parts.push(format!("MCP with {}", self.mcp.join(", ")));
+        }
+        if self.all_folders {
+            parts.push("read all folders".to_owned());
+        }
+        for (verb, objects) in [
+            ("read", &self.read),
+            ("change", &self.write),
+            ("send from", &self.send_from),
+        ] {
+            if !objects.is_empty() {
+                parts.push(format!("{verb} {}", objects.join(", ")));
+            }
+        }
+        if self.drafts {
+            parts.push("add drafts".to_owned());
+        }
+        for (noun, access) in [("calendars", self.calendars), ("contacts", self.contacts)] {
+            match access {
+                Some(CollectionAccess::Read) => parts.push(format!("read {noun}")),
+                Some(CollectionAccess::Write) => parts.push(format!("change {noun}")),
+                None => {}
+            }
+        }
+
+        if parts.is_empty() {
+            return f.write_str("nothing: its folders were deleted");
+        }
+        f.write_str(&parts.join("; "))
+    }
+}

@@ -1,0 +1,110 @@
+//! When each app password has last logged in. Some clients log in with every request, so a password's time is written once an hour.
+
+use message::{AccountId, TenantId, Timestamp};
+use operation_schema::Problem;
+use runtime::node::Node;
+use store::{
+    apply::Rejected,
+    command::{Command, Save},
+    key::restriction::APP_PASSWORD_USES,
+    propose::ProposeError,
+    read::{self, ReadError},
+    record::{
+        credential::Fingerprint,
+        restriction::{AppPasswordUses, RESTRICTIONS_FORMAT_LEVEL},
+    },
+    view::View,
+};
+use supervision::boxed;
+
+use super::{ATTEMPTS, LoginRecorder};
+
+impl LoginRecorder {
+    /// Notes a login with the app password whose hash has this fingerprint. The login does not wait for the write.
+    pub fn record_app_password(&self, tenant: TenantId, account: AccountId, password: Fingerprint) {
+        let now = self.node.clock.latest();
+        if !self.is_new_in_period((account, password), now) {
+            return;
+        }
+
+        let node = self.node.clone();
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the time must be written even if the session ends right after its login"
+        )]
+        tokio::spawn(boxed(async move {
+            if let Err(error) = save(&node, tenant, account, password, now).await {
+                tracing::warn!(target: "angarium::security", %account, %error, "cannot record the last use of an app password");
+            }
+        }));
+    }
+}
+
+/// The last logins of an account's app passwords. They decide nothing, so a damaged record counts as none. Blocks.
+pub(crate) fn last_uses(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<Option<AppPasswordUses>, ReadError> {
+    match read::record(view, &APP_PASSWORD_USES.named(tenant, &account.to_string())) {
+        Err(ReadError::Damaged(_)) => Ok(None),
+        found => found,
+    }
+}
+
+async fn save(
+    node: &Node,
+    tenant: TenantId,
+    account: AccountId,
+    password: Fingerprint,
+    now: Timestamp,
+) -> Result<(), Problem> {
+    let whole = node.clone();
+    let is_known_to_all: Result<bool, Problem> = node
+        .try_read(move |_| whole.has_format_level(RESTRICTIONS_FORMAT_LEVEL))
+        .await;
+    if !is_known_to_all? {
+        return Ok(());
+    }
+
+    for _ in 0..ATTEMPTS {
+        let read = node.try_read(move |store| with_use(&store.snapshot(), tenant, account, password, now));
+        let Some(save) = read.await? else {
+            return Ok(());
+        };
+        match node.propose(Command::Save(save)).await {
+            Err(ProposeError::Rejected(Rejected::Stale(_))) => {}
+            result => return Ok(result.map(drop)?),
+        }
+    }
+    Err(Problem::unavailable("the record keeps changing"))
+}
+
+/// Sets the time of one password, and drops the times of removed ones. `None` if the account was deleted. Blocks.
+fn with_use(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+    password: Fingerprint,
+    now: Timestamp,
+) -> Result<Option<Save>, Problem> {
+    let Some(record) = read::directory::account(view, tenant, account)? else {
+        return Ok(None);
+    };
+    let existing = Vec::from_iter(record.app_passwords.iter().map(|it| Fingerprint::of(&it.hash)));
+
+    let before = last_uses(view, tenant, account)?;
+    let mut after = before.clone().unwrap_or_default();
+    after
+        .0
+        .retain(|(known, _)| *known != password && existing.contains(known));
+    after.0.push((password, now));
+
+    let name = account.to_string();
+    let save = Save::new(&APP_PASSWORD_USES, tenant, &name, &after)?;
+    let is_damaged = before.is_none() && view.get(&APP_PASSWORD_USES.named(tenant, &name))?.is_some();
+    if is_damaged {
+        return Ok(Some(save));
+    }
+    Ok(Some(save.replacing(before.as_ref())?))
+}

@@ -1,0 +1,149 @@
+//! What each restricted app password and token may do. One that this index lacks opens nothing.
+
+use std::sync::Arc;
+
+use message::{AccountId, TenantId, Timestamp};
+use rpds::HashTrieMapSync;
+use store::{
+    key::{Key, restriction::RESTRICTED_CREDENTIALS},
+    record::{
+        credential::{CredentialRef, CredentialSource, Fingerprint},
+        directory::{AppPassword, Protocol},
+        restriction::RestrictedCredentials,
+    },
+    view::View,
+};
+
+use super::{DirectorySnapshot, validity::read_or};
+use crate::{access::IndexedCredential, credentials::access::Access};
+
+struct Entry {
+    source: CredentialSource,
+    protocols: Vec<Protocol>,
+    access: Access,
+}
+
+/// Only accounts that have restricted credentials are in here.
+#[derive(Clone, Default)]
+pub(super) struct RestrictedIndex(HashTrieMapSync<AccountId, (TenantId, Arc<[Entry]>)>);
+
+impl RestrictedIndex {
+    /// Reads a record again, if it has the restricted credentials of an account. Blocks.
+    pub(super) fn update(&mut self, view: &View, key: &Key) {
+        let Some((tenant, name)) = RESTRICTED_CREDENTIALS.parse(&key.bytes) else {
+            return;
+        };
+        let Ok(account) = name.parse::<AccountId>() else {
+            return;
+        };
+
+        self.0.remove_mut(&account);
+        if let Some(RestrictedCredentials(credentials)) = read_or(view, key, None) {
+            let entries = credentials.into_iter().map(|credential| Entry {
+                source: credential.source,
+                protocols: credential.protocols,
+                access: credential.restriction.into(),
+            });
+            self.0.insert_mut(account, (tenant, entries.collect()));
+        }
+    }
+
+    /// The keys of all records in this index.
+    pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
+        self.0
+            .iter()
+            .map(|(account, (tenant, _))| RESTRICTED_CREDENTIALS.named(*tenant, &account.to_string()))
+    }
+
+    fn find(&self, account: AccountId, source: &CredentialSource) -> Option<&Entry> {
+        let (_, entries) = self.0.get(&account)?;
+        entries.iter().find(|entry| entry.source == *source)
+    }
+
+    fn of_app_password(&self, account: AccountId, password: &AppPassword) -> Option<&Entry> {
+        self.find(
+            account,
+            &CredentialSource::AppPassword(Fingerprint::of(&password.hash)),
+        )
+    }
+}
+
+impl DirectorySnapshot {
+    /// What a credential may do within its account. An app password or a token that no longer exists may do nothing.
+    #[must_use]
+    pub fn access_of(&self, credential: &CredentialRef) -> Access {
+        match &credential.source {
+            CredentialSource::Token(id) => self.access_of_stored(id),
+            CredentialSource::AppPassword(fingerprint) => {
+                let access = credential.account.and_then(|account| {
+                    self.access_of_app_password(account, self.app_password(account, *fingerprint)?)
+                });
+                access.unwrap_or_else(Access::nothing)
+            }
+            CredentialSource::Password(_)
+            | CredentialSource::Session(_)
+            | CredentialSource::Certificate(_)
+            | CredentialSource::External
+            | CredentialSource::Local => Access::FULL,
+            _ => Access::nothing(),
+        }
+    }
+
+    /// Like [`Self::access_of`], for the id of a token or a session.
+    #[must_use]
+    pub fn access_of_stored(&self, id: &str) -> Access {
+        let stored = self.access.credentials.get(id);
+        let access = stored.and_then(|stored| self.access_of_token(stored));
+        access.unwrap_or_else(Access::nothing)
+    }
+
+    /// `None` if the token is restricted, and its restriction is missing or damaged.
+    #[must_use]
+    pub fn access_of_token(&self, token: &IndexedCredential) -> Option<Access> {
+        if !token.record.is_restricted() {
+            return Some(Access::FULL);
+        }
+
+        let source = CredentialSource::Token(token.id.clone());
+        let entry = self.restricted.find(token.record.grant.account()?, &source)?;
+        Some(entry.access.clone())
+    }
+
+    /// `None` if the password is restricted, and its restriction is missing or damaged.
+    #[must_use]
+    pub fn access_of_app_password(&self, account: AccountId, password: &AppPassword) -> Option<Access> {
+        if !password.is_restricted() {
+            return Some(Access::FULL);
+        }
+        Some(self.restricted.of_app_password(account, password)?.access.clone())
+    }
+
+    /// The app password of an account whose hash has this fingerprint.
+    pub(crate) fn app_password(&self, account: AccountId, fingerprint: Fingerprint) -> Option<&AppPassword> {
+        let mut passwords = self.credentials(account)?.app_passwords.iter();
+        passwords.find(|known| Fingerprint::of(&known.hash) == fingerprint)
+    }
+
+    /// The protocols to which a restricted app password logs in.
+    pub(crate) fn restricted_protocols(&self, account: AccountId, password: &AppPassword) -> &[Protocol] {
+        let entry = self.restricted.of_app_password(account, password);
+        entry.map_or(&[], |entry| &entry.protocols)
+    }
+
+    /// Whether an app password, restricted or not, logs in to a protocol at this time.
+    pub(crate) fn app_password_opens(
+        &self,
+        account: AccountId,
+        password: &AppPassword,
+        protocol: Protocol,
+        now: Timestamp,
+    ) -> bool {
+        if !password.is_restricted() {
+            return password.opens(protocol, now);
+        }
+
+        // IMAP does not include ManageSieve here: a script can copy hidden mail into a visible folder.
+        password.expires.is_none_or(|end| now < end)
+            && self.restricted_protocols(account, password).contains(&protocol)
+    }
+}
