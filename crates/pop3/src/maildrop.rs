@@ -27,6 +27,8 @@ pub(crate) struct OpenMaildrop {
     is_deleted: Arc<Vec<bool>>,
     /// The unique-ids that messages had on another server, by UID.
     pub(crate) kept_ids: Arc<BTreeMap<u32, String>>,
+    /// Whether DELE is refused.
+    pub(crate) is_read_only: bool,
 }
 
 impl OpenMaildrop {
@@ -36,6 +38,7 @@ impl OpenMaildrop {
             maildrop,
             is_deleted,
             kept_ids: Arc::default(),
+            is_read_only: false,
         }
     }
 

@@ -318,6 +318,18 @@ impl Pop3Server {
         }
     }
 
+    /// Refuses DELE in the open mailbox.
+    pub const fn forbid_deletion(&mut self) {
+        if let Some(maildrop) = &mut self.maildrop {
+            maildrop.is_read_only = true;
+        }
+    }
+
+    /// Answers [`Pop3Event::Login`] for a right password that may not read the mailbox.
+    pub fn refuse_mailbox(&mut self) {
+        self.close("-ERR [SYS/PERM] this password may not read the INBOX");
+    }
+
     /// Answers [`Pop3Event::Login`].
     pub fn answer_login(&mut self, answer: Pop3Login) {
         match answer {

@@ -72,7 +72,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
     with_features = [adopted, cluster, conversations, encrypted, enforced, interrupted, passkeys, people, plain, preferences, sealed]
     with_features += [audiences, configured, renamed, restored, self_service, turned_off, refused_login, attachments, sealed_attachments]
     with_features += [forwards]
-    with_features += [meetings, restricted]
+    with_features += [meetings, restricted, programs]
     write(program, target, with_features if has_features else [plain])
 
 
@@ -446,6 +446,28 @@ def restricted(writer: Writer) -> None:
     writer.run(f"account set {ALICE} --sending banned --password-networks 127.0.0.0/8,::1,192.0.2.0/24")
     writer.run(f"account app-password add {ALICE} scanner --password-networks 198.51.100.0/24")
 
+    writer.note_inboxes(ALICE)
+    writer.back_up()
+    writer.stop()
+
+
+def programs(writer: Writer) -> None:
+    """Alice has a restricted app password that was used, and an assistant that has listed her folders."""
+    basics.accounts(writer)
+    writer.start(*NETWORK, "web.mcp=true")
+    options = f"--folder INBOX --drafts --send-from {ALICE} --calendars write --contacts read"
+    password = writer.run(f"account app-password add {ALICE} paperless {options}")["app_password"]
+    writer.http("GET", "/jmap/session", basic(ALICE, password))
+    until("the last use", lambda: any(row["last_used"] for row in writer.run(f"account app-password list {ALICE}")))
+
+    scopes = " ".join(f"--mcp {scope}" for scope in ["read", "draft", "organize", "calendar", "contacts"])
+    token = writer.run(f"token add assistant --account {ALICE} --expires 90d {scopes} --folder Archive --folder Trash")["token"]
+    headers = {"authorization": f"Bearer {token}", "accept": "application/json, text/event-stream", "mcp-protocol-version": "2025-11-25"}
+    call = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "list_folders", "arguments": {}}}
+    writer.http("POST", "/mcp", headers, call)
+    writer.wait_for(f"assistant reads {ALICE}", "folders")
+
+    writer.facts |= {"restricted_password": password, "assistant_token": token}
     writer.note_inboxes(ALICE)
     writer.back_up()
     writer.stop()

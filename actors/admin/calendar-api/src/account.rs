@@ -3,7 +3,7 @@
 use std::fmt;
 
 use calendar::{Component, Property, When};
-use directory::accounts;
+use directory::{accounts, credentials::access};
 use groupware::{
     AccessLevel, Collection, CollectionKind, Etag, Groupware, GroupwareError, Item, Precondition, Reader,
     User, WriteOptions, Written,
@@ -133,7 +133,8 @@ impl OpenAccount {
         let user = context
             .service::<Groupware>()?
             .user(account)
-            .map_err(GroupwareError::problem)?;
+            .map_err(GroupwareError::problem)?
+            .with_access(access::of_caller(context, &call.caller)?);
         let mut collections = user.collections().await.map_err(GroupwareError::problem)?;
         // An administrator of this account need not be one of those who share something with it.
         let least = match call.caller.reach {
@@ -173,11 +174,11 @@ impl OpenAccount {
             kind.is_none_or(|kind| it.kind == kind)
                 && match word {
                     Some(word) => word == it.id().to_string() || word == it.display_name(),
-                    None => it.is_default() && it.access == AccessLevel::Owner,
+                    None => it.is_default() && it.is_own(),
                 }
         }));
-        if found.iter().any(|it| it.access == AccessLevel::Owner) {
-            found.retain(|it| it.access == AccessLevel::Owner);
+        if found.iter().any(|it| it.is_own()) {
+            found.retain(|it| it.is_own());
         }
 
         let problem = match found[..] {
@@ -376,6 +377,11 @@ pub(crate) fn has_attendees(object: &Component) -> bool {
 pub(crate) fn check_writing(call: &Call, collection: &Collection, sends_mail: bool) -> Result<(), Problem> {
     if collection.is_subscribed() {
         return Err(Problem::not_allowed("a subscribed calendar is read-only"));
+    }
+    if collection.access < AccessLevel::Write && collection.is_own() {
+        return Err(Problem::not_allowed(
+            "the restriction of the token allows only reading here",
+        ));
     }
     if collection.access < AccessLevel::Write {
         return Err(Problem::not_allowed("this collection is shared only for reading"));

@@ -147,13 +147,15 @@ impl Operation for ListCollections {
         let account = OpenAccount::find(context, call, &self.address).await?;
         let pauses = link_pauses(&account).await?;
         let row = |it: &Collection| {
-            let is_own = it.access == AccessLevel::Owner;
-            let shares = it.shares.iter().filter(|_| is_own);
+            let shares = it.shares.iter().filter(|_| it.access == AccessLevel::Owner);
             let shares = shares.map(|&(user, access)| ShareRow {
                 user: account.address_of(user),
                 access: access_word(access),
             });
-            let subscription = it.subscription();
+            // The address of a feed often has a secret in it, with which a token's holder could read on after the token has ended.
+            let subscription = it
+                .subscription()
+                .filter(|_| account.user.access().is_unrestricted());
             ListedCollection {
                 name: it.display_name().to_owned(),
                 kind: it.kind.word(),
@@ -161,7 +163,7 @@ impl Operation for ListCollections {
                 items: it.items,
                 owner: account.address_of(it.owner()),
                 access: access_word(it.access),
-                default: is_own && it.is_default(),
+                default: it.is_own() && it.is_default(),
                 colour: it.property(COLOR).and_then(colour_in).map(str::to_lowercase),
                 link: it.link.as_deref().map(|token| link_url(context, token)),
                 link_paused: pauses.get(&it.id()).cloned(),

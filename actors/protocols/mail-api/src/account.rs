@@ -1,9 +1,13 @@
-//! Finds an account, its mailboxes and its messages. Every id from a request is checked here against the account.
+//! Finds an account, its mailboxes and its messages. Every id from a request is checked here against the account, and
+//! against the restriction of the caller: a hidden mailbox gets the answer of one that does not exist.
 
 use std::{fmt, sync::Arc};
 
 use ::mailbox::content::TenantMessages;
-use directory::accounts::{self, FoundAccount};
+use directory::{
+    accounts::{self, FoundAccount},
+    credentials::access::{self, Access},
+};
 use imap::{
     ImapError, OpenMessage,
     backend::MailboxRef,
@@ -11,11 +15,11 @@ use imap::{
 };
 use message::{
     AccountId, EmailAddress, MailboxId, TenantId,
-    mailbox::{Flags, MailboxName},
+    mailbox::{Flags, MailboxName, Rights},
 };
 use operation_schema::Problem;
 use runtime::{
-    admin::{AdminContext, Word},
+    admin::{AdminContext, Call, Word},
     node::Node,
 };
 use store::{key::mailbox::MailboxKey, read::mailbox};
@@ -56,6 +60,7 @@ pub struct MailAccount {
     pub(crate) id: AccountId,
     pub(crate) node: Node,
     pub(crate) service: MailService,
+    access: Access,
 }
 
 /// A message of the account.
@@ -70,10 +75,15 @@ pub struct StoredMail {
 }
 
 impl MailAccount {
-    /// The account with this address, if the context has its tenant.
-    pub(crate) async fn find(context: &AdminContext, address: &EmailAddress) -> Result<Self, Problem> {
+    /// The account with this address as the caller may use it, if the context has its tenant.
+    pub(crate) async fn find(
+        context: &AdminContext,
+        call: &Call,
+        address: &EmailAddress,
+    ) -> Result<Self, Problem> {
         let FoundAccount { tenant, id, .. } = accounts::find(context, address).await?;
-        Self::new(context, tenant, id)
+        let access = access::of_caller(context, &call.caller)?;
+        Ok(Self::new(context, tenant, id)?.with_access(access))
     }
 
     /// The account with this id, which must be one of the tenant.
@@ -107,7 +117,39 @@ impl MailAccount {
             id,
             node: context.of_tenant(None).node,
             service,
+            access: Access::FULL,
         }
+    }
+
+    /// The same account, as far as a credential may use it.
+    #[must_use]
+    pub fn with_access(self, access: Access) -> Self {
+        Self { access, ..self }
+    }
+
+    /// What the credential of the caller may do.
+    #[must_use]
+    pub const fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// The caller's rights to a mailbox of the account.
+    #[must_use]
+    pub fn rights(&self, mailbox: MailboxId) -> Rights {
+        self.access.rights(mailbox, Rights::ALL)
+    }
+
+    /// Checks that the caller has all of these rights to a mailbox of the account.
+    ///
+    /// # Errors
+    /// That it is not allowed.
+    pub fn require(&self, mailbox: MailboxId, needed: Rights) -> Result<(), Problem> {
+        if self.rights(mailbox).has(needed) {
+            return Ok(());
+        }
+        Err(Problem::not_allowed(
+            "the restriction of the token does not allow this in that mailbox",
+        ))
     }
 
     /// Runs work on a thread that may block.
@@ -125,6 +167,7 @@ impl MailAccount {
             MailboxName::new(name).map_err(|why| Problem::usage(why.to_string()).in_field("mailbox"))?;
         self.read(move |account| {
             let found = mailbox::by_name(&account.node.store.snapshot(), account.tenant, account.id, &name)?;
+            let found = found.filter(|mailbox| account.rights(*mailbox).has(Rights::LOOKUP));
             found.ok_or_else(|| Problem::not_found(format!("there is no mailbox {name}")).in_field("mailbox"))
         })
         .await
@@ -139,11 +182,16 @@ impl MailAccount {
         .await
     }
 
-    /// The messages of a mailbox, if it belongs to the account. Its key does not prove that: accounts share partitions. Blocks.
+    /// The messages of a mailbox, if it belongs to the account and the caller may read it. The key does not prove the owner:
+    /// accounts share partitions. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read.
     pub fn view(&self, mailbox: MailboxId) -> Result<Option<Arc<MailboxView>>, Problem> {
+        if !self.rights(mailbox).has(Rights::READ) {
+            return Ok(None);
+        }
+
         let (store, key) = (&self.node.store, self.key(mailbox));
         match mailbox::state(&store.snapshot(), key)? {
             Some(state) if state.owner == self.id => Ok(self.service.views.view(store, key)?),

@@ -19,6 +19,12 @@ use crate::{
     overview::{flag_names, parse_flags},
 };
 
+/// The rights to take a message out of its mailbox.
+const REMOVING: Rights = Rights::DELETE_MESSAGES.with(Rights::EXPUNGE);
+
+/// The rights to change every flag. A restriction has all of them for a mailbox, or does not allow changes of its messages.
+const FLAGGING: Rights = Rights::SEEN.with(Rights::WRITE).with(Rights::DELETE_MESSAGES);
+
 /// A message after a change.
 #[derive(Serialize, JsonSchema)]
 pub struct ChangedMail {
@@ -74,8 +80,10 @@ impl Operation for MailFlag {
             parse_flags(&self.add, "add")?,
             parse_flags(&self.remove, "remove")?,
         );
-        let account = MailAccount::find(context, &self.address).await?;
+        let account = MailAccount::find(context, call, &self.address).await?;
         let mut mail = account.message(self.id.0).await?;
+        account.require(mail.id.mailbox, FLAGGING)?;
+
         if call.is_dry_run {
             mail.flags = mail.flags.with(&add).without(&remove);
             return Ok(ChangedMail::of(&mail, call));
@@ -120,16 +128,19 @@ impl Operation for MailMove {
     type Answer = ChangedMail;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<ChangedMail, Problem> {
-        let account = MailAccount::find(context, &self.address).await?;
+        let account = MailAccount::find(context, call, &self.address).await?;
         let mut mail = account.message(self.id.0).await?;
         let mailbox = account.mailbox(&self.mailbox).await?;
+        account.require(mail.id.mailbox, REMOVING)?;
+        account.require(mailbox, Rights::INSERT)?;
+
         if !call.is_dry_run && mailbox != mail.id.mailbox {
             let copy = CopyMessages {
                 from: account.key(mail.id.mailbox),
                 to: account.key(mailbox),
                 uids: vec![Uid::new(mail.id.uid)],
                 remove: true,
-                rights: Rights::ALL,
+                rights: account.rights(mailbox),
             };
             let uid = match context.propose(Command::CopyMessages(copy)).await? {
                 Outcome::Copied(copied) => copied.uids.first().map(|(_, new)| new.get()),
@@ -162,8 +173,10 @@ impl Operation for MailDelete {
     type Answer = ChangedMail;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<ChangedMail, Problem> {
-        let account = MailAccount::find(context, &self.address).await?;
+        let account = MailAccount::find(context, call, &self.address).await?;
         let mail = account.message(self.id.0).await?;
+        account.require(mail.id.mailbox, REMOVING)?;
+
         if !call.is_dry_run {
             let expunge = Expunge {
                 mailbox: account.key(mail.id.mailbox),

@@ -11,12 +11,13 @@ use std::{
 use auth::Login;
 use bytes::Bytes;
 use config::Config;
+use directory::{Directory, credentials::CredentialRef};
 use limits::Limits;
 use mailbox::upload::Upload;
 use message::{
     CommandId, EmailAddress, MailboxId, MessageId, ReversePath, Structure,
     header_end::{HeaderEnd, Origin},
-    mailbox::{Flags, SpecialUse, SystemFlags},
+    mailbox::{Flags, Rights, SpecialUse, SystemFlags},
     structure::MAX_HEADER,
 };
 use operation_schema::{Problem, ProblemKind, Server, Spec};
@@ -80,7 +81,7 @@ impl Operation for MailSendRaw {
     type Answer = SentMail;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<SentMail, Problem> {
-        let account = MailAccount::find(context, &self.address).await?;
+        let account = MailAccount::find(context, call, &self.address).await?;
         let upload = call.upload()?;
         if upload.is_empty() {
             return Err(Problem::usage("the message is empty"));
@@ -119,6 +120,7 @@ impl MailSendRaw {
             true => Some(account.read(sent_mailbox).await?),
             false => None,
         };
+        let credential = restricted_credential(context, call, &account)?;
         let mut parts = (account.service.submission)(&config);
         if call.is_dry_run {
             parts.refusals = None;
@@ -129,7 +131,9 @@ impl MailSendRaw {
         if call.is_dry_run {
             // It must not use up the rate limits of the account.
             parts.logins.limits = Limits::new(&config, context.clock);
-            mail.try_on(parts, &settings).await?.map_err(refusal)?;
+            mail.try_by(credential, parts, &settings)
+                .await?
+                .map_err(refusal)?;
             return Ok(SentMail {
                 dry_run: true,
                 ..SentMail::default()
@@ -142,7 +146,10 @@ impl MailSendRaw {
         )]
         let sending = tokio::spawn(async move {
             let text = mail.text.clone();
-            let message = mail.send(parts, &settings).await?.map_err(refusal)?;
+            let message = mail
+                .send_by(credential, parts, &settings, None)
+                .await?
+                .map_err(refusal)?;
             let mut sent = SentMail {
                 message: Some(message.to_string()),
                 message_id: Some(message_id),
@@ -250,6 +257,23 @@ impl MailSendRaw {
     }
 }
 
+/// The token of a restricted caller, by which the submission session decides about the sender.
+fn restricted_credential(
+    context: &AdminContext,
+    call: &Call,
+    account: &MailAccount,
+) -> Result<Option<CredentialRef>, Problem> {
+    if account.access().is_unrestricted() {
+        return Ok(None);
+    }
+
+    let snapshot = context.service::<Directory>()?.snapshot();
+    match snapshot.credential_of_caller(&call.caller) {
+        Some(credential) => Ok(Some(credential)),
+        None => Err(Problem::unauthorized("the credential is no longer valid")),
+    }
+}
+
 /// The header fields of a text with CRLF, without the empty line.
 fn header_of(text: &[u8]) -> &[u8] {
     let lines = text
@@ -312,7 +336,7 @@ impl SendOnce {
         account: &MailAccount,
         answered: AnsweredMail,
     ) -> Result<(), Problem> {
-        let (envelope, parts) = self.prepare(context, account);
+        let (envelope, parts) = self.prepare(context, account)?;
         let log_refusal = envelope.refusal_log(&parts, Some(self.peer), self.client, account);
         let completed = envelope.complete(context, Some(self.peer), self.client, account, self.text);
         let (mail, _) = completed.inspect_err(log_refusal)?;
@@ -331,14 +355,21 @@ impl SendOnce {
     }
 
     /// An envelope that leaves the sender and the recipients to the header, and the parts of a submission session.
-    fn prepare(&self, context: &AdminContext, account: &MailAccount) -> (MailSendRaw, Parts) {
+    fn prepare(
+        &self,
+        context: &AdminContext,
+        account: &MailAccount,
+    ) -> Result<(MailSendRaw, Parts), Problem> {
+        // The session gets no credential from here, so it could not keep to a restriction.
+        account.access().require_unrestricted("sending this message")?;
+
         let envelope = MailSendRaw {
             address: Arg(self.address.clone()),
             from: None,
             to: Vec::new(),
             keep: false,
         };
-        (envelope, (account.service.submission)(&context.config()))
+        Ok((envelope, (account.service.submission)(&context.config())))
     }
 }
 
@@ -355,8 +386,13 @@ fn sent_mailbox(account: &MailAccount) -> Result<MailboxId, Problem> {
     let sent = all
         .iter()
         .find(|entry| entry.mailbox.special_use == Some(SpecialUse::Sent));
-    sent.map(|entry| entry.id)
-        .ok_or_else(|| Problem::failed("the account has no mailbox for sent mail").in_field("keep"))
+    let sent =
+        sent.ok_or_else(|| Problem::failed("the account has no mailbox for sent mail").in_field("keep"))?;
+
+    account
+        .require(sent.id, Rights::INSERT)
+        .map_err(|problem| problem.in_field("keep"))?;
+    Ok(sent.id)
 }
 
 impl MailAccount {
@@ -415,15 +451,12 @@ fn refusal(Refused { command, reply }: Refused) -> Problem {
 
 /// From with the name of the account, if it has one.
 fn from_field(context: &AdminContext, account: &EmailAddress, from: &EmailAddress) -> String {
-    let name = context
-        .service::<directory::Directory>()
-        .ok()
-        .and_then(|directory| {
-            let snapshot = directory.snapshot();
-            snapshot
-                .name(snapshot.account(&account.lookup_key())?)
-                .map(message::compose::display_name)
-        });
+    let name = context.service::<Directory>().ok().and_then(|directory| {
+        let snapshot = directory.snapshot();
+        snapshot
+            .name(snapshot.account(&account.lookup_key())?)
+            .map(message::compose::display_name)
+    });
     match name.filter(|_| !message::mask::has_form(from)) {
         Some(name) => format!("From: {name}<{from}>\r\n"),
         None => format!("From: {from}\r\n"),

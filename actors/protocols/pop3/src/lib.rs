@@ -241,6 +241,10 @@ impl Pop3Session {
                 let answer = match self.sasl.step(request).await {
                     LoginStep::Challenge(challenge) => Pop3Login::Challenge(challenge),
                     LoginStep::Denied(denial) => Pop3Login::Denied(denial),
+                    LoginStep::Accepted(login) if !self.may_read_inbox(login.account) => {
+                        self.state.server.refuse_mailbox();
+                        return Ok(());
+                    }
                     LoginStep::Accepted(login) => self.open(login.account).await,
                 };
                 let kept_ids = match answer {
@@ -249,6 +253,9 @@ impl Pop3Session {
                 };
                 self.state.server.answer_login(answer);
                 self.state.server.keep_unique_ids(kept_ids);
+                if !self.may_delete() {
+                    self.state.server.forbid_deletion();
+                }
             }
             Pop3Event::Retrieve { uid, part } => {
                 let part = self.retrieve(uid, part).await?;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use auth::LoginDenial;
 use connection::ConnectionState;
 use mailbox::{Lease, NotOpened};
-use message::AccountId;
+use message::{AccountId, mailbox::Rights};
 use pop3::{Maildrop, Pop3Login};
 use store::{
     apply::Rejected,
@@ -40,6 +40,25 @@ pub(super) fn lease(state: &Arc<ConnectionState>) -> Lease {
 }
 
 impl Pop3Session {
+    /// Whether the credential of the login may read the INBOX. An account that was just deleted is left to [`Self::open`].
+    pub(super) fn may_read_inbox(&self, account: AccountId) -> bool {
+        let inbox = self.parts.logins.directory.snapshot().inbox(account);
+        inbox.is_none_or(|inbox| {
+            self.connection
+                .access()
+                .rights(inbox, Rights::ALL)
+                .has(Rights::READ)
+        })
+    }
+
+    /// Whether the credential of the login may remove messages from the open mailbox.
+    pub(super) fn may_delete(&self) -> bool {
+        self.state.opened.is_some_and(|opened| {
+            let rights = self.connection.access().rights(opened.mailbox, Rights::ALL);
+            rights.has(Rights::DELETE_MESSAGES.with(Rights::EXPUNGE))
+        })
+    }
+
     /// Opens the mailbox of a client that has logged in.
     pub(super) async fn open(&mut self, account: AccountId) -> Pop3Login {
         let directory = self.parts.logins.directory.snapshot();

@@ -1,4 +1,4 @@
-//! The one place where a request over HTTP becomes a call of an operation: scope, tenant, rank and proof are checked here.
+//! The one place where a request over HTTP becomes a call of an operation: restriction, scope, tenant, rank and proof are checked here.
 
 use std::sync::Arc;
 
@@ -168,6 +168,10 @@ impl Invocation {
         let name = self.endpoint.name();
         let credential = &client.credential;
         let may = |caller: &Caller| has_scope(caller, &route) && caller.reach.level() >= route.level;
+
+        if !self.endpoint.operation.takes_restricted() {
+            credential.access().require_unrestricted(name)?;
+        }
 
         // The body may have taken long to arrive.
         let current = credential.current().ok_or_else(revoked)?;

@@ -23,7 +23,7 @@ use futures_util::future::BoxFuture;
 use http_listener::{
     Site,
     http::{self, JSON, Request, Response},
-    login::{self, Credential, authenticate},
+    login::{self, Credential, Entrance, authenticate, authenticate_at},
     mail_access::MailAccesses,
     request_limits::{Admission, RequestLimits},
     router::Route,
@@ -142,7 +142,11 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
         return Ok(wrong_method(&resource));
     };
 
-    let credential = authenticate(site, &request)?;
+    let credential = authenticate_at(Entrance::Rest, site, &request)?;
+    // An undo reads the audit log before it comes to an operation.
+    if matches!(target, Target::Undo(_)) {
+        credential.access().require_unrestricted("an undo")?;
+    }
     let admission = api.limits.admit(site, &credential)?;
     // Without its role, the session would be told that the tenant does not exist.
     if resource.tenant.is_some() && credential.lapsed_role().is_some() {

@@ -139,13 +139,27 @@ impl DirectMail {
     /// # Errors
     /// The outer one is an error of this server.
     pub async fn try_on(
+        self,
+        parts: Parts,
+        settings: &Settings,
+    ) -> Result<Result<Spooled, Refused>, ActorError> {
+        self.try_by(None, parts, settings).await
+    }
+
+    /// Like [`Self::try_on`], for a client whose credential may be restricted.
+    ///
+    /// # Errors
+    /// The outer one is an error of this server.
+    pub async fn try_by(
         mut self,
+        credential: Option<CredentialRef>,
         mut parts: Parts,
         settings: &Settings,
     ) -> Result<Result<Spooled, Refused>, ActorError> {
         parts.refusals = None;
         let screener = parts.screener.clone().filter(|_| self.peer.is_some());
         let mut session = self.start(parts);
+        session.direct_credential = credential.map(Box::new);
         // Of the checks of a stranger, only this one needs no lookup about the client.
         if let Err(reply) = session.screen_sender_with(screener.as_deref(), &self.from) {
             return Ok(Err(Refused::new(
@@ -187,7 +201,8 @@ impl DirectMail {
         self.send_by(None, parts, settings, extra_commands).await
     }
 
-    /// The same for a client with a credential. A message that is to be sent later leaves only if that credential still holds.
+    /// The same for a client with a credential, whose restriction applies. A message that is to be sent later leaves only if that
+    /// credential still holds.
     ///
     /// # Errors
     /// The outer one is an error of this server.

@@ -25,6 +25,7 @@ mod provider;
 mod quota;
 mod recipient;
 mod relay;
+mod restriction;
 mod scan;
 mod screening;
 mod settings;
@@ -361,6 +362,7 @@ impl SmtpSession {
     async fn check_sender(&self, settings: impl FnOnce() -> Settings, mail: &Mail) -> Result<(), SmtpReply> {
         self.check_relay(settings)?;
         self.check_sending_ban()?;
+        self.check_restriction(&mail.reverse_path)?;
         self.screen_sender(&mail.reverse_path)?;
         if !self.may_send_as(&mail.reverse_path) {
             return Err(table::NOT_YOUR_ADDRESS);

@@ -124,12 +124,16 @@ impl SmtpSession {
         ))
     }
 
-    /// Whether the client may send from this address: its own, one of its identities, or the null reverse-path. Clients that
-    /// need no log-in may use any.
+    /// Whether the client may send from this address: its own, one of its identities, or the null reverse-path. A restricted
+    /// credential may use fewer. Clients that need no log-in may use any.
     pub(super) fn may_send_as(&self, reverse_path: &ReversePath) -> bool {
         let Some(login) = self.login() else {
             return true;
         };
+        if !self.credential_allows(reverse_path) {
+            return false;
+        }
+
         let directory = self.directory();
         let is_local_user = self.parts.local_user.is_some();
         match reverse_path {

@@ -141,7 +141,17 @@ impl SmtpSession {
         let Some(account) = self.login().map(|login| login.account) else {
             return Ok(None);
         };
-        let Some(chosen) = self.choose_mask(account, &authorship, blob).await? else {
+        let chosen = self.choose_mask(account, &authorship, blob).await;
+        let concerns_mask = match &chosen {
+            Ok(chosen) => chosen.is_some(),
+            Err(reply) => reply.wire().starts_with('5'),
+        };
+        // A mask is never among the senders of a restriction, and the usual refusals name it.
+        if concerns_mask && !self.access().is_unrestricted() {
+            let reason = "A restricted password or token cannot answer mail to a masked address";
+            return Err(SmtpReply::new("550 5.7.1", reason));
+        }
+        let Some(chosen) = chosen? else {
             return Ok(None);
         };
 

@@ -58,6 +58,10 @@ impl Pop3Server {
                 };
                 return;
             }
+            // Not an error of the client: one that deletes what it has fetched must still get all messages.
+            Pop3Command::Dele(_) if maildrop.is_read_only => {
+                "-ERR [SYS/PERM] this password may not delete mail".to_owned()
+            }
             Pop3Command::Dele(number) => match maildrop.delete(number) {
                 true => "+OK marked as deleted".to_owned(),
                 false => return self.fail(NO_SUCH_MESSAGE),

@@ -48,7 +48,7 @@ impl SendOnce {
         account: &MailAccount,
         answered: AnsweredMail,
     ) -> Result<CheckedRecipients, Problem> {
-        let (mut envelope, parts) = self.prepare(context, account);
+        let (mut envelope, parts) = self.prepare(context, account)?;
         let log_refusal = envelope.refusal_log(&parts, Some(self.peer), self.client, account);
         let text = with_header_end(self.text, &context.config());
 

@@ -1,0 +1,49 @@
+//! What a restricted app password or token may submit: mail from the addresses of its restriction, and nothing else.
+
+use directory::credentials::access::Access;
+use message::ReversePath;
+use smtp::{Mode, SmtpReply};
+
+use super::SmtpSession;
+
+impl SmtpSession {
+    /// What the client's credential may do. A relay, a user of this machine and a stranger present none, so none restricts them.
+    pub(super) fn access(&self) -> Access {
+        if let Some(credential) = &self.direct_credential {
+            return self.directory().access_of(credential);
+        }
+        if self.login().is_some() && self.connection.credential().is_some() {
+            return self.connection.access();
+        }
+        Access::FULL
+    }
+
+    /// Whether the client's credential allows this sender. The account must be allowed to use the address too.
+    pub(super) fn credential_allows(&self, sender: &ReversePath) -> bool {
+        let access = self.access();
+        match sender {
+            ReversePath::Address(address) => access.may_send(address),
+            ReversePath::Null => access.is_unrestricted(),
+        }
+    }
+
+    /// Refuses MAIL with the reason, if the client's credential does not allow it.
+    pub(super) fn check_restriction(&self, sender: &ReversePath) -> Result<(), SmtpReply> {
+        let access = self.access();
+        if access.is_unrestricted() {
+            return Ok(());
+        }
+
+        let reason = if !access.may_send_at_all() {
+            "This password or token may not send mail"
+        } else if !self.credential_allows(sender) {
+            "This password or token may not send from this address"
+        } else if self.state.server.settings().mode != Mode::Submission {
+            // Only submission checks From and Sender.
+            "A restricted password sends only on a port for submission"
+        } else {
+            return Ok(());
+        };
+        Err(SmtpReply::new("550 5.7.1", reason))
+    }
+}
