@@ -1,12 +1,14 @@
 //! Invariant 2: every credential ever issued works if and only if the model says so, and grants no more than its issuer could now.
 //!
 //! This file has the model, which follows docs/reference/roles.md. `events` and `links` issue and end credentials, `probe` tries them
-//! on the server, `restore` says what a restore does to them, and `shares` has the rights to the folders of colleagues.
+//! on the server, `restore` says what a restore does to them, `restricted` has those that open only a part of an account, and `shares`
+//! has the rights to the folders of colleagues.
 
 mod events;
 mod links;
 mod probe;
 mod restore;
+mod restricted;
 mod shares;
 
 use std::collections::BTreeSet;
@@ -29,6 +31,7 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind::of::<events::SetPassword>(),
     Kind::of::<events::AddAppPassword>(),
     Kind::of::<events::AddToken>(),
+    Kind::of::<restricted::AddRestricted>(),
     Kind::of::<events::LogIn>(),
     Kind::of::<events::StayConnected>(),
     Kind::of::<events::Revoke>(),
@@ -63,6 +66,8 @@ struct Credential {
     owner: PersonId,
     form: Form,
     secret: String,
+    /// Only an app password or a token can have one.
+    restriction: Option<restricted::Restriction>,
     /// The true time at which it expires.
     expires: Option<Seconds>,
     /// Whether something has ended it for good.
@@ -232,6 +237,7 @@ fn issue(world: &mut World, owner: PersonId, form: Form, secret: &str, lifetime:
         owner,
         form,
         secret: secret.to_owned(),
+        restriction: None,
         expires: lifetime.map(|lifetime| world.now() + lifetime),
         is_ended: false,
         is_unsure: lifetime.is_some() && world.clock.error() != 0,

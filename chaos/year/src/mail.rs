@@ -53,7 +53,7 @@ pub(crate) const KINDS: &[Kind] = &[
 ];
 
 const SUBJECTS: [&str; 3] = ["Invoice", "Lunch", "Report"];
-const FOLDERS: [&str; 3] = ["Bills", "Clients", "Projects"];
+pub(crate) const FOLDERS: [&str; 3] = ["Bills", "Clients", "Projects"];
 
 /// The domains whose mail server may misbehave.
 pub(crate) const MOODY_DOMAINS: [&str; 2] = ["remote.example", "provider.example"];

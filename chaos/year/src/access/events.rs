@@ -5,7 +5,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use testkit::Http;
 
-use super::{Connection, Form, issue, links, log_in_to_imap, new_password, note_password, probe::browser};
+use super::{
+    Connection, Form, issue, links, log_in_to_imap, new_password, note_password, probe::browser,
+    restricted::AddRestricted,
+};
 use crate::{
     clock::{DAY, HOUR},
     draw::Draw,
@@ -18,7 +21,7 @@ use crate::{
 };
 
 /// The lifetimes of app passwords and tokens, in days.
-const LIFETIMES: [i64; 3] = [1, 5, 90];
+pub(super) const LIFETIMES: [i64; 3] = [1, 5, 90];
 
 /// Logs in to the web pages, and returns the cookies of the session.
 async fn begin_session(world: &mut World, user: &User, is_remembered: bool) -> Result<String> {
@@ -295,6 +298,7 @@ impl Event for Revoke {
         let kind = draw.pick(&[
             AddAppPassword::NAME,
             AddToken::NAME,
+            AddRestricted::NAME,
             LogIn::NAME,
             links::PublishCalendar::NAME,
         ])?;

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
 use testkit::{Http, HttpResponse, Imap};
 
-use super::{Credential, Form, shares};
+use super::{Credential, Form, restricted, shares};
 use crate::{checks::Moment, clock::Seconds, people::Role, violation::Invariant, world::World};
 
 /// An IMAP connection that a mail program keeps open.
@@ -101,6 +101,9 @@ async fn check_credential(world: &mut World, credential: &Credential) -> Result<
     if works {
         check_rights(world, credential).await?;
     }
+    if works && let Some(restriction) = &credential.restriction {
+        restricted::check(world, credential, restriction).await?;
+    }
 
     let now = world.now();
     let stored = world.model.access.with_secret(&credential.secret);
@@ -135,6 +138,10 @@ async fn works(world: &World, credential: &Credential) -> Result<bool> {
     let response = match credential.form {
         Form::Password | Form::AppPassword => {
             return Ok(log_in_to_imap(world, address, secret).await?.is_some());
+        }
+        Form::Token { .. } if credential.restriction.is_some() => {
+            let path = format!("/api/v1/accounts/{address}/mailboxes");
+            present(&web, credential).get(&path).await?
         }
         Form::Token { .. } | Form::Session { .. } => {
             let path = format!("/api/v1/accounts/{address}");
@@ -176,7 +183,7 @@ async fn check_rights(world: &mut World, credential: &Credential) -> Result<()> 
 }
 
 /// A temporary error is neither a success nor a refusal.
-fn is_granted(response: &HttpResponse) -> Result<bool> {
+pub(super) fn is_granted(response: &HttpResponse) -> Result<bool> {
     match response.status {
         200 => Ok(true),
         401 | 403 | 404 => Ok(false),
