@@ -1,13 +1,15 @@
 // What opens an account besides its password. Administrators see it on the person's page, the owner in the settings.
 import { Action, change } from '../shared/action';
-import { path } from '../shared/api';
+import { path, type Row } from '../shared/api';
 import { isForUsers } from '../shared/audience';
-import { showSecret } from '../shared/dialog';
-import type { Field, Texts } from '../shared/form';
+import { ask, showSecret } from '../shared/dialog';
+import type { Field } from '../shared/form';
 import { day, shortTime, userName } from '../shared/format';
 import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { Item, items, Section } from '../shared/parts';
+import { type Choice, isUnrestricted, restrictionFields, withRestriction } from './restriction-form';
+import { restrictionWords } from './restriction-words';
 
 export const CURRENT_PASSWORD: Field = {
   name: 'password',
@@ -47,6 +49,9 @@ const USES: Record<string, string> = {
   activesync: t('Phone (Exchange)'),
 };
 
+export const MASKS_SCOPE = 'masks:write';
+export const MAIL_SCOPES = ['mail:read', 'mail:write', 'mail:send'];
+
 /** What a token may do with the account, by its scope. */
 const RIGHTS: Record<string, string> = {
   'mail:read': t('can read mail'),
@@ -56,70 +61,69 @@ const RIGHTS: Record<string, string> = {
 
 const usesOf = (protocols: string[]): string => protocols.map((it) => USES[it] ?? it.toUpperCase()).join(', ');
 
-function rightsOf(scopes: string[]): string {
+/** What a token may do, by its restriction if it has one. */
+export function rightsOf({ scopes, restriction }: Pick<Row<'token_list'>, 'scopes' | 'restriction'>): string {
+  if (restriction) return restrictionWords(restriction);
+
   const rights = isForUsers ? scopes.map((scope) => RIGHTS[scope] ?? t('can manage the account')) : scopes;
   return [...new Set(rights)].join(', ');
 }
 
-const APP_PASSWORD: Field[] = [
-  { name: 'name', label: t('Name'), hint: t('The device or program, such as “phone”.') },
-  {
-    name: 'protocol',
-    label: t('Only for'),
-    type: 'several',
-    hint: t('If you choose none, the password works for everything.'),
-    options: Object.entries(USES),
-  },
-  EXPIRY,
-];
+const NAME: Field = { name: 'name', label: t('Name'), hint: t('The device or program, such as “phone”.') };
 
-const validity = (expires?: string | null): string =>
-  expires ? t('until {day}', { day: day(expires) }) : t('does not expire');
+const PROTOCOLS: Field = {
+  name: 'protocol',
+  label: t('Only for'),
+  type: 'several',
+  hint: t('If you choose none, the password works for everything.'),
+  options: Object.entries(USES),
+  when: isUnrestricted,
+};
+
+/** Until when a password or token is valid, and when it was last used. */
+export function timesOf({ expires, last_used: used }: { expires?: string | null; last_used?: string | null }): string {
+  const validity = expires ? t('until {day}', { day: day(expires) }) : t('does not expire');
+  return `${validity} · ${used ? t('last used {time}', { time: shortTime(used) }) : t('never used')}`;
+}
+
+function detailOf(password: Row<'account_app_password_list'>): string {
+  const { restriction, protocols } = password;
+  const limits = [restriction && restrictionWords(restriction), protocols && usesOf(protocols)].filter(Boolean);
+  return `${limits.join(' · ') || t('For everything')} · ${timesOf(password)}`;
+}
 
 /** The scope is that for adding one. */
 export function AppPasswords({ address, scope = 'passwords:write' }: { address: string; scope?: string }) {
   const at = path`/accounts/${address}/app-passwords`;
   const list = useList<'account_app_password_list'>(at);
 
-  async function add(values: Texts): Promise<void> {
-    const answer = await change<'account_app_password_add'>('POST', at, values);
+  async function add(choice: Choice): Promise<void> {
+    const answer = await change<'account_app_password_add'>('POST', at, withRestriction(choice));
     showSecret(t('New app password'), t('Enter it in the mail program in place of the password.'), answer.app_password);
+  }
+
+  async function openForm(): Promise<void> {
+    const fields = [NAME, ...(await restrictionFields(address)), PROTOCOLS, EXPIRY];
+    ask({ title: t('Add app password'), action: t('Add app password'), fields, submit: add });
   }
 
   return (
     <Section
       title={t('App passwords')}
-      action={
-        <Action
-          scope={scope}
-          kind="bare"
-          label={t('Add app password')}
-          title={t('Add app password')}
-          fields={APP_PASSWORD}
-          run={add}
-        />
-      }
+      action={<Action scope={scope} kind="bare" label={`${t('Add app password')}…`} run={openForm} />}
     >
-      {items(
-        list,
-        t('Give each device its own password. If you lose a device, remove only that password.'),
-        ({ name, protocols, expires }) => (
-          <Item
-            key={name}
-            title={name}
-            detail={`${protocols ? usesOf(protocols) : t('For everything')} · ${validity(expires)}`}
-          >
-            <Action
-              scope="passwords:write"
-              kind="bare danger"
-              label={t('Remove')}
-              title={t('Remove “{name}”?', { name })}
-              text={t('Programs that use it can no longer log in.')}
-              run={(values) => change('DELETE', at + path`/${name}`, values)}
-            />
-          </Item>
-        ),
-      )}
+      {items(list, t('Give each device its own password. If you lose a device, remove only that password.'), (row) => (
+        <Item key={row.name} title={row.name} detail={detailOf(row)}>
+          <Action
+            scope="passwords:write"
+            kind="bare danger"
+            label={t('Remove')}
+            title={t('Remove “{name}”?', { name: row.name })}
+            text={t('Programs that use it can no longer log in.')}
+            run={(values) => change('DELETE', at + path`/${row.name}`, values)}
+          />
+        </Item>
+      ))}
     </Section>
   );
 }
@@ -128,10 +132,10 @@ export function MailAccess({ address }: { address: string }) {
   const list = useList<'account_mail_access'>(path`/accounts/${address}/mail-access`);
   return (
     <Section title={t('Programs with access to the mail')}>
-      {items(list, t('None.'), ({ name, made_by: maker, scopes, expires, last_used: used }) => (
+      {items(list, t('None.'), (row) => (
         <Item
-          title={t('{name}, made by {maker}', { name, maker: userName(maker) })}
-          detail={`${rightsOf(scopes)} · ${validity(expires)} · ${used ? t('last used {time}', { time: shortTime(used) }) : t('never used')}`}
+          title={t('{name}, made by {maker}', { name: row.name, maker: userName(row.made_by) })}
+          detail={`${rightsOf(row)} · ${timesOf(row)}`}
         />
       ))}
     </Section>

@@ -21,6 +21,7 @@ import { MailAccess } from './credentials';
 import { DeviceList } from './devices';
 import { Invitation, invitationCode } from './invitation';
 import { DeletedMail, Exports, Forwarding, Quarantine, Senders } from './mail';
+import { Programs } from './programs';
 import { ProviderProof } from './provider-proof';
 import { recoveryPage } from './recovery';
 import { History, LogIn } from './security';
@@ -47,6 +48,7 @@ function Account({ address }: { address: string }) {
       <FactorReminder />
       <Quarantine />
       <LogIn />
+      <Programs />
       <Sessions />
       <Section title={t('Phones')}>
         <DeviceList address={address} />

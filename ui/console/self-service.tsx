@@ -1,4 +1,4 @@
-// Whether the users of a tenant can have masked addresses and connected accounts, and send through other providers.
+// Whether the users of a tenant can have masked addresses, connected accounts and AI assistants, and send through other providers.
 import { Action, change } from '../shared/action';
 import { type Row, withQuery } from '../shared/api';
 import { t } from '../shared/language';
@@ -28,6 +28,13 @@ const WORDS: Record<string, { name: string; ifOn: string; ifOff: string; askOn: 
     ifOff: t('Nobody can send from the address of a connected account. Queued mail waits until it expires.'),
     askOn: t('Turn on sending through other providers?'),
     askOff: t('Turn off sending through other providers?'),
+  },
+  assistants: {
+    name: t('AI assistants'),
+    ifOn: t('People can let an assistant read chosen folders and write drafts, if the setting web.mcp is on.'),
+    ifOff: t('No assistant can connect. Their tokens are kept.'),
+    askOn: t('Turn on AI assistants?'),
+    askOff: t('Turn off AI assistants?'),
   },
 };
 

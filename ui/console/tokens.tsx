@@ -1,5 +1,6 @@
 // Tokens for programs that use the API.
-import { EXPIRY } from '../account/credentials';
+import { EXPIRY, MAIL_SCOPES } from '../account/credentials';
+import { restrictionWords } from '../account/restriction-words';
 import { Action, change } from '../shared/action';
 import { API, invalid, path, type Row } from '../shared/api';
 import { showSecret } from '../shared/dialog';
@@ -16,7 +17,6 @@ import { isOperator, roleOptions, ROLES } from './roles';
 
 type Token = Row<'token_list'>;
 
-const MAIL_SCOPES = ['mail:read', 'mail:write', 'mail:send'];
 const TENANT_ROLES = ['tenant-admin', 'help-desk', 'auditor'];
 
 function expiryOf({ valid, expires }: Token) {
@@ -24,9 +24,14 @@ function expiryOf({ valid, expires }: Token) {
   return expires ? day(expires) : t('Never');
 }
 
+function roleOf({ role, restriction }: Token): string {
+  if (!restriction) return ROLES[role];
+  return restriction.mcp.length ? t('AI assistant') : t('{role}, restricted', { role: ROLES[role] });
+}
+
 const COLUMNS: Columns<Token> = [
   { name: t('Name'), cell: (row) => row.name },
-  { name: t('Role'), width: 180, cell: (row) => ROLES[row.role] },
+  { name: t('Role'), width: 180, cell: roleOf },
   { name: t('Last used'), width: 130, cell: (row) => shortTime(row.last_used) || t('Never') },
   { name: t('Expires'), width: 130, isEssential: true, cell: expiryOf },
 ];
@@ -85,10 +90,11 @@ function Details({ id, row }: Selected<Token>) {
   return (
     <Panel title={row.name}>
       {facts({
-        [t('Role')]: ROLES[row.role],
+        [t('Role')]: roleOf(row),
         [t('Tenant')]: row.tenant,
         [t('Domains')]: row.domains.join(', '),
         [t('Account')]: row.account,
+        [t('Access')]: row.restriction && restrictionWords(row.restriction),
         [t('Networks')]: row.networks.join(', ') || t('All'),
         [t('Made by')]: userName(row.made_by),
         [t('Created')]: dateTime(row.created),

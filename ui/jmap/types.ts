@@ -134,6 +134,8 @@ export interface Content {
   subject: string | null;
   sentAt: string | null;
   headers: { name: string; value: string }[];
+  /** Copies that an earlier version of the app has kept lack it. */
+  'header:Angarium-Assistant:asText'?: string | null;
   'header:Delivered-To:asText:all': string[];
   'header:X-Original-To:asText:all': string[];
   'header:List-Unsubscribe:asURLs': string[] | null;

@@ -30,6 +30,7 @@ export const CONTENT = {
     'header:List-Unsubscribe:asURLs',
     'header:List-Post:asURLs',
     'header:Disposition-Notification-To:asAddresses',
+    'header:Angarium-Assistant:asText',
     'htmlBody',
     'attachments',
     'bodyValues',

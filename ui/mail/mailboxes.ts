@@ -7,18 +7,7 @@ import type { IconName } from '../shared/icons';
 import { t } from '../shared/language';
 import { redraw } from '../shared/redraw';
 import { account, type Account, changes, type Folder } from './state';
-
-/** In the order of the list. A folder that has its role's usual name is shown with the label. */
-const ROLES: { role: string; name: string; label: string; icon: IconName }[] = [
-  { role: 'inbox', name: 'INBOX', label: t('Inbox'), icon: 'inbox' },
-  { role: 'snoozed', name: 'Snoozed', label: t('Snoozed'), icon: 'clock' },
-  { role: 'drafts', name: 'Drafts', label: t('Drafts'), icon: 'drafts' },
-  { role: 'scheduled', name: 'Scheduled', label: t('Scheduled'), icon: 'calendar' },
-  { role: 'sent', name: 'Sent', label: t('Sent|folder'), icon: 'sent' },
-  { role: 'archive', name: 'Archive', label: t('Archive|folder'), icon: 'archive' },
-  { role: 'junk', name: 'Junk', label: t('Junk'), icon: 'junk' },
-  { role: 'trash', name: 'Trash', label: t('Trash'), icon: 'trash' },
-];
+import { ROLES } from './usual-folders';
 
 export const TEMPLATES = 'Templates';
 

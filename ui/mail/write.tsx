@@ -61,15 +61,18 @@ const answerIn = (threadId: string | null): Draft | undefined =>
 export function DraftWindows() {
   useLayoutEffect(() => {
     const mailto = parameter('mailto');
-    if (mailto) setParameters({ mailto: null });
+    const draftId = parameter('draft');
+    const isLinked = Boolean(mailto || draftId);
+    if (isLinked) setParameters({ mailto: null, draft: null });
 
     async function start(): Promise<void> {
       await (await loadComposer()).start();
       redraw();
       if (mailto) write({ mailto });
+      if (draftId) await (await loadComposer()).openLinked(draftId);
     }
 
-    const timer = setTimeout(() => attempt(start), mailto ? 0 : START_MS);
+    const timer = setTimeout(() => attempt(start), isLinked ? 0 : START_MS);
     return () => clearTimeout(timer);
   }, []);
 

@@ -1,4 +1,5 @@
 // The user's masked addresses, and the keys with which password managers make them.
+import { MASKS_SCOPE } from '../account/credentials';
 import { type Mask, Masks, traffic } from '../account/masks';
 import { write } from '../mail/write';
 import { Action, change } from '../shared/action';
@@ -11,8 +12,6 @@ import { useList, useWholeList } from '../shared/live';
 import { badge, Copyable, Item, items, Section } from '../shared/parts';
 import { ofUser, user } from '../shared/session';
 import { useTurnedOff } from './turned-off';
-
-const SCOPE = 'masks:write';
 
 function Senders({ mask }: { mask: string }) {
   const list = useList<'mask_senders'>(ofUser(path`/masks/${mask}/senders`));
@@ -37,13 +36,13 @@ const ownActions = (row: Mask) => (
 );
 
 async function addKey({ name }: Texts): Promise<void> {
-  const { token } = await change<'token_add'>('POST', '/tokens', { name, account: user.address, scope: [SCOPE] });
+  const { token } = await change<'token_add'>('POST', '/tokens', { name, account: user.address, scope: [MASKS_SCOPE] });
   showSecret(t('New API key'), t('It manages your masked addresses, and cannot read your mail.'), token);
 }
 
 function PasswordManagers({ isTurnedOff }: { isTurnedOff: boolean }) {
   const { data, error } = useWholeList<'token_list'>('/tokens');
-  const keys = data?.filter(({ account, scopes }) => account === user.address && scopes.includes(SCOPE));
+  const keys = data?.filter(({ account, scopes }) => account === user.address && scopes.includes(MASKS_SCOPE));
   // Keys that exist stay visible, so that they can be removed.
   if (isTurnedOff && !keys?.length) return null;
 

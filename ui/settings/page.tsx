@@ -2,6 +2,7 @@
 import type { FunctionComponent } from 'preact';
 import { MailAccess } from '../account/credentials';
 import { DeletedMail, Exports, Forwarding, Quarantine, Senders } from '../account/mail';
+import { Programs } from '../account/programs';
 import { History, LogIn } from '../account/security';
 import { Sessions } from '../account/sessions';
 import { AccountsButton } from '../app/accounts';
@@ -78,6 +79,7 @@ const SECTIONS: { id: string; name: string; icon: IconName; View: FunctionCompon
     View: () => (
       <>
         <LogIn />
+        <Programs />
         <Sessions />
         <History />
         <MailAccess address={user.address ?? ''} />

@@ -2,5 +2,5 @@
 import { useData } from '../shared/live';
 import { ofUser } from '../shared/session';
 
-/** Any of `masks`, `connected_accounts` and `provider_sending`. Empty until the server has answered. */
+/** Any of `masks`, `connected_accounts`, `provider_sending` and `assistants`. Empty until the server has answered. */
 export const useTurnedOff = (): string[] => useData<'account_show'>(ofUser()).data?.turned_off ?? [];

@@ -102,7 +102,7 @@ function Input(props: InputProps) {
     const toggle = (option: string) => (isOn: boolean) =>
       set(isOn ? [...chosen, option] : chosen.filter((other) => other !== option));
     return (
-      <fieldset>
+      <fieldset name={name}>
         <legend>{label}</legend>
         {options?.map(([option, text]) => (
           <Check label={text} isOn={chosen.includes(option)} set={toggle(option)} />

@@ -108,7 +108,7 @@ function retentionSet(facts: Facts): string {
     : t('The server now deletes messages in {folder} and its subfolders after {period}.', values);
 }
 
-function selfServiceSet({ masks, connected_accounts, provider_sending }: Facts): string {
+function selfServiceSet({ masks, connected_accounts, provider_sending, assistants }: Facts): string {
   const steps = [];
   if (masks) steps.push(masks === 'on' ? t('Turned on masked addresses.') : t('Turned off masked addresses.'));
   if (connected_accounts)
@@ -119,6 +119,7 @@ function selfServiceSet({ masks, connected_accounts, provider_sending }: Facts):
         ? t('Turned on sending through other providers.')
         : t('Turned off sending through other providers.'),
     );
+  if (assistants) steps.push(assistants === 'on' ? t('Turned on AI assistants.') : t('Turned off AI assistants.'));
   return steps.join(' ');
 }
 

@@ -22,6 +22,7 @@ interface Case extends Words {
 }
 
 const OTHER_PROVIDER = /\/(connected-accounts(\/[^/]+)?|imap-import|dav-import)$/;
+const CREDENTIALS = /\/(app-passwords|tokens)$/;
 const SESSION = /\/session(\/|$)/;
 
 /** The first case that fits applies. */
@@ -90,6 +91,13 @@ const CASES: Case[] = [
     at: /\/(calendar-subscriptions|collections\/[^/]+\/refresh)$/,
     status: 409,
     text: t('No calendar can be loaded from this link.'),
+  },
+  { at: CREDENTIALS, field: /^send_from$/, text: t('Enter only addresses from which you may send.') },
+  {
+    at: CREDENTIALS,
+    status: 404,
+    field: /^folder$/,
+    text: t('One of these folders was renamed or deleted. Close this form, and open it again.'),
   },
   { at: /\/shares\//, field: /^user$/, text: t('Enter the address of somebody else in your organisation.') },
   { at: /\/events\b/, field: /^conference$/, text: t('Enter a link that begins with https://.'), isComplete: true },

@@ -249,8 +249,10 @@ function useFocus({ draft, editing }: Writing, form: { current: HTMLFormElement 
     if (!draft.wantsFocus) return;
     draft.wantsFocus = false;
 
-    const { to, subject } = draft.fields;
-    if (to.length && subject) editing.focus();
+    // The focus in the text could scroll the recipients that an assistant has chosen out of sight.
+    const { to, subject, assistant } = draft.fields;
+    if (assistant !== undefined) document.getElementById(fieldId(draft, 'assistant'))?.focus();
+    else if (to.length && subject) editing.focus();
     else document.getElementById(fieldId(draft, to.length ? 'subject' : 'to'))?.focus();
     form.current?.scrollIntoView({ block: 'nearest' });
   });

@@ -294,7 +294,11 @@ export class Copies {
         : outlineEmail(fields, attachments, version, holders)),
       ...(at && { sentAt: at, receivedAt: at }),
       mailboxIds: { [home.id]: true },
-      keywords: { $seen: true, ...(!fields.isTemplate && { $draft: true }) },
+      keywords: {
+        $seen: true,
+        ...(!fields.isTemplate && { $draft: true }),
+        ...(fields.assistant !== undefined && { $assistant: true }),
+      },
     };
 
     this.#written = { version, fields };

@@ -1,6 +1,7 @@
 // The sender, the recipients and the subject of a draft.
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { t } from '../../shared/language';
+import { AssistantNotice } from '../assistant';
 import { AddressField } from './addresses';
 import type { Draft } from './draft';
 import { type Recipient, RECIPIENTS, recipients } from './fields';
@@ -47,6 +48,13 @@ export function Envelope({ draft }: { draft: Draft }) {
 
   return (
     <>
+      {fields.assistant !== undefined && (
+        <AssistantNotice
+          id={fieldId(draft, 'assistant')}
+          name={fields.assistant}
+          recipientsIn={(field) => recipients(fields, field)}
+        />
+      )}
       <From draft={draft} />
       {RECIPIENTS.map(
         (name) =>

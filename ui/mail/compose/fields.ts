@@ -37,6 +37,8 @@ export interface Fields extends Record<Recipient, Address[]> {
   isPlain: boolean;
   isTemplate: boolean;
   wantsReceipt?: boolean;
+  /** The name of the AI assistant that began this draft; empty if that name is not known. */
+  assistant?: string;
   attachments: Attachment[];
   /** The names of the links to the files that were too large to attach. */
   linkNames?: string[];

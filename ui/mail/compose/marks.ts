@@ -6,6 +6,7 @@
 import type { Content } from '../../jmap/types';
 import { size } from '../../shared/format';
 import { t } from '../../shared/language';
+import { ASSISTANT_NAME } from '../assistant';
 import { type Attachment, type Fields, toEmail } from './fields';
 
 const VERSION = 'X-Draft-Version';
@@ -67,11 +68,12 @@ export function outlineOf(email: Headed): Outline | null {
   }
 }
 
-function marks({ linkNames = [], html }: Fields, version: string): object {
+function marks({ linkNames = [], html, assistant }: Fields, version: string): object {
   const inUse = linkNames.filter((name) => html.includes(name));
   return {
     [`header:${VERSION}:asText`]: version,
     ...(inUse.length > 0 && { [`header:${LINKS}:asText`]: inUse.join(' ') }),
+    ...(assistant && { [ASSISTANT_NAME]: assistant }),
   };
 }
 

@@ -127,6 +127,7 @@ export async function saveAsTemplate({ fields, uploads }: Draft): Promise<void> 
     attachments,
     messageId: newMessageId(fields.identity),
     isTemplate: true,
+    assistant: undefined,
     linkNames: [],
     quote: '',
     inReplyTo: null,

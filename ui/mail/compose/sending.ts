@@ -18,7 +18,7 @@ import {
 import { isNote } from './marks';
 
 /** The id of an input of a draft's form. */
-export const fieldId = ({ key }: Draft, name: Recipient | 'from' | 'subject'): string =>
+export const fieldId = ({ key }: Draft, name: Recipient | 'from' | 'subject' | 'assistant'): string =>
   `${name}-${key.split(' ').at(-1)}`;
 
 export const maxDelay = (): number =>

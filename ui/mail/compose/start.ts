@@ -1,11 +1,13 @@
 // What the rest of the app uses of the composer, once that is loaded.
-import { client, isTemporary } from '../../jmap/client';
+import { call, client, isTemporary } from '../../jmap/client';
 import { onChange } from '../../jmap/push';
 import type { Email } from '../../jmap/types';
 import { t } from '../../shared/language';
 import { redraw } from '../../shared/redraw';
 import { toast } from '../../shared/toast';
 import { prepareEditor } from '../editor/editor';
+import { byRole, isIn } from '../mailboxes';
+import { own, SUMMARY } from '../state';
 import type { WriteOptions } from '../write';
 import { type Draft, drafts, shownDrafts } from './draft';
 import { loadIdentities } from './identities';
@@ -32,6 +34,20 @@ export async function open(options: WriteOptions): Promise<Draft> {
   if (!draft.uploads.pending.size) draft.uploads.resume();
   void draft.refresh();
   return draft;
+}
+
+/** Opens the draft that a link names. A message that has left Drafts keeps its id, and must not be offered for sending again. */
+export async function openLinked(id: string): Promise<void> {
+  const email = (await call('Email/get', { ids: [id], properties: SUMMARY })).list.at(0);
+  if (!email || !isIn(email, byRole('drafts', own))) {
+    throw new Error(
+      t('This draft is not in the Drafts of {address}. It may have been changed, sent or deleted.', {
+        address: own.name,
+      }),
+    );
+  }
+
+  await open({ mode: 'edit', email });
 }
 
 export async function editScheduled(email: Email): Promise<void> {

@@ -4,6 +4,7 @@ import type { AnswerFrom, Email, Identity } from '../../jmap/types';
 import { t } from '../../shared/language';
 import { addressKey } from '../address';
 import { answerFromOf, isOutgoing } from '../answer-from';
+import { assistantOf } from '../assistant';
 import { loadContent } from '../bodies';
 import { isIn } from '../mailboxes';
 import { type Account, own, SUMMARY } from '../state';
@@ -93,6 +94,7 @@ export async function readStored(
     ...fromStored(whole, sender, ownOutline(whole, own)),
     messageId: messageIdOf(whole, sender),
     linkNames: whole.keywords.$draft ? linkNamesOf(whole) : [],
+    assistant: assistantOf(whole, whole),
     inReplyTo: whole.inReplyTo,
     references: whole.references,
     threadId: whole.threadId,

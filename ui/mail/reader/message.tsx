@@ -10,6 +10,7 @@ import type { Maybe } from '../../shared/lists';
 import { loaded, saveAs } from '../../shared/parts';
 import { setKeyword, trash } from '../actions';
 import { distinct, nameOf } from '../address';
+import { AssistantNotice, assistantOf } from '../assistant';
 import { contentOf, loadContent } from '../bodies';
 import { SentBy } from '../compose/team';
 import { imageHosts, listAddress, textParts } from '../content';
@@ -39,6 +40,7 @@ interface MessageProps {
 function Content({ isFixedWidth, ...opened }: Opened & { isFixedWidth: boolean }) {
   const { email, content } = opened;
   const isSent = isIn(email, byRole('sent'));
+  const assistant = assistantOf(email, content);
   return (
     <>
       <div class="origin">
@@ -48,6 +50,7 @@ function Content({ isFixedWidth, ...opened }: Opened & { isFixedWidth: boolean }
         {!isSent && <Proof content={content} />}
       </div>
       <MaskedAuthor content={content} />
+      {assistant !== undefined && <AssistantNotice name={assistant} recipientsIn={(field) => content[field] ?? []} />}
       <Unsent email={email} accountId={account.id} />
       <SentBy email={email} />
       <Snoozed email={email} />

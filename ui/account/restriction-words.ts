@@ -1,0 +1,43 @@
+// What a restricted app password or token may do, in the user's language.
+import { shownPathOf } from '../mail/usual-folders';
+import type { Row } from '../shared/api';
+import { nameList } from '../shared/format';
+import { t } from '../shared/language';
+
+type Restriction = NonNullable<Row<'token_list'>['restriction']>;
+
+const folderList = (paths: string[]): string => nameList(paths.map(shownPathOf));
+
+function mailAbilities({ all_folders: readsAll, read, write, drafts, send_from: senders, mcp }: Restriction): string[] {
+  const abilities = [];
+  if (readsAll) abilities.push(t('can read all folders'));
+  if (read.length) abilities.push(t('can read {folders}', { folders: folderList(read) }));
+
+  // An assistant has no way to delete.
+  const folders = folderList(write);
+  if (write.length && mcp.length) abilities.push(t('can read, mark and move mail in {folders}', { folders }));
+  else if (write.length) abilities.push(t('can read, change and delete mail in {folders}', { folders }));
+
+  if (drafts) abilities.push(t('can write drafts'));
+  if (senders.length) abilities.push(t('can send from {addresses}', { addresses: senders.join(', ') }));
+  return abilities;
+}
+
+function otherAbilities({ calendars, contacts, mcp }: Restriction): string[] {
+  const abilities = [];
+  if (calendars === 'read') abilities.push(t('can read calendars'));
+  if (calendars === 'write')
+    abilities.push(mcp.length ? t('can read calendars and add events') : t('can read and change calendars'));
+
+  if (contacts === 'read') abilities.push(t('can read contacts'));
+  if (contacts === 'write') abilities.push(t('can read and change contacts'));
+  return abilities;
+}
+
+export function restrictionWords(restriction: Restriction): string {
+  if (restriction.damaged) return t('No longer works, because it is damaged');
+
+  const abilities = [...mailAbilities(restriction), ...otherAbilities(restriction)];
+  if (!abilities.length) return t('No longer works, because its folders were deleted');
+  return t('Restricted: {abilities}', { abilities: abilities.join(' · ') });
+}
