@@ -55,8 +55,16 @@ class User:
 
 
 def jmap_jam(server):
-    user = User(server, "jam")
-    token = server.shell("token", "add", "jam", "--account", user.address, "--expires=1d", *(f"--scope=mail:{it}" for it in ("read", "write", "send")))
+    run_jam(User(server, "jam"), [f"--scope=mail:{it}" for it in ("read", "write", "send")])
+
+
+def jmap_jam_with_named_folders(server):
+    user = User(server, "jam-folders")
+    run_jam(user, ["--folder=INBOX", "--folder=Drafts", "--folder=Sent", f"--send-from={user.address}"])
+
+
+def run_jam(user, options):
+    token = user.server.shell("token", "add", user.address.split("@")[0], "--account", user.address, "--expires=1d", *options)
     command = ["node", HERE / "jmap_jam.mjs", f"https://{user.host}/.well-known/jmap", token["token"], user.address]
     subprocess.run(command, check=True, timeout=120)
     assert [part.get_content() for part in user.sent().iter_attachments()] == ["the answer"]
@@ -110,13 +118,37 @@ def jmapc(server):
     assert len(user.messages("Plans", "SEEN")) == 1 and not user.messages("Drafts")
 
 
+def jmapc_read_only(server):
+    import jmapc as j
+    from jmapc import methods as m
+
+    user = User(server, "jmapc-reader")
+    added = server.shell("account", "app-password", "add", user.address, "reader", "--read-only", "--folder=INBOX")
+    client = j.Client.create_with_password(user.host, user.address, added["app_password"])
+
+    calls = [m.MailboxGet(ids=None), m.IdentityGet(), m.EmailQuery(), m.EmailGet(ids=j.Ref("/ids"))]
+    mailboxes, identities, _, emails = (it.response for it in client.request(calls, raise_errors=True))
+    [first] = emails.data
+    assert ([it.role for it in mailboxes.data], identities.data, first.subject) == (["inbox"], [], "Grüße")
+    file = server.data.parent / "read-only.pdf"
+    client.download_attachment(first.attachments[0], file)
+    assert file.read_bytes() == b"the plan"
+
+    events = client.events
+    before = next(events).data.changed[client.account_id].email
+    user.receive("Second")
+    assert next(it for event in events if (it := event.data.changed[client.account_id].email)) != before
+    assert client.request(m.EmailSet(update={first.id: {"keywords/$seen": True}})).type == "forbidden"
+    assert not user.messages("INBOX", "SEEN")
+
+
 def meli(server):
     import jmap_meli
 
     jmap_meli.run(User(server, "meli"))
 
 
-names = sys.argv[2:] or ["jmap_jam", "jmapc"]
+names = sys.argv[2:] or ["jmap_jam", "jmap_jam_with_named_folders", "jmapc", "jmapc_read_only"]
 with tempfile.TemporaryDirectory() as directory:
     server = Server(sys.argv[1], directory, ["postmaster@example.org"], *SETTINGS, listeners=("mx", "pop3", "https"))
     for name in ("REQUESTS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS"):

@@ -104,7 +104,7 @@ def websocket(server):
 class PushService(http.server.BaseHTTPRequestHandler):
     """Has a queue of messages for each path."""
 
-    messages = {path: queue.Queue() for path in ("/encrypted", "/unverified", "/gone", "/restart")}
+    messages = {path: queue.Queue() for path in ("/encrypted", "/unverified", "/gone", "/restart", "/owner", "/restricted")}
 
     def do_POST(self):
         self.messages[self.path].put((self.headers, self.rfile.read(int(self.headers["content-length"]))))
@@ -153,6 +153,39 @@ def subscriptions(server):
     assert client.call("PushSubscription/set", destroy=[id])["destroyed"] == [id] and listed(client) == {unverified}
 
 
+def restricted_subscriptions(server):
+    """A credential for one folder is told nothing about the inbox, and displaces no other subscription."""
+    owner = user(server, "restricted")
+    folder = owner.call("Mailbox/set", create={"a": {"name": "Bills"}})["created"]["a"]["id"]
+
+    def restricted(name):
+        added = server.shell("account", "app-password", "add", address(owner), name, "--folder=Bills")
+        return Jmap(server.ports["web"], address(owner), added["app_password"])
+
+    client = restricted("first")
+    subscribe(owner, "/owner", types=["Email"])
+    pushed(server, owner, "/owner")
+    subscribe(client, "/restricted", types=["Email", "EmailDelivery", "NewMail", "Quota"])
+    pushed(server, owner, "/owner")
+    pushed(server, owner, "/owner")
+
+    # The first push is about the visible folder, and has the credential's own state.
+    owner.call("Email/set", create={"a": {"mailboxIds": {folder: True}, "subject": "Bill"}})
+    changed = json.loads(PushService.messages["/restricted"].get(timeout=DEADLINE)[1])["changed"][owner.account]
+    assert set(changed) == {"Email", "EmailDelivery"}, changed
+    assert changed["Email"] == client.call("Email/get", ids=[])["state"] != owner.call("Email/get", ids=[])["state"]
+
+    # The restart resets the limit of 16 verifications a minute.
+    new = {"deviceClientId": "a", "url": f"https://127.0.0.1:{service.server_port}/owner"}
+    assert len(owner.call("PushSubscription/set", create={f"c{number}": new for number in range(14)})["created"]) == 14
+    server.end()
+    server.serve()
+    owner, client = Jmap(server.ports["web"], address(owner)), Jmap(server.ports["web"], headers=client.headers)
+    assert restricted("second").call("PushSubscription/set", create={"a": new})["notCreated"]["a"]["type"] == "overQuota"
+    assert client.call("PushSubscription/set", create={"a": new})["created"]
+    assert [len(it.call("PushSubscription/get")["list"]) for it in (owner, client)] == [15, 1]
+
+
 def kill(server):
     """Must be the last check."""
     client, content = user(server, "kill"), random.randbytes(700_000)
@@ -175,7 +208,7 @@ def kill(server):
     server.shell("check", "store")
 
 
-CHECKS = [unread_responses, websocket, subscriptions, kill]
+CHECKS = [unread_responses, websocket, subscriptions, restricted_subscriptions, kill]
 service = http.server.ThreadingHTTPServer(("127.0.0.1", 0), PushService)
 with tempfile.TemporaryDirectory() as directory:
     command = """openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout push.key -out push.pem -days 2

@@ -14,6 +14,7 @@ mod order;
 
 use std::sync::Arc;
 
+use directory::credentials::access::Access;
 use imap::{OpenMessage, backend::MailboxRef, view::MessageRow};
 use indexer::SearchIndex;
 use message::{AccountId, MailboxId, MessageId, TenantId, ThreadId, Timestamp, mailbox::Flags};
@@ -79,17 +80,31 @@ impl Emails {
         owner: AccountId,
         user: AccountId,
     ) -> Result<Self, Problem> {
-        let files = files.filter(|_| user == owner);
-        let name = if user == owner {
+        Self::current_with_access(cache, files, store, tenant, owner, user, &Access::FULL)
+    }
+
+    /// Like [`Self::current_with_files`], for a credential of `user` that may be restricted.
+    pub fn current_with_access(
+        cache: &ViewCache,
+        files: Option<&SearchIndex>,
+        store: &Store,
+        tenant: TenantId,
+        owner: AccountId,
+        user: AccountId,
+        access: &Access,
+    ) -> Result<Self, Problem> {
+        let is_whole = mailboxes::reads_whole_account(owner, user, access);
+        let files = files.filter(|_| is_whole);
+        let name = if is_whole {
             owner.id()
         } else {
-            UserMailboxes::read(&store.snapshot(), tenant, owner, user)?.index_name
+            UserMailboxes::read_with_access(&store.snapshot(), tenant, owner, user, access)?.index_name
         };
         let entry = cache.entry::<CachedIndex>(name);
         let mut cached = entry.0.lock();
 
         let snapshot = store.snapshot();
-        let mailboxes = UserMailboxes::read(&snapshot, tenant, owner, user)?;
+        let mailboxes = UserMailboxes::read_with_access(&snapshot, tenant, owner, user, access)?;
         let rows_before = cached.as_ref().map_or(0, |index| index.rows.len());
         // Taken out, so that an error or a panic leaves nothing half changed.
         let old = cached

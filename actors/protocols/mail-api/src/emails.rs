@@ -1,5 +1,6 @@
 //! The mail of an account as one user sees it in JMAP. [`mailbox::emails`] has the index that it is read from.
 
+use directory::credentials::access::Access;
 use mailbox::{
     content::TenantMessages,
     emails::{EmailCopy, Emails, IndexedEmail, UserMailbox, UserMailboxes, digest},
@@ -7,7 +8,7 @@ use mailbox::{
 };
 use message::{
     AccountId, Id, MailboxId, TenantId,
-    mailbox::{FlagChange, MailboxName, SpecialUse, Uid},
+    mailbox::{FlagChange, MailboxName, Rights, SpecialUse, Uid},
 };
 use operation_schema::Problem;
 use runtime::node::Node;
@@ -28,13 +29,16 @@ pub struct EmailAccount {
     /// The owner, or an account that has rights to some of its mailboxes.
     pub user: AccountId,
     service: MailService,
+    /// What the credential of `user` may do.
+    access: Access,
 }
 
 impl MailAccount {
-    /// Its mail as a user sees it.
+    /// Its mail as a user sees it, under the same restriction.
     #[must_use]
     pub fn seen_by(self, user: AccountId) -> EmailAccount {
-        EmailAccount::new(self.node, self.service, self.tenant, self.id, user)
+        let access = self.access().clone();
+        EmailAccount::new(self.node, self.service, self.tenant, self.id, user).with_access(access)
     }
 }
 
@@ -54,7 +58,20 @@ impl EmailAccount {
             owner,
             user,
             service,
+            access: Access::FULL,
         }
+    }
+
+    /// The same mail as a credential with this access sees it.
+    #[must_use]
+    pub fn with_access(self, access: Access) -> Self {
+        Self { access, ..self }
+    }
+
+    /// What the credential of the user may do.
+    #[must_use]
+    pub const fn access(&self) -> &Access {
+        &self.access
     }
 
     /// Runs work with the current emails on the user's share of the thread pool.
@@ -69,18 +86,20 @@ impl EmailAccount {
 
     /// The mailboxes that the user has rights to. Blocks, but needs no index.
     pub fn mailboxes(&self) -> Result<UserMailboxes, Problem> {
-        UserMailboxes::read(&self.node.store.snapshot(), self.tenant, self.owner, self.user)
+        let snapshot = self.node.store.snapshot();
+        UserMailboxes::read_with_access(&snapshot, self.tenant, self.owner, self.user, &self.access)
     }
 
     /// The current emails. Blocks. While the result is kept, the next update has to copy a part of the index.
     pub fn emails(&self) -> Result<Emails, Problem> {
-        Emails::current_with_files(
+        Emails::current_with_access(
             self.cache(),
             Some(&self.service.index),
             &self.node.store,
             self.tenant,
             self.owner,
             self.user,
+            &self.access,
         )
     }
 
@@ -125,6 +144,8 @@ impl EmailAccount {
         mailboxes: &UserMailboxes,
         role: SpecialUse,
     ) -> Result<(MailboxId, Command), Problem> {
+        self.access.require_unrestricted("giving a folder a role")?;
+
         let (tenant, account) = (self.tenant, self.owner);
         let name = MailboxName::new(role.attribute().trim_start_matches('\\')).ok();
         let name = name.filter(|_| self.user == account);
@@ -156,10 +177,15 @@ impl EmailAccount {
         Ok((id, Command::CreateMailbox(create)))
     }
 
-    /// A name for something that is cached for this user and account.
+    /// A name for something that is cached for this user and account. Credentials with different restrictions share nothing.
     #[must_use]
     pub fn cache_name(&self, parts: &[&str]) -> Id {
-        let ids = [&self.owner.as_bytes()[..], self.user.as_bytes()];
+        let access = format!("{:?}", self.access);
+        let ids = [
+            &self.owner.as_bytes()[..],
+            self.user.as_bytes(),
+            access.as_bytes(),
+        ];
         digest(ids.into_iter().chain(parts.iter().map(|part| part.as_bytes())))
     }
 
@@ -176,6 +202,11 @@ impl EmailAccount {
             |email: &IndexedEmail, copy: &EmailCopy| email.copies.iter().any(|it| it.mailbox == copy.mailbox);
         let from = before.copies.iter().find(|copy| !has(&after, copy));
         let from = from.unwrap_or(&before.first).mailbox;
+        // A copy out of Junk must not train the filter if the credential may only read Junk.
+        if !self.access.rights(from.mailbox, Rights::ALL).has(Rights::WRITE) {
+            return;
+        }
+
         let observed = match after.copies.iter().find(|copy| !has(&before, copy)) {
             Some(new) => Some((MailAction::CopiedFrom(from), new)),
             None => MailAction::of_flags(&FlagChange::Add(after.flags.without(&before.flags)))

@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+use directory::credentials::access::Access;
 use message::{
     AccountId, Id, MailboxId, TenantId,
     mailbox::{Flags, ModSeq, Rights, SpecialUse, SystemFlags},
@@ -71,6 +72,18 @@ impl UserMailboxes {
         owner: AccountId,
         user: AccountId,
     ) -> Result<Self, Problem> {
+        Self::read_with_access(snapshot, tenant, owner, user, &Access::FULL)
+    }
+
+    /// Like [`Self::read`], for a credential of `user` that may be restricted. The index, the states and the changes of
+    /// emails all follow from these mailboxes, so they need no check of their own.
+    pub fn read_with_access(
+        snapshot: &View,
+        tenant: TenantId,
+        owner: AccountId,
+        user: AccountId,
+        access: &Access,
+    ) -> Result<Self, Problem> {
         let entries = if user == owner {
             let own = mailbox::mailboxes(snapshot, tenant, owner)?;
             own.into_iter().map(|entry| (entry, Rights::ALL)).collect()
@@ -78,7 +91,8 @@ impl UserMailboxes {
             mailbox::shared_with(snapshot, tenant, user)?
         };
         let mut all = Vec::new();
-        for (MailboxEntry { id, mailbox, state }, rights) in entries {
+        for (MailboxEntry { id, mailbox, state }, granted) in entries {
+            let rights = access.rights(id, granted);
             if state.owner == owner && rights.has_any(Rights::LOOKUP.with(Rights::READ)) {
                 all.push(UserMailbox {
                     key: MailboxKey::new(tenant, owner, id),
@@ -95,7 +109,7 @@ impl UserMailboxes {
             .iter()
             .filter(|it| it.is_readable())
             .map(|it| it.key.mailbox.to_bytes());
-        let index_name = if user == owner {
+        let index_name = if reads_whole_account(owner, user, access) {
             owner.id()
         } else {
             digest(readable.chain(own_seen.as_ref().map(|_| user.to_bytes())))
@@ -156,6 +170,11 @@ impl UserMailboxes {
         let key = mailbox.rights.has(rights).then_some(mailbox.key);
         key.ok_or(ChangeRefusal::Forbidden)
     }
+}
+
+/// Whether a reader sees all mail of an account. Only such a reader may use the owner's index and its file.
+pub(super) fn reads_whole_account(owner: AccountId, user: AccountId, access: &Access) -> bool {
+    user == owner && access.reads_all_folders()
 }
 
 /// The rights that it takes to set or clear flags. RFC 4314 §4

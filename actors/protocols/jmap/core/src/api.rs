@@ -255,6 +255,9 @@ async fn invoke(
         // A capability that is not in the user's session object is not offered.
         .filter(|(capability, _)| !(capability.session)(call).is_null())
         .ok_or(JmapError::new("unknownMethod"))?;
+    if !method.is_open_to(call.access()) {
+        call.access().require_unrestricted(name)?;
+    }
     if !(method.is_for_masks && call.caller().scopes.allows_masks()) {
         call.require(method.scope)?;
     }

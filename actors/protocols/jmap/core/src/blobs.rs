@@ -1,6 +1,7 @@
 //! Reads and writes blobs, one chunk at a time. RFC 8620 §6
 //!
 //! An upload belongs to the user who has made it, whichever account was named: others must not see it (§6.1).
+//! A restricted credential sees only the uploads that it has made itself.
 
 use std::{collections::HashMap, ops::Range, sync::Arc};
 
@@ -25,6 +26,7 @@ use store::{
 use crate::{
     call::{BlobSource, JmapCall},
     error::{Result, explain},
+    upload_owner,
 };
 
 /// The limit for all uploads of an account, as a multiple of the maximum message size.
@@ -186,7 +188,9 @@ impl JmapCall {
         let Some((id, parts)) = split_blob_id(id) else {
             return Ok(None);
         };
-        let mut finders = self.capabilities().filter_map(|capability| capability.blobs);
+        let mut finders = self
+            .usable_capabilities()
+            .filter_map(|capability| capability.blobs);
         let source = match finders.find(|(letter, _)| id.starts_with(*letter)) {
             Some((_, find)) => find(self, store, id)?,
             None => None,
@@ -244,7 +248,11 @@ impl JmapCall {
         node.store
             .store_direct_blob(&blob, &mut command, &|| node.ids.id())
             .await?;
-        self.commit(vec![command]).await.map(|_| id)
+        self.commit(vec![command]).await?;
+
+        // After a kill at this point, the client has no id and the upload expires.
+        upload_owner::record(self, blob.sealed.blob.id).await?;
+        Ok(id)
     }
 }
 
@@ -255,10 +263,12 @@ pub(crate) fn find_upload(call: &JmapCall, store: &Store, id: &str) -> Result<Op
     );
     let all = saved(&view, &UPLOADED_BLOBS, call.tenant, &call.user.to_string())?.unwrap_or_default();
     let id = id.filter(|id| all.0.iter().any(|(blob, _)| blob == id) && !is_expired_upload(*id, call.now()));
-    Ok(id
-        .map(|id| read::blob(&view, call.tenant, id))
-        .transpose()?
-        .map(BlobSource::Stored))
+    match id {
+        Some(id) if upload_owner::may_read(call, &view, id)? => {
+            Ok(Some(BlobSource::Stored(read::blob(&view, call.tenant, id)?)))
+        }
+        _ => Ok(None),
+    }
 }
 
 /// `Blob/copy`. RFC 8620 §6.3

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use config::Config;
 use directory::{
     Directory, DirectorySnapshot,
-    credentials::{CredentialRef, connections::CredentialEnd},
+    credentials::{CredentialRef, access::Access, connections::CredentialEnd},
 };
 use futures_util::future::BoxFuture;
 use jmap::{CreatedIds, MethodArguments};
@@ -47,7 +47,8 @@ pub struct Capability {
     pub is_shared: bool,
     /// Its methods.
     pub methods: &'static [JmapMethod],
-    /// Its types with their states in the account of the call. This runs for each stream after each change.
+    /// Its types with their states in the account of the call. This runs for each stream after each change, also for a
+    /// restricted credential if one of the methods takes it.
     pub states: fn(&JmapCall, &Store) -> Result<TypeStates>,
     /// The prefix of its blob ids, and the function that looks up a blob and checks the user's rights.
     pub blobs: Option<(char, FindBlob)>,
@@ -94,6 +95,8 @@ pub struct JmapMethod {
     /// What the state in its `ifInState` is made of.
     pub(crate) state_of: Option<AccountPart>,
     pub(crate) sensitivity: fn(&MethodArguments) -> Sensitivity,
+    /// Which restricted credentials may call it.
+    takes_restricted: fn(&Access) -> bool,
 }
 
 impl JmapMethod {
@@ -125,6 +128,7 @@ impl JmapMethod {
             is_for_masks: false,
             state_of: None,
             sensitivity: |_| Sensitivity::Ordinary,
+            takes_restricted: |_| false,
         }
     }
 
@@ -147,6 +151,24 @@ impl JmapMethod {
     pub const fn for_masks(mut self) -> Self {
         self.is_for_masks = true;
         self
+    }
+
+    /// Marks a method that keeps to [`JmapCall::access`] in all that it shows and changes. Other methods refuse restricted
+    /// credentials.
+    #[must_use]
+    pub const fn for_restricted(self) -> Self {
+        self.for_restricted_if(|_| true)
+    }
+
+    /// Like [`Self::for_restricted`], but only for the restricted credentials that pass a test.
+    #[must_use]
+    pub const fn for_restricted_if(mut self, test: fn(&Access) -> bool) -> Self {
+        self.takes_restricted = test;
+        self
+    }
+
+    pub(crate) fn is_open_to(&self, access: &Access) -> bool {
+        access.is_unrestricted() || (self.takes_restricted)(access)
     }
 
     /// Marks a method that takes no `accountId`.
@@ -207,10 +229,22 @@ pub(crate) struct RequestContext {
 }
 
 impl JmapCall {
-    /// Whether the account is that of the user.
+    /// Whether the account is that of the user. The credential may still be restricted: see [`Self::has_owner_rights`].
     #[must_use]
     pub fn is_own(&self) -> bool {
         self.account == self.user
+    }
+
+    /// Whether the account is that of the user, and the credential is not restricted.
+    #[must_use]
+    pub fn has_owner_rights(&self) -> bool {
+        self.is_own() && self.access().is_unrestricted()
+    }
+
+    /// What the credential of the client may do. Operations cannot derive this from [`Self::caller`] after a login with a password.
+    #[must_use]
+    pub fn access(&self) -> &Access {
+        &self.client.login.access
     }
 
     /// The same call for another account. This checks no rights.
@@ -240,15 +274,11 @@ impl JmapCall {
         self.client.directory.snapshot()
     }
 
-    /// The mail of the account.
+    /// The mail of the account, as far as the credential may use it.
     pub fn mail(&self) -> Result<MailAccount> {
         let service = self.context().mail.clone();
-        Ok(MailAccount::with_service(
-            self.admin(),
-            service,
-            self.tenant,
-            self.account,
-        ))
+        let account = MailAccount::with_service(self.admin(), service, self.tenant, self.account);
+        Ok(account.with_access(self.access().clone()))
     }
 
     /// The address of the user.
@@ -317,6 +347,7 @@ impl JmapCall {
     /// The user's handle for calendars and contacts.
     pub fn groupware_user(&self) -> Result<groupware::User, groupware::GroupwareError> {
         let user = self.context().groupware.user(self.user)?;
+        let user = user.with_access(self.access().clone());
         Ok(user.with_condition(self.condition.clone()))
     }
 
@@ -358,6 +389,15 @@ impl JmapCall {
     pub(crate) fn capabilities(&self) -> impl Iterator<Item = &'static Capability> {
         let all = self.client.capabilities.iter().copied();
         all.filter(|it| (it.is_shared || self.is_own()) && !(it.session)(self).is_null())
+    }
+
+    /// The capabilities whose account objects, states and blobs the client gets. A restricted credential gets only those with a
+    /// method that it may call.
+    pub(crate) fn usable_capabilities(&self) -> impl Iterator<Item = &'static Capability> {
+        let access = self.access();
+        self.capabilities().filter(move |capability| {
+            access.is_unrestricted() || capability.methods.iter().any(|method| method.is_open_to(access))
+        })
     }
 
     /// Checks that a log-in which was made some time ago is still valid. This reads only memory.

@@ -1,6 +1,8 @@
 //! JMAP on the web listener (RFC 8620): session, method calls, blobs and push. It knows no data type: the crates above it each have a
 //! [`Capability`], whose methods get a [`JmapCall`].
 //!
+//! A restricted credential can call only the methods that are marked with [`JmapMethod::for_restricted`].
+//!
 //! [`JmapContext`] checks the `login` and passes the request to `session`, `api`, `transfer` or `push`. The actors are
 //! [`SubscriptionSender`], and one for each [`JmapWebSocket`].
 
@@ -17,6 +19,7 @@ mod repetition;
 mod service;
 mod session;
 mod transfer;
+mod upload_owner;
 
 use std::sync::Arc;
 
@@ -70,18 +73,21 @@ static CORE: Capability = Capability {
     is_shared: true,
     methods: &[
         JmapMethod::read("Core/echo", |_, args| Box::pin(async { Ok(args.members.into()) }))
-            .without_account(),
-        JmapMethod::write("Blob/copy", |call, args| Box::pin(blobs::copy(call, args))),
+            .without_account()
+            .for_restricted(),
+        JmapMethod::write("Blob/copy", |call, args| Box::pin(blobs::copy(call, args))).for_restricted(),
         JmapMethod::read("PushSubscription/get", |call, args| {
             Box::pin(subscriptions::get(call, args))
         })
-        .without_account(),
+        .without_account()
+        .for_restricted(),
         JmapMethod::change(
             "PushSubscription/set",
             |call, args| Box::pin(subscriptions::set(call, args)),
             Scope::MailRead,
         )
-        .without_account(),
+        .without_account()
+        .for_restricted(),
     ],
     blobs: Some(('U', blobs::find_upload)),
     ..Capability::EMPTY

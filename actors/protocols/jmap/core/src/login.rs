@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use access::Credential;
 use directory::{
     DirectorySnapshot,
-    credentials::{CredentialRef, CredentialSource, Fingerprint, Purpose},
+    credentials::{CredentialRef, CredentialSource, Fingerprint, Purpose, access::Access},
 };
 use http_listener::{
     Site,
     http::{self, Request, Response},
-    login,
+    login::{self, Entrance},
     mail_access::MailAccesses,
     request_limits::Admission,
 };
@@ -29,6 +29,7 @@ pub(crate) struct JmapLogin {
     /// Names the token, the session or the password, and is not secret.
     pub(crate) id: String,
     pub(crate) caller: Caller,
+    pub(crate) access: Access,
     pub(crate) peer: SocketAddr,
     /// The token or the session; `None` for a password.
     pub(crate) stored: Option<Box<Credential>>,
@@ -70,14 +71,16 @@ impl JmapLogin {
 
     fn of_password(site: &Site, request: &Request, password: &CredentialRef) -> Result<Self> {
         let (account, id) = password.account.zip(id_of_password(password)).ok_or_else(ended)?;
-        Self::of_owner(&site.logins.directory.snapshot(), account, id, request.peer)
+        let snapshot = site.logins.directory.snapshot();
+        Self::of_owner(&snapshot, account, id, snapshot.access_of(password), request.peer)
     }
 
-    /// The owner of an account, with all scopes for its mail.
+    /// The owner of an account, with the scopes for its mail that `access` leaves.
     pub(crate) fn of_owner(
         snapshot: &DirectorySnapshot,
         account: AccountId,
         id: String,
+        access: Access,
         peer: SocketAddr,
     ) -> Result<Self> {
         let (tenant, address) = snapshot
@@ -88,7 +91,7 @@ impl JmapLogin {
             name: address.to_string(),
             description: format!("owner {address} (JMAP from {})", peer.ip()),
             role: Role::Administrator,
-            scopes: Scopes::MAIL,
+            scopes: access.scopes(),
             reach: Reach::Account(tenant, address.clone()),
             account: Some((tenant, account)),
             credential: None,
@@ -99,6 +102,7 @@ impl JmapLogin {
             account,
             id,
             caller,
+            access,
             peer,
             stored: None,
         })
@@ -106,7 +110,7 @@ impl JmapLogin {
 
     async fn of_credential(site: &Site, request: &Request) -> Result<Self> {
         login::ready(site).await?;
-        let credential = login::authenticate(site, request)?;
+        let credential = login::authenticate_at(Entrance::Jmap, site, request)?;
         let no_account = || Problem::not_allowed("JMAP needs a token or a session of an account");
         let (tenant, account) = credential.caller.account.ok_or_else(no_account)?;
         // The role of an administrator has no scopes for mail, but its account has.
@@ -123,6 +127,7 @@ impl JmapLogin {
             account,
             id: credential.id.clone(),
             caller,
+            access: credential.access().clone(),
             peer: request.peer,
             stored: Some(credential.into()),
         })
@@ -177,6 +182,12 @@ pub(crate) fn is_valid(snapshot: &DirectorySnapshot, account: AccountId, id: &st
     let purpose = Purpose::Live(Protocol::Jmap);
     let credential = credential_with_id(snapshot, account, id);
     credential.is_some_and(|credential| snapshot.check_credential(&credential, purpose, now).is_ok())
+}
+
+/// What the token, session or password with this [id](JmapLogin::id) may do; nothing if the account no longer has it.
+pub(crate) fn access_with_id(snapshot: &DirectorySnapshot, account: AccountId, id: &str) -> Access {
+    let credential = credential_with_id(snapshot, account, id);
+    credential.map_or_else(Access::nothing, |credential| snapshot.access_of(&credential))
 }
 
 /// The credential that an [id](JmapLogin::id) names, if the account still has it. Push subscriptions store only this id.

@@ -3,6 +3,7 @@
 pub(crate) mod devices;
 pub(crate) mod event_source;
 mod new_mail;
+mod restricted;
 pub(crate) mod sender;
 mod states;
 pub(crate) mod subscriptions;

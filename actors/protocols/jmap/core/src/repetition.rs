@@ -30,6 +30,10 @@ pub(crate) async fn identify(
         hasher
             .update(call.user.as_bytes())
             .update(&serde_json::to_vec(&request)?);
+        // A restricted credential must not get the answer to the request of another credential.
+        if !call.access().is_unrestricted() {
+            hasher.update(call.client.login.id.as_bytes());
+        }
         Ok((request, Some(hasher.finalize().into())))
     });
     hashed.await

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use http_listener::http::{self, Request, Response};
 use jmap::JsonObject;
-use message::AccountId;
+use message::{AccountId, mailbox::Rights};
 use operation_schema::Scope;
 use serde_json::{Value, json};
 use store::{
@@ -24,14 +24,18 @@ pub(crate) const WEBSOCKET: &str = "urn:ietf:params:jmap:websocket";
 pub(crate) const VAPID: &str = "urn:ietf:params:jmap:webpush-vapid";
 
 impl JmapCall {
-    /// The user, and all who share a mailbox or a collection with the user. Blocks.
+    /// The user, and all who share a mailbox or a collection with the user that the credential may use. Blocks.
     pub fn accounts(&self, store: &Store) -> Result<Vec<AccountId>> {
         let (view, tenant) = (store.snapshot(), self.tenant);
-        let mailboxes = mailbox::shared_with(&view, tenant, self.user)?;
+        let access = self.access();
+
+        let mut mailboxes = mailbox::shared_with(&view, tenant, self.user)?;
+        mailboxes.retain(|(entry, granted)| access.rights(entry.id, *granted) != Rights::NONE);
         let mut owners = BTreeSet::from_iter(mailboxes.iter().map(|(entry, _)| entry.state.owner));
         for (owner, id) in collection::list(&view, tenant, self.user)?.shared {
             if !owners.contains(&owner)
-                && collection::collection(&view, MailboxKey::new(tenant, owner, id))?.is_some()
+                && let Some((row, _)) = collection::collection(&view, MailboxKey::new(tenant, owner, id))?
+                && access.collections(row.kind).is_some()
             {
                 owners.insert(owner);
             }
@@ -51,7 +55,7 @@ impl JmapCall {
     /// The account as the session describes it. Blocks.
     pub fn account_object(&self, store: &Store) -> Result<Value> {
         let mut capabilities = JsonObject::new();
-        for capability in self.capabilities() {
+        for capability in self.usable_capabilities() {
             merge(
                 &mut capabilities,
                 capability.uri,

@@ -79,7 +79,7 @@ fn present(kind: ItemType, call: &JmapCall, collection: &Collection) -> JsonObje
             "all".into()
         }
         "includeInAvailability" => "none".into(),
-        "shareWith" if !call.is_own() || collection.shares.is_empty() => Value::Null,
+        "shareWith" if !call.has_owner_rights() || collection.shares.is_empty() => Value::Null,
         "shareWith" => collection
             .shares
             .iter()
@@ -94,7 +94,7 @@ fn present(kind: ItemType, call: &JmapCall, collection: &Collection) -> JsonObje
             }
             rights.insert(
                 "mayDelete".into(),
-                (call.is_own() && !collection.is_default()).into(),
+                (call.has_owner_rights() && !collection.is_default()).into(),
             );
             rights.into()
         }

@@ -20,6 +20,7 @@ mod state;
 mod view;
 
 use calendar::MAX_ATTENDEES;
+use directory::credentials::access::Access;
 use jmap_server::{AccountPart, Capability, JmapMethod, account_id};
 use serde_json::{Value, json};
 
@@ -39,24 +40,36 @@ macro_rules! method {
     };
 }
 
+fn has_contacts(access: &Access) -> bool {
+    access.collections(Card.collection_kind()).is_some()
+}
+
+fn has_calendars(access: &Access) -> bool {
+    access.collections(Event.collection_kind()).is_some()
+}
+
 static CONTACTS: Capability = Capability {
     uri: "urn:ietf:params:jmap:contacts",
     account: |call, store| {
-        let limits = json!({ "maxAddressBooksPerCard": 1, "mayCreateAddressBook": call.is_own() });
+        let limits = json!({ "maxAddressBooksPerCard": 1, "mayCreateAddressBook": call.has_owner_rights() });
         Ok(view::has_collections(Card, call, store)?.then_some(limits))
     },
     is_shared: true,
     methods: &[
-        method!(read "AddressBook/get", collections::get, Card),
-        method!(read "AddressBook/changes", collections::changes, Card),
+        method!(read "AddressBook/get", collections::get, Card).for_restricted_if(has_contacts),
+        method!(read "AddressBook/changes", collections::changes, Card).for_restricted_if(has_contacts),
         method!(write "AddressBook/set", collections::set, Card).with_state_of(AccountPart::Contacts),
-        method!(read "ContactCard/get", items::get, Card),
-        method!(read "ContactCard/changes", items::changes, Card),
-        method!(read "ContactCard/query", query::query, Card),
-        method!(read "ContactCard/queryChanges", query::query_changes, Card),
-        method!(write "ContactCard/set", set::set, Card).with_state_of(AccountPart::Contacts),
+        method!(read "ContactCard/get", items::get, Card).for_restricted_if(has_contacts),
+        method!(read "ContactCard/changes", items::changes, Card).for_restricted_if(has_contacts),
+        method!(read "ContactCard/query", query::query, Card).for_restricted_if(has_contacts),
+        method!(read "ContactCard/queryChanges", query::query_changes, Card).for_restricted_if(has_contacts),
+        method!(write "ContactCard/set", set::set, Card)
+            .with_state_of(AccountPart::Contacts)
+            .for_restricted_if(has_contacts),
         method!(write "ContactCard/merge", set::merge),
-        method!(write "ContactCard/copy", set::copy, Card).with_state_of(AccountPart::Contacts),
+        method!(write "ContactCard/copy", set::copy, Card)
+            .with_state_of(AccountPart::Contacts)
+            .for_restricted_if(has_contacts),
     ],
     states: |call, store| Ok(collections::states(Card, call, store)?),
     blobs: Some(('P', |call, store, id| Ok(blobs::open(call, store, id)?))),
@@ -72,38 +85,50 @@ static CALENDARS: Capability = Capability {
             "maxDateTime": "9999-01-01T00:00:00Z",
             "maxExpandedQueryDuration": format!("P{}D", events::MAX_DAYS),
             "maxParticipantsPerEvent": MAX_ATTENDEES,
-            "mayCreateCalendar": call.is_own(),
+            "mayCreateCalendar": call.has_owner_rights(),
         });
         Ok(view::has_collections(Event, call, store)?.then_some(limits))
     },
     is_shared: true,
     methods: &[
-        method!(read "Calendar/get", collections::get, Event),
-        method!(read "Calendar/changes", collections::changes, Event),
+        method!(read "Calendar/get", collections::get, Event).for_restricted_if(has_calendars),
+        method!(read "Calendar/changes", collections::changes, Event).for_restricted_if(has_calendars),
         method!(write "Calendar/set", collections::set, Event).with_state_of(AccountPart::Calendars),
-        method!(read "CalendarEvent/get", items::get, Event),
-        method!(read "CalendarEvent/changes", items::changes, Event),
-        method!(read "CalendarEvent/query", query::query, Event),
-        method!(read "CalendarEvent/queryChanges", query::query_changes, Event),
-        method!(write "CalendarEvent/set", set::set, Event).with_state_of(AccountPart::Calendars),
-        method!(write "CalendarEvent/copy", set::copy, Event).with_state_of(AccountPart::Calendars),
-        method!(read "ParticipantIdentity/get", principals::get, Identity),
-        method!(read "ParticipantIdentity/changes", principals::changes, Identity),
+        method!(read "CalendarEvent/get", items::get, Event).for_restricted_if(has_calendars),
+        method!(read "CalendarEvent/changes", items::changes, Event).for_restricted_if(has_calendars),
+        method!(read "CalendarEvent/query", query::query, Event).for_restricted_if(has_calendars),
+        method!(read "CalendarEvent/queryChanges", query::query_changes, Event)
+            .for_restricted_if(has_calendars),
+        method!(write "CalendarEvent/set", set::set, Event)
+            .with_state_of(AccountPart::Calendars)
+            .for_restricted_if(has_calendars),
+        method!(write "CalendarEvent/copy", set::copy, Event)
+            .with_state_of(AccountPart::Calendars)
+            .for_restricted_if(has_calendars),
+        method!(read "ParticipantIdentity/get", principals::get, Identity).for_restricted_if(has_calendars),
+        method!(read "ParticipantIdentity/changes", principals::changes, Identity)
+            .for_restricted_if(has_calendars),
         method!(write "ParticipantIdentity/set", principals::set, Identity),
-        method!(read "CalendarEventNotification/get", principals::get, Notification),
-        method!(read "CalendarEventNotification/changes", principals::changes, Notification),
-        method!(read "CalendarEventNotification/query", principals::query, Notification),
-        method!(read "CalendarEventNotification/queryChanges", principals::query_changes, Notification),
+        method!(read "CalendarEventNotification/get", principals::get, Notification)
+            .for_restricted_if(has_calendars),
+        method!(read "CalendarEventNotification/changes", principals::changes, Notification)
+            .for_restricted_if(has_calendars),
+        method!(read "CalendarEventNotification/query", principals::query, Notification)
+            .for_restricted_if(has_calendars),
+        method!(read "CalendarEventNotification/queryChanges", principals::query_changes, Notification)
+            .for_restricted_if(has_calendars),
         method!(write "CalendarEventNotification/set", principals::set, Notification),
     ],
     states: |call, store| Ok(collections::states(Event, call, store)?),
+    // A restricted credential may have calendars without contacts.
+    blobs: Some(('P', |call, store, id| Ok(blobs::open(call, store, id)?))),
     ..Capability::EMPTY
 };
 
 static PARSE: Capability = Capability {
     uri: "urn:ietf:params:jmap:calendars:parse",
     is_shared: true,
-    methods: &[method!(read "CalendarEvent/parse", items::parse)],
+    methods: &[method!(read "CalendarEvent/parse", items::parse).for_restricted_if(has_calendars)],
     ..Capability::EMPTY
 };
 

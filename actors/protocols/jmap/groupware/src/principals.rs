@@ -67,8 +67,8 @@ fn identities(call: &JmapCall) -> Vec<Value> {
     let directory = call.directory();
     let name = directory.name(call.account).unwrap_or_default();
     let mut addresses = directory.own_addresses(call.account);
-    // Others act for the owner, but need not know its aliases.
-    if !call.is_own() {
+    // Colleagues and restricted credentials act for the owner, but need not know its aliases.
+    if !call.has_owner_rights() {
         addresses.truncate(1);
     }
 

@@ -145,7 +145,7 @@ pub(crate) fn with_view<T>(
 ) -> Result<T> {
     let store = &store.of_tenant(Some(call.tenant));
     let view = &store.snapshot();
-    let reader = Reader::new(store, view, call.tenant, call.user, call.now());
+    let reader = Reader::new(store, view, call.tenant, call.user, call.now()).with_access(call.access());
     let mut collections = reader.collections()?;
     collections.retain(|it| {
         it.owner() == call.account && it.kind == kind.collection_kind() && it.access >= AccessLevel::Read

@@ -33,40 +33,50 @@ pub static MAIL: Capability = Capability {
     account: limits,
     is_shared: true,
     methods: &[
-        JmapMethod::read("Mailbox/get", |call, args| Box::pin(mailbox::get(call, args))),
+        JmapMethod::read("Mailbox/get", |call, args| Box::pin(mailbox::get(call, args))).for_restricted(),
         JmapMethod::read("Mailbox/changes", |call, args| {
             Box::pin(mailbox::changes(call, args))
-        }),
-        JmapMethod::read("Mailbox/query", |call, args| Box::pin(mailbox::query(call, args))),
+        })
+        .for_restricted(),
+        JmapMethod::read("Mailbox/query", |call, args| Box::pin(mailbox::query(call, args))).for_restricted(),
         JmapMethod::read("Mailbox/queryChanges", |call, args| {
             Box::pin(mailbox::query_changes(call, args))
-        }),
+        })
+        .for_restricted(),
         JmapMethod::write("Mailbox/set", |call, args| Box::pin(mailbox::set(call, args)))
             .with_state_of(AccountPart::Mailboxes),
         JmapMethod::read("Thread/get", |call, args| {
             Box::pin(changes::get_threads(call, args))
-        }),
+        })
+        .for_restricted(),
         JmapMethod::read("Thread/changes", |call, args| {
             Box::pin(changes::of_threads(call, args))
-        }),
-        JmapMethod::read("Email/get", |call, args| Box::pin(email::get(call, args))),
-        JmapMethod::read("Email/parse", |call, args| Box::pin(email::parse(call, args))),
+        })
+        .for_restricted(),
+        JmapMethod::read("Email/get", |call, args| Box::pin(email::get(call, args))).for_restricted(),
+        JmapMethod::read("Email/parse", |call, args| Box::pin(email::parse(call, args))).for_restricted(),
         JmapMethod::write("Email/set", |call, args| Box::pin(email::set(call, args)))
-            .with_state_of(AccountPart::Messages),
+            .with_state_of(AccountPart::Messages)
+            .for_restricted(),
         JmapMethod::write("Email/import", |call, args| Box::pin(email::import(call, args)))
-            .with_state_of(AccountPart::Messages),
+            .with_state_of(AccountPart::Messages)
+            .for_restricted(),
         JmapMethod::write("Email/copy", |call, args| Box::pin(email::copy(call, args)))
-            .with_state_of(AccountPart::Messages),
+            .with_state_of(AccountPart::Messages)
+            .for_restricted(),
         JmapMethod::read("Email/changes", |call, args| {
             Box::pin(changes::of_emails(call, args))
-        }),
-        JmapMethod::read("Email/query", |call, args| Box::pin(query::query(call, args))),
+        })
+        .for_restricted(),
+        JmapMethod::read("Email/query", |call, args| Box::pin(query::query(call, args))).for_restricted(),
         JmapMethod::read("Email/queryChanges", |call, args| {
             Box::pin(query::changes(call, args))
-        }),
+        })
+        .for_restricted(),
         JmapMethod::read("SearchSnippet/get", |call, args| {
             Box::pin(snippet::get(call, args))
-        }),
+        })
+        .for_restricted(),
     ],
     states,
     blobs: Some((MessageId::PREFIX, blob)),
@@ -86,8 +96,13 @@ pub fn account(call: &JmapCall) -> Result<EmailAccount> {
     Ok(call.mail()?.seen_by(call.user))
 }
 
+/// Whether the client may read all mail of the account of a call.
+fn reads_whole_account(call: &JmapCall) -> bool {
+    call.is_own() && call.access().reads_all_folders()
+}
+
 fn limits(call: &JmapCall, _: &Store) -> Result<Option<Value>> {
-    if !call.is_own() && account(call)?.mailboxes()?.all.is_empty() {
+    if !call.has_owner_rights() && account(call)?.mailboxes()?.all.is_empty() {
         return Ok(None);
     }
     // Base64 makes four octets of three, and its lines have an end.
@@ -98,7 +113,7 @@ fn limits(call: &JmapCall, _: &Store) -> Result<Option<Value>> {
         "maxSizeMailboxName": mailbox::MAX_NAME_OCTETS,
         "maxSizeAttachmentsPerEmail": attachments,
         "emailQuerySortOptions": query::SORT_OPTIONS,
-        "mayCreateTopLevelMailbox": call.is_own(),
+        "mayCreateTopLevelMailbox": call.has_owner_rights(),
     })))
 }
 
@@ -107,9 +122,9 @@ fn states(call: &JmapCall, store: &Store) -> Result<Vec<(&'static str, String)>>
     if mailboxes.all.is_empty() {
         return Ok(Vec::new());
     }
-    // `next_document` counts the new messages of the whole account, which only its owner may know.
+    // `next_document` counts the new messages of the whole account, which only a reader of all its mail may know.
     let arrived: u64 = match account_state(&snapshot, call.tenant, call.account)? {
-        Some(account) if call.is_own() => account.next_document.get().into(),
+        Some(account) if reads_whole_account(call) => account.next_document.get().into(),
         _ => mailboxes
             .readable()
             .map(|it| u64::from(it.state.uid_next.get()))

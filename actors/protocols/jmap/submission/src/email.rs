@@ -35,7 +35,12 @@ pub(crate) async fn require(call: &JmapCall, id: &str) -> Result<IndexedEmail> {
 /// The email that the property `emailId` names.
 pub(crate) async fn referred(call: &JmapCall, id: Option<String>) -> Result<IndexedEmail> {
     let email = find(call, &id.unwrap_or_default()).await?;
-    Ok(email.ok_or_else(|| JmapError::invalid_property("emailId", "there is no such email"))?)
+    let missing = if call.access().is_unrestricted() {
+        "there is no such email"
+    } else {
+        "there is no such email in the folders that this password or token may read"
+    };
+    Ok(email.ok_or_else(|| JmapError::invalid_property("emailId", missing))?)
 }
 
 /// Takes what a submission says about the email that it answers. An email that is gone counts as not named.

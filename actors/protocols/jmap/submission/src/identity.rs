@@ -105,8 +105,34 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
             .into_iter()
             .filter(|it| it["mayDelete"] == true && is_permitted(call, text(it, "email"))),
     );
+    if !call.access().is_unrestricted() {
+        keep_listed_senders(call, &mut all)?;
+    }
     signature::fill_in(call, store, &mut all)?;
     Ok(all)
+}
+
+/// Leaves the identities from which a restricted credential may send. It cannot create identities, so it gets one for each of its
+/// senders that has none, such as an address in a domain of the account.
+fn keep_listed_senders(call: &JmapCall, all: &mut Vec<Value>) -> Result<()> {
+    let address_of = |identity: &Value| EmailAddress::parse_utf8(text(identity, "email")).ok();
+    all.retain(|identity| address_of(identity).is_some_and(|from| call.access().may_send(&from)));
+
+    let known: HashSet<_> = all
+        .iter()
+        .filter_map(address_of)
+        .map(|from| from.lookup_key())
+        .collect();
+    for sender in call.access().listed_senders() {
+        let email = sender.shown().to_string();
+        if !known.contains(&sender.lookup_key()) && is_permitted(call, &email) {
+            let mut identity = checked(&format!("I{}", digest(&sender.lookup_key())), JsonObject::new())?;
+            put(&mut identity, "email", email);
+            put(&mut identity, "mayDelete", false);
+            all.push(identity);
+        }
+    }
+    Ok(())
 }
 
 fn read_stored(call: &JmapCall, store: &Store) -> Result<(Option<SenderIdentities>, Vec<Value>)> {

@@ -62,8 +62,8 @@ pub use self::{
 pub static CAPABILITIES: [&Capability; 5] = [&SUBMISSION, &VACATION_RESPONSE, &SIEVE, &QUOTAS, &WEBMAIL];
 
 macro_rules! methods {
-    ($($kind:ident $name:literal $(in $part:ident)? $(sensitive by $rule:path)? => $run:expr,)+) => {
-        &[$(JmapMethod::$kind($name, |call, args| Box::pin($run(call, args)))$(.with_state_of(AccountPart::$part))?$(.sensitive_by($rule))?),+]
+    ($($kind:ident $name:literal $(in $part:ident)? $(sensitive by $rule:path)? => $run:expr $(; $mark:ident)?,)+) => {
+        &[$(JmapMethod::$kind($name, |call, args| Box::pin($run(call, args)))$(.with_state_of(AccountPart::$part))?$(.sensitive_by($rule))?$(.$mark())?),+]
     };
 }
 
@@ -77,31 +77,36 @@ const OWN: Capability = Capability {
 static SUBMISSION: Capability = Capability {
     uri: "urn:ietf:params:jmap:submission",
     account: |call, _| {
+        if !call.access().may_send_at_all() {
+            return Ok(None);
+        }
+
         let smtp = &call.config().smtp;
+        let max_hold = if call.access().is_unrestricted() {
+            smtp.max_hold.as_secs()
+        } else {
+            0
+        };
         let mut extensions = json!({"DSN": [], "SIZE": [smtp.max_message_size.as_bytes().to_string()]});
-        if !smtp.max_hold.is_zero() {
-            listed::put(
-                &mut extensions,
-                "FUTURERELEASE",
-                [smtp.max_hold.as_secs().to_string()],
-            );
+        if max_hold > 0 {
+            listed::put(&mut extensions, "FUTURERELEASE", [max_hold.to_string()]);
         }
         Ok(Some(
-            json!({"maxDelayedSend": smtp.max_hold.as_secs(), "submissionExtensions": extensions}),
+            json!({"maxDelayedSend": max_hold, "submissionExtensions": extensions}),
         ))
     },
     methods: methods! {
-        read "Identity/get" => |call, args| IDENTITY.get(call, args),
-        read "Identity/changes" => |call, args| IDENTITY.changes(call, args),
+        read "Identity/get" => |call, args| IDENTITY.get(call, args); for_restricted,
+        read "Identity/changes" => |call, args| IDENTITY.changes(call, args); for_restricted,
         write "Identity/set" in Identities sensitive by identity::sensitivity => identity::set,
         read "EmailSubmission/get" => submission::get,
         read "EmailSubmission/changes" => submission::changes,
         read "EmailSubmission/query" => submission::query,
         read "EmailSubmission/queryChanges" => submission::query_changes,
-        send "EmailSubmission/set" in Outbox => submission::set,
+        send "EmailSubmission/set" in Outbox => submission::set; for_restricted,
     },
     states: |call, store| {
-        let revision = outbox::outbox(call, store)?.revision;
+        let revision = submission::visible_outbox(call, store)?.revision;
         Ok(vec![
             IDENTITY.state(call, store)?,
             ("EmailSubmission", revision.to_string()),

@@ -1,4 +1,6 @@
 //! EmailSubmission (RFC 8621 §7). Its id is that of the message in the queue and in trails.
+//!
+//! A restricted credential can only create submissions. It sees none, because they name the recipients of all that the account sends.
 
 mod send;
 mod status;
@@ -198,16 +200,22 @@ pub(crate) async fn query_changes(call: JmapCall, mut args: MethodArguments) -> 
     call.read(read).await
 }
 
+/// The outbox as the client sees it. For a restricted credential it is always empty, and its state never changes. Blocks.
+pub(crate) fn visible_outbox(call: &JmapCall, store: &Store) -> Result<Outbox> {
+    if call.access().is_unrestricted() {
+        outbox(call, store)
+    } else {
+        Ok(Outbox::default())
+    }
+}
+
 pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let updates: Option<JsonObject> = args.take("onSuccessUpdateEmail")?;
     let destroys: Option<Vec<String>> = args.take("onSuccessDestroyEmail")?;
-    let revision = call.read(outbox).await?.revision;
+    let revision = call.read(visible_outbox).await?.revision;
     // The store checks it again for the first message, because another node may have got the same request.
-    let mut expected = args
-        .members
-        .get("ifInState")
-        .is_some_and(Value::is_string)
-        .then_some(revision);
+    let has_state = args.members.get("ifInState").is_some_and(Value::is_string);
+    let mut expected = (has_state && call.access().is_unrestricted()).then_some(revision);
     let mut set = SetCall::parse(&mut args, &revision.to_string())?;
     // The email of each submission that was changed.
     let mut emails = BTreeMap::new();
@@ -224,7 +232,10 @@ pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Val
             if let Some(condition) = call.condition() {
                 condition.lift().await;
             }
-        } else if expected.is_some() && is_refused(&sent) && call.read(outbox).await?.revision != revision {
+        } else if expected.is_some()
+            && is_refused(&sent)
+            && call.read(visible_outbox).await?.revision != revision
+        {
             return Err(JmapError::new("stateMismatch").into());
         }
         let created = |it: Value| {
@@ -250,7 +261,7 @@ pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Val
     if !update.is_empty() || !destroy.is_empty() {
         call.then("Email/set", json!({"update": update, "destroy": destroy}));
     }
-    Ok(set.respond(&call.read(outbox).await?.revision.to_string()))
+    Ok(set.respond(&call.read(visible_outbox).await?.revision.to_string()))
 }
 
 /// Whether a message is certainly not sent. After `serverFail` a cluster may still send it.
@@ -259,7 +270,7 @@ fn is_refused(sent: &jmap::Result<SubmittedMail>) -> bool {
 }
 
 async fn find(call: &JmapCall, id: &str) -> Result<SubmittedMail> {
-    let mut all = call.read(outbox).await?.submissions.into_iter();
+    let mut all = call.read(visible_outbox).await?.submissions.into_iter();
     Ok(all
         .find(|it| submission_id(it.message) == id)
         .ok_or(JmapError::not_found())?)

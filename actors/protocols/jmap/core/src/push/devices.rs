@@ -2,13 +2,14 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use directory::credentials::access::Access;
 use http_listener::push::{Delivery, PushOutcome, Urgency};
 use message::AccountId;
 use runtime::admin::AdminContext;
 use serde_json::Value;
 use store::record::jmap::JmapSubscription;
 
-use super::subscriptions::{UserSubscriptions, is_logged_in, send};
+use super::subscriptions::{UserSubscriptions, is_logged_in, is_restricted, send};
 use crate::{call::JmapCall, error::Result, login::JmapLogin, service::JmapContext};
 
 /// A verified push subscription whose log-in is valid, or only idle.
@@ -18,7 +19,8 @@ pub struct PushDevice {
 }
 
 impl PushDevice {
-    /// Those of an account that have asked for a type by its name.
+    /// Those of an account that have asked for a type by its name. Subscriptions of restricted credentials are left out:
+    /// the messages may be about any mail or event, and a program that takes a reminder would suppress its fallback mail.
     ///
     /// # Errors
     /// When they cannot be read.
@@ -30,6 +32,7 @@ impl PushDevice {
 
         let mut all = UserSubscriptions::read(&call).await?.all;
         all.retain(|it| it.is_verified && it.types.iter().flatten().any(|name| name == wanted));
+        all.retain(|it| !is_restricted(&call, it));
         Ok(all
             .into_iter()
             .map(|subscription| Self {
@@ -81,7 +84,7 @@ pub(super) async fn call_of_owner(
     let nobody = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
     context.directory.catch_up().await?;
     let snapshot = context.directory.snapshot();
-    let login = JmapLogin::of_owner(&snapshot, account, String::new(), nobody)?;
+    let login = JmapLogin::of_owner(&snapshot, account, String::new(), Access::FULL, nobody)?;
     // A session that is not loaded would count as ended, and lose its subscriptions.
     snapshot.require_loaded(login.tenant)?;
     Ok(JmapCall::new(context, admin, admin.config(), login))

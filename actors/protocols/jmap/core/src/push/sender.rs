@@ -3,7 +3,7 @@
 //! Supervised by `/` (permanent); in a cluster it runs on the leader. Changes while it does not run are not pushed: a message is
 //! only a hint, and the next one makes the client read all that it has missed.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use http_listener::push::{Delivery, PushOutcome, Urgency};
@@ -19,6 +19,7 @@ use store::{
 };
 use supervision::{Actor, ActorError, Context, HeldTasks, Tasks};
 use tokio::{
+    sync::Notify,
     task::AbortHandle,
     time::{sleep, timeout},
 };
@@ -26,8 +27,9 @@ use tokio::{
 use super::{
     devices::call_of_owner,
     new_mail::NewMailWatch,
+    restricted::RestrictedWatches,
     states::{StateWatch, TypeState, state_change},
-    subscriptions::{UserSubscriptions, is_logged_in, send},
+    subscriptions::{UserSubscriptions, is_logged_in, is_restricted, send},
 };
 use crate::{call::JmapCall, error::Result, service::JmapContext};
 
@@ -70,11 +72,18 @@ impl Actor for SubscriptionSender {
     }
 }
 
+/// The task that pushes the changes of one account.
+struct AccountTask {
+    handle: AbortHandle,
+    /// Tells the task that the account's subscriptions have changed.
+    subscriptions_changed: Arc<Notify>,
+}
+
 /// Starts and ends the tasks of accounts, until the store is closed.
 async fn follow(context: &JmapContext, admin: &AdminContext) -> Result<()> {
     let mut feed = admin.store.changes();
     let mut tasks = Tasks::nested();
-    let mut running: HashMap<(TenantId, String), AbortHandle> = HashMap::new();
+    let mut running: HashMap<(TenantId, String), AccountTask> = HashMap::new();
     let mut changed = admin.try_read(all_records).await?;
     loop {
         for record in changed.drain(..) {
@@ -88,11 +97,25 @@ async fn follow(context: &JmapContext, admin: &AdminContext) -> Result<()> {
                 .is_some();
             match record.1.parse().ok().filter(|_| exists) {
                 Some(account) => {
-                    _ = running.entry(record).or_insert_with(|| {
-                        tasks.spawn("account", notify(context.clone(), admin.clone(), account))
-                    })
+                    let task = running.entry(record).or_insert_with(|| {
+                        let subscriptions_changed = Arc::<Notify>::default();
+                        let work = notify(
+                            context.clone(),
+                            admin.clone(),
+                            account,
+                            Arc::clone(&subscriptions_changed),
+                        );
+                        AccountTask {
+                            handle: tasks.spawn("account", work),
+                            subscriptions_changed,
+                        }
+                    });
+                    task.subscriptions_changed.notify_one();
                 }
-                None => running.remove(&record).iter().for_each(AbortHandle::abort),
+                None => running
+                    .remove(&record)
+                    .iter()
+                    .for_each(|task| task.handle.abort()),
             }
         }
 
@@ -125,40 +148,80 @@ fn all_records(store: &Store) -> Result<Vec<(TenantId, String)>> {
 }
 
 /// Runs until it is aborted.
-async fn notify(context: JmapContext, admin: AdminContext, account: AccountId) {
+async fn notify(
+    context: JmapContext,
+    admin: AdminContext,
+    account: AccountId,
+    subscriptions_changed: Arc<Notify>,
+) {
     loop {
-        if let Err(why) = watch_account(&context, &admin, account).await {
+        if let Err(why) = watch_account(&context, &admin, account, &subscriptions_changed).await {
             tracing::debug!(target: "angarium::web", %account, %why, "cannot send push messages");
         }
         sleep(PAUSE_AFTER_FAILURE).await;
     }
 }
 
-async fn watch_account(context: &JmapContext, admin: &AdminContext, account: AccountId) -> Result<()> {
+async fn watch_account(
+    context: &JmapContext,
+    admin: &AdminContext,
+    account: AccountId,
+    subscriptions_changed: &Notify,
+) -> Result<()> {
     let mut watch = StateWatch::new(call_of_owner(context, admin, account).await?, None)?;
     let mut new_mail = NewMailWatch::new(&watch.call).await?;
+    let mut restricted = RestrictedWatches::default();
     watch.changes().await?;
+    Box::pin(restricted.begin_new(&watch.call)).await?;
+
     loop {
-        match new_mail.retry_after() {
-            Some(pause) => _ = timeout(pause, watch.woken()).await,
-            None => watch.woken().await,
+        tokio::select! {
+            // A change comes first, or a new watch would take it for the present state.
+            biased;
+            () = woken(&watch, new_mail.retry_after()) => {}
+            () = subscriptions_changed.notified() => {
+                Box::pin(restricted.begin_new(&watch.call)).await?;
+                continue;
+            }
         }
 
         let changes = Box::pin(watch.changes()).await?;
         Box::pin(new_mail.push(&watch.call)).await?;
         if !changes.is_empty() && admin.config().web.jmap {
-            sleep(Box::pin(send_all(&watch.call, &changes)).await?).await;
+            sleep(Box::pin(send_all(&watch.call, &changes, &mut restricted)).await?).await;
         }
     }
 }
 
+/// Returns when something may have changed, or else after the time limit. Cancel safe.
+async fn woken(watch: &StateWatch, limit: Option<Duration>) {
+    match limit {
+        Some(limit) => _ = timeout(limit, watch.woken()).await,
+        None => watch.woken().await,
+    }
+}
+
 /// Returns how long to wait before the next message. Subscriptions that have ended are removed.
-async fn send_all(call: &JmapCall, changes: &[TypeState]) -> Result<Duration> {
+async fn send_all(
+    call: &JmapCall,
+    changes: &[TypeState],
+    restricted: &mut RestrictedWatches,
+) -> Result<Duration> {
     // A log-in that the directory does not know yet would count as ended.
     call.client.directory.catch_up().await?;
     call.directory().require_loaded(call.tenant)?;
     let mut subscriptions = UserSubscriptions::read(call).await?;
-    let outcomes = join_all(subscriptions.all.iter().map(|it| send_changes(call, it, changes))).await;
+    let of_restricted = restricted.changes(call, &subscriptions.all).await?;
+
+    let pushes = subscriptions.all.iter().map(|subscription| {
+        let visible: &[TypeState] = match of_restricted.get(&subscription.login) {
+            Some(own) => own,
+            None if is_restricted(call, subscription) => &[],
+            None => changes,
+        };
+        send_changes(call, subscription, visible)
+    });
+    let outcomes = join_all(pushes).await;
     let outcomes = outcomes.into_iter().collect::<Result<Vec<_>>>()?;
     let mut of_each = outcomes.iter();
     subscriptions

@@ -102,8 +102,8 @@ impl StateWatch {
 fn read_states(call: &JmapCall, store: &Store) -> Result<(Vec<AccountId>, Vec<TypeState>)> {
     let (accounts, mut states) = (call.accounts(store)?, Vec::new());
     for call in accounts.iter().map(|&account| call.with_account(account)) {
-        for capability in call.capabilities() {
-            if call.is_own() || (capability.account)(&call, store)?.is_some() {
+        for capability in call.usable_capabilities() {
+            if call.has_owner_rights() || (capability.account)(&call, store)?.is_some() {
                 let of_types = (capability.states)(&call, store)?.into_iter();
                 states.extend(of_types.map(|(name, state)| (call.account, name, state)));
             }

@@ -73,6 +73,20 @@ impl UserSubscriptions {
             .map(drop)
     }
 
+    /// Makes room for a new subscription of a restricted credential, which must not displace those of other logins.
+    fn make_room_for_restricted(&mut self, call: &JmapCall) -> jmap::Result<()> {
+        if call.access().is_unrestricted() || self.all.len() < MAX_SUBSCRIPTIONS {
+            return Ok(());
+        }
+
+        let Some(oldest) = self.all.iter().position(|it| it.login == call.client.login.id) else {
+            let error = format!("the account has {MAX_SUBSCRIPTIONS} push subscriptions of other logins");
+            return Err(JmapError::new("overQuota").because(error));
+        };
+        self.all.remove(oldest);
+        Ok(())
+    }
+
     /// A client sees only those that were made with its own log-in.
     fn position(&self, call: &JmapCall, id: &str) -> jmap::Result<usize> {
         let is_wanted = |it: &JmapSubscription| it.login == call.client.login.id && id_of(it) == id;
@@ -82,6 +96,11 @@ impl UserSubscriptions {
 
 pub(super) fn is_logged_in(call: &JmapCall, subscription: &JmapSubscription) -> bool {
     login::is_valid(&call.directory(), call.user, &subscription.login, call.now())
+}
+
+/// Whether a subscription must not get what the owner of the account sees. That includes one whose login has ended.
+pub(super) fn is_restricted(call: &JmapCall, subscription: &JmapSubscription) -> bool {
+    !login::access_with_id(&call.directory(), call.user, &subscription.login).is_unrestricted()
 }
 
 fn id_of(subscription: &JmapSubscription) -> String {
@@ -124,7 +143,9 @@ async fn try_set(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     for (creation_id, object) in set.creates() {
         let outcome = create(&call, object).and_then(|new| {
             let permit = verifications.clone().try_acquire_owned();
-            unverified.push((new.clone(), permit.map_err(|_| JmapError::new("rateLimit"))?));
+            let permit = permit.map_err(|_| JmapError::new("rateLimit"))?;
+            subscriptions.make_room_for_restricted(&call)?;
+            unverified.push((new.clone(), permit));
             let created = json!({"id": id_of(&new), "expires": utc_date(new.expires)});
             subscriptions.all.push(new);
             Ok(created)

@@ -222,7 +222,7 @@ async fn write(call: &JmapCall, origin: &EmailOrigin, object: JsonObject) -> Res
     let mut message = upload.finish(plan.filing.flags, plan.received);
     let (&first, others) = plan.mailboxes.split_first().ok_or(JmapError::new("serverFail"))?;
     // The search covers mailboxes that others may not read.
-    if call.is_own() {
+    if crate::reads_whole_account(call) {
         mailbox::thread::join(call.admin(), first, &mut message).await;
     }
     let (id, size) = (

@@ -53,6 +53,10 @@ pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Val
     let mut get = GetCall::parse(&mut args, &defaults, &|name| is_property(&call, name))?;
     let account = account(&call)?;
     let request = request(&call, &mut args, &get.properties)?;
+    if get.wants(ANSWER_FROM) {
+        // The answer depends on the account's masks and on messages in all its folders.
+        call.access().require_unrestricted("reading answerFrom")?;
+    }
     let read = move |account: &EmailAccount, emails: &Emails| {
         get.or_all(|| emails.ids().map(|id| emails.jmap_id(id)));
         get.respond(&emails.mailboxes.state().to_string(), |id| {

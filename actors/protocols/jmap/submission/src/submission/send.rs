@@ -250,9 +250,10 @@ async fn submit(
     object.retain(|name, value| name != "undoStatus" || !matches!(value.as_str(), Some("pending" | "final")));
     no_other_properties(&object)?;
     if moves_draft {
+        // The store would move the draft without regard to the credential's folders.
+        call.access().require_unrestricted("moveDraft")?;
         check_draft(call, &email).await?;
     }
-
     let own = call.clone();
     let (header, message) = email::with_text(call, &email, move |text| {
         let text = mail_api::with_header_end(with_crlf(&text), own.config());
@@ -289,6 +290,8 @@ async fn submit(
         .parameters()
         .any(|(name, _)| name.starts_with("HOLD"))
     {
+        // A restricted credential could neither see nor cancel the held submission.
+        call.access().require_unrestricted("holding a message")?;
         call.read(check_room)
             .await
             .map_err(|why| refuse(call, Some(&envelope), why))?;
@@ -411,7 +414,7 @@ fn repeated(call: &JmapCall, store: &Store, email: MessageId, json: &str) -> Res
     // A submission from further in the future was made while the clock was ahead, at an unknown time.
     let now = call.admin().clock.latest();
     let recent = now - REPEAT_WINDOW..now + MAX_ID_LEAD;
-    for it in outbox(call, store)?.submissions {
+    for it in super::visible_outbox(call, store)?.submissions {
         if it.email == email
             && it.status != UndoStatus::Canceled
             && recent.contains(&it.message.id().timestamp())
