@@ -49,8 +49,8 @@ function titleOf(read: Read): ComponentChildren {
     case 'contacts':
       return read.detail ? t('Contacts that match “{text}”', { text: withoutControls(read.detail) }) : t('Contacts');
     default:
-      // During an upgrade of a cluster, a newer node may know more kinds.
-      return read.kind;
+      // During an upgrade of a cluster, a newer node may have recorded a kind that is not known here.
+      return t('Something else');
   }
 }
 

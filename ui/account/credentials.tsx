@@ -62,8 +62,8 @@ const RIGHTS: Record<string, string> = {
 const usesOf = (protocols: string[]): string => protocols.map((it) => USES[it] ?? it.toUpperCase()).join(', ');
 
 /** What a token may do, by its restriction if it has one. */
-export function rightsOf({ scopes, restriction }: Pick<Row<'token_list'>, 'scopes' | 'restriction'>): string {
-  if (restriction) return restrictionWords(restriction);
+export function rightsOf({ scopes, restriction, account }: Pick<Row<'token_list'>, 'scopes' | 'restriction' | 'account'>): string {
+  if (restriction) return restrictionWords(restriction, account);
 
   const rights = isForUsers ? scopes.map((scope) => RIGHTS[scope] ?? t('can manage the account')) : scopes;
   return [...new Set(rights)].join(', ');
@@ -86,9 +86,9 @@ export function timesOf({ expires, last_used: used }: { expires?: string | null;
   return `${validity} · ${used ? t('last used {time}', { time: shortTime(used) }) : t('never used')}`;
 }
 
-function detailOf(password: Row<'account_app_password_list'>): string {
+function detailOf(password: Row<'account_app_password_list'>, address: string): string {
   const { restriction, protocols } = password;
-  const limits = [restriction && restrictionWords(restriction), protocols && usesOf(protocols)].filter(Boolean);
+  const limits = [restriction && restrictionWords(restriction, address), protocols && usesOf(protocols)].filter(Boolean);
   return `${limits.join(' · ') || t('For everything')} · ${timesOf(password)}`;
 }
 
@@ -113,7 +113,7 @@ export function AppPasswords({ address, scope = 'passwords:write' }: { address: 
       action={<Action scope={scope} kind="bare" label={`${t('Add app password')}…`} run={openForm} />}
     >
       {items(list, t('Give each device its own password. If you lose a device, remove only that password.'), (row) => (
-        <Item key={row.name} title={row.name} detail={detailOf(row)}>
+        <Item key={row.name} title={row.name} detail={detailOf(row, address)}>
           <Action
             scope="passwords:write"
             kind="bare danger"
@@ -135,7 +135,7 @@ export function MailAccess({ address }: { address: string }) {
       {items(list, t('None.'), (row) => (
         <Item
           title={t('{name}, made by {maker}', { name: row.name, maker: userName(row.made_by) })}
-          detail={`${rightsOf(row)} · ${timesOf(row)}`}
+          detail={`${rightsOf({ ...row, account: address })} · ${timesOf(row)}`}
         />
       ))}
     </Section>

@@ -3,21 +3,37 @@ import { shownPathOf } from '../mail/usual-folders';
 import type { Row } from '../shared/api';
 import { nameList } from '../shared/format';
 import { t } from '../shared/language';
+import { user } from '../shared/session';
 
 type Restriction = NonNullable<Row<'token_list'>['restriction']>;
 
 const folderList = (paths: string[]): string => nameList(paths.map(shownPathOf));
 
-function mailAbilities({ all_folders: readsAll, read, write, drafts, send_from: senders, mcp }: Restriction): string[] {
+function namedFolders({ read, write, mcp }: Restriction): string[] {
   const abilities = [];
-  if (readsAll) abilities.push(t('can read all folders'));
   if (read.length) abilities.push(t('can read {folders}', { folders: folderList(read) }));
 
   // An assistant has no way to delete.
   const folders = folderList(write);
   if (write.length && mcp.length) abilities.push(t('can read, mark and move mail in {folders}', { folders }));
   else if (write.length) abilities.push(t('can read, change and delete mail in {folders}', { folders }));
+  return abilities;
+}
 
+function countedFolders({ read, write }: Restriction): string[] {
+  const abilities = [];
+  if (read.length) abilities.push(t('can read {count, plural, one {# folder} other {# folders}}', { count: read.length }));
+  if (write.length)
+    abilities.push(t('can read and change {count, plural, one {# folder} other {# folders}}', { count: write.length }));
+  return abilities;
+}
+
+function mailAbilities(restriction: Restriction, account?: string | null): string[] {
+  const { all_folders: readsAll, drafts, send_from: senders } = restriction;
+
+  // For the account of somebody else, the server sends the ids of the folders in place of their names.
+  const abilities = account === user.address ? namedFolders(restriction) : countedFolders(restriction);
+  if (readsAll) abilities.unshift(t('can read all folders'));
   if (drafts) abilities.push(t('can write drafts'));
   if (senders.length) abilities.push(t('can send from {addresses}', { addresses: senders.join(', ') }));
   return abilities;
@@ -34,10 +50,11 @@ function otherAbilities({ calendars, contacts, mcp }: Restriction): string[] {
   return abilities;
 }
 
-export function restrictionWords(restriction: Restriction): string {
+/** `account` is the address of the account that the password or token opens. */
+export function restrictionWords(restriction: Restriction, account?: string | null): string {
   if (restriction.damaged) return t('No longer works, because it is damaged');
 
-  const abilities = [...mailAbilities(restriction), ...otherAbilities(restriction)];
+  const abilities = [...mailAbilities(restriction, account), ...otherAbilities(restriction)];
   if (!abilities.length) return t('No longer works, because its folders were deleted');
   return t('Restricted: {abilities}', { abilities: abilities.join(' · ') });
 }

@@ -94,7 +94,7 @@ function Details({ id, row }: Selected<Token>) {
         [t('Tenant')]: row.tenant,
         [t('Domains')]: row.domains.join(', '),
         [t('Account')]: row.account,
-        [t('Access')]: row.restriction && restrictionWords(row.restriction),
+        [t('Access')]: row.restriction && restrictionWords(row.restriction, row.account),
         [t('Networks')]: row.networks.join(', ') || t('All'),
         [t('Made by')]: userName(row.made_by),
         [t('Created')]: dateTime(row.created),

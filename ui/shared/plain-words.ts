@@ -99,6 +99,7 @@ const CASES: Case[] = [
     field: /^folder$/,
     text: t('One of these folders was renamed or deleted. Close this form, and open it again.'),
   },
+  { at: CREDENTIALS, field: /^folder$/, text: t('Choose fewer folders.') },
   { at: /\/shares\//, field: /^user$/, text: t('Enter the address of somebody else in your organisation.') },
   { at: /\/events\b/, field: /^conference$/, text: t('Enter a link that begins with https://.'), isComplete: true },
   { at: /\/events\b/, field: /^until$/, text: t('The last day is before the first.') },

@@ -110,6 +110,12 @@ story('an owner makes tokens, and the console shows their restrictions', async (
   await tab.see(`Restricted: can read ${FOLDER}`, tab.fact('Access'));
   await tab.check();
 
+  // An administrator is not told which folders somebody else has chosen.
+  await server.addAccount('bob@localhost');
+  await server.shell('account', 'app-password', 'add', 'bob@localhost', 'paperless', '--folder=INBOX', '--folder=Trash');
+  await tab.page.goto('/accounts?id=bob@localhost');
+  await tab.see('Restricted: can read and change 2 folders');
+
   const jmap = await jmapClient(server);
   await jmap.call('Mailbox/set', { destroy: [await jmap.folderId(FOLDER)], onDestroyRemoveEmails: true });
   await tab.page.goto('/settings/security');
