@@ -113,6 +113,8 @@ impl State {
             .with_target("hickory_net::dnssec", LevelFilter::ERROR)
             // It logs each failed heartbeat as an error. The cluster reports elections and failures itself.
             .with_target("openraft", LevelFilter::OFF)
+            // It warns of each mistake of a client, in the client's words. The client gets the error.
+            .with_target("rmcp", LevelFilter::OFF)
             .with_targets(LogTarget::OWN.map(|target| (target, level)))
             .with_targets(all.into_iter().map(|(target, level)| (target, filter(level))))
     }

@@ -101,6 +101,7 @@ async fn a_feature_is_on_only_if_tier_and_tenant_allow_it() -> Result<()> {
             {"feature": "masks", "state": "off", "tier": "off", "tenant": "on"},
             {"feature": "connected_accounts", "state": "off", "tier": "on", "tenant": "off"},
             {"feature": "provider_sending", "state": "off", "tier": "on", "tenant": "on"},
+            {"feature": "assistants", "state": "on", "tier": "on", "tenant": "on"},
         ])
     );
     assert_eq!(

@@ -51,6 +51,10 @@ section! {
         /// Whether JMAP is offered. The webmail needs it.
         jmap: bool = true;
 
+        /// Whether AI assistants can connect at /mcp, with a token that a user has made for one. A tenant can turn it off with
+        /// "angarium self-service set --assistants off".
+        mcp: bool = false;
+
         /// Whether this server fetches the remote images of mail for the webmail. With false, browsers load them directly.
         image_proxy: bool = true;
 

@@ -58,8 +58,9 @@ pub enum SubmissionFault {
 
 /// Completes a message that is fed to it in chunks of any size.
 ///
-/// Bcc, Resent-Bcc, Return-Path and NUL bytes are removed. Date, Message-ID, From and Sender are added after the other fields if they
-/// are missing. A malformed From or Sender with one meaning is written anew, and long lines are folded, so that this happens
+/// Bcc, Resent-Bcc, Return-Path, Angarium-Assistant and NUL bytes are removed. Date, Message-ID, From and Sender are added after
+/// the other fields if they are missing.
+/// A malformed From or Sender with one meaning is written anew, and long lines are folded, so that this happens
 /// before the message is signed. Everything else is unchanged. The header is kept in memory until it has ended: limit it with a
 /// [`HeaderGauge`](crate::HeaderGauge).
 #[derive(Debug)]
@@ -127,7 +128,8 @@ impl SubmissionCompleter {
                 b"date" => has_date = true,
                 b"message-id" => has_id = true,
                 // Return-Path is added by the final delivery. RFC 5321 §4.4
-                b"bcc" | b"resent-bcc" | b"return-path" => continue,
+                // Angarium-Assistant tells only the author which assistant wrote a draft.
+                b"bcc" | b"resent-bcc" | b"return-path" | b"angarium-assistant" => continue,
                 _ => {}
             }
 

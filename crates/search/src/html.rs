@@ -2,6 +2,8 @@
 //! and shows style sheets whose tag has attributes.)
 
 mod hiding;
+mod paint;
+pub(crate) mod visible;
 
 use mail_parser::add_html_token;
 

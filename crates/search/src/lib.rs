@@ -15,6 +15,7 @@ pub mod masking;
 mod notices;
 pub mod parts;
 mod preview;
+pub mod readable;
 pub mod signed;
 mod text;
 pub mod transfer;

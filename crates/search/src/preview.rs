@@ -250,7 +250,7 @@ fn own_lines(text: &str, quotes: Quotes) -> Vec<&str> {
 
 /// Whether the lines begin with the header of a quoted message. A ticket also has "From", "To" and "Date", so the header needs an
 /// address as its sender, or one of [`FIELDS_OF_MAIL`].
-fn begins_quoted_header(lines: &[&str]) -> bool {
+pub(crate) fn begins_quoted_header(lines: &[&str]) -> bool {
     let [first, second, third, ..] = lines else {
         return false;
     };
@@ -272,14 +272,14 @@ fn is_field(line: &str, names: &str) -> bool {
 }
 
 /// Whether a line is a horizontal rule, also one with a title, such as `-----Original Message-----`.
-fn is_rule(line: &str) -> bool {
+pub(crate) fn is_rule(line: &str) -> bool {
     ["-----", "_____"]
         .iter()
         .any(|rule| line.starts_with(rule) && line.ends_with(rule))
 }
 
 /// Removes a line like `On Monday at 9:00, Ann <ann@example.org> wrote:` from the end.
-fn remove_attribution(lines: &mut Vec<&str>) {
+pub(crate) fn remove_attribution(lines: &mut Vec<&str>) {
     while lines.pop_if(|line| line.is_empty()).is_some() {}
     let Some(last) = lines.pop_if(|line| is_attribution(line)) else {
         return;

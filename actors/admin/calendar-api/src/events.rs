@@ -391,7 +391,11 @@ impl Operation for EventAdd {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<ChangedItem, Problem> {
         let account = OpenAccount::find(context, call, &self.address).await?;
-        let collection = account.collection(self.collection.as_deref(), Some(Calendar))?;
+        let collection = if account.is_used_by_assistant() {
+            &account.private_calendar().await?
+        } else {
+            account.collection(self.collection.as_deref(), Some(Calendar))?
+        };
         let edit = EventEdit {
             title: Some(self.title),
             start: Some(self.start.0),

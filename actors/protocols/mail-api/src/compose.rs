@@ -1,5 +1,8 @@
 //! Makes a message from the fields of a request. Values are written as they are, so each is checked here first.
 
+pub(crate) mod draft;
+mod reply;
+
 use base64ct::{Base64, Encoding as _};
 use message::{
     EmailAddress,
@@ -87,7 +90,7 @@ impl Operation for MailSend {
     type Answer = SentMail;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<SentMail, Problem> {
-        let account = MailAccount::find(context, &self.address).await?;
+        let account = MailAccount::find(context, call, &self.address).await?;
         let envelope = MailSendRaw {
             address: self.address.clone(),
             from: Some(self.author().clone()),

@@ -2,18 +2,23 @@
 //! same commands of the store, and sent through an SMTP session without a connection.
 //!
 //! Every operation begins in `account`, which checks that ids belong to the account. `list` and `read` show messages, `changes`
-//! flags, moves and deletes them, and `compose` builds the message that `send` submits. `emails` is the same mail as JMAP sees it.
+//! flags, moves and deletes them, and `compose` builds the message that `send` submits. `emails` is the same mail as JMAP sees it;
+//! `find` and `thread` read that across mailboxes. `assistant` shows what AI assistants have read.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod account;
+mod assistant;
 mod changes;
 mod compose;
 mod emails;
+mod find;
+mod found;
 mod list;
 mod overview;
 mod read;
 mod send;
+mod thread;
 mod wait;
 
 use std::sync::Arc;
@@ -29,9 +34,11 @@ use mailbox::{views::ViewCache, watchers::Watchers};
 
 pub use self::{
     account::{MailAccount, StoredMail, unreadable},
+    assistant::{AssistantReadList, AssistantStatus},
     changes::{MailDelete, MailFlag, MailMove},
-    compose::MailSend,
+    compose::{MailSend, draft::MailDraft},
     emails::EmailAccount,
+    find::MailSearch,
     list::{MailList, MailMailboxes},
     read::{MailPart, MailRaw, MailShow, file_name, is_attachment, parts},
     send::{
@@ -39,6 +46,7 @@ pub use self::{
         partial::{AddressedMail, CheckedRecipients, RefusedRecipient},
         with_header_end,
     },
+    thread::MailThread,
     wait::WaitingRequests,
 };
 

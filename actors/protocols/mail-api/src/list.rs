@@ -7,7 +7,10 @@ use imap::{
     backend::MailboxRef,
     view::{MailboxView, MessageRow},
 };
-use message::{EmailAddress, MailboxId, Structure, Timestamp, mailbox::SystemFlags};
+use message::{
+    EmailAddress, MailboxId, Structure, Timestamp,
+    mailbox::{Rights, SystemFlags},
+};
 use operation_schema::{Octets, Page, Problem, Server, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Operation};
 use schemars::JsonSchema;
@@ -26,7 +29,7 @@ use crate::{
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1000;
 /// The [work](Matcher::work) after which a page ends: about a third of a second.
-const MAX_WORK: usize = 32 << 20;
+pub(crate) const MAX_WORK: usize = 32 << 20;
 /// The work of an octet of header fields in a page, so that it has at most 2 MiB of them.
 const LISTED_OCTET_WORK: usize = 16;
 const MAX_WAIT: Duration = Duration::from_secs(120);
@@ -56,11 +59,15 @@ impl Operation for MailMailboxes {
     const SPEC: Spec = Spec::read("mail mailboxes").on(Server::Running).administrators();
     type Answer = Vec<MailboxOverview>;
 
-    async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let MailAccount { tenant, id, .. } = MailAccount::find(context, &self.address).await?;
-        let entries = context
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
+        let account = MailAccount::find(context, call, &self.address).await?;
+        let MailAccount { tenant, id, .. } = account;
+        let mut entries = context
             .read(move |store| mailboxes(&store.snapshot(), tenant, id))
             .await?;
+        // The counts tell about the messages, so the right to see the name is not enough.
+        entries.retain(|entry| account.rights(entry.id).has(Rights::READ));
+
         let row = |MailboxEntry { id, mailbox, state }| MailboxOverview {
             name: mailbox.name.to_string(),
             special_use: mailbox.special_use.map(|it| format!("{it:?}").to_lowercase()),
@@ -119,13 +126,13 @@ impl Operation for MailList {
     const SPEC: Spec = Spec::read("mail list").on(Server::Running).administrators();
     type Answer = Page<MailOverview>;
 
-    async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let wait = self.wait.as_deref().copied();
         if wait > Some(MAX_WAIT) {
             return Err(Problem::usage("the longest wait is 2m").in_field("wait"));
         }
         let deadline = Instant::now() + wait.unwrap_or_default();
-        let account = MailAccount::find(context, &self.address).await?;
+        let account = MailAccount::find(context, call, &self.address).await?;
         let mailbox = account
             .mailbox(self.mailbox.as_deref().unwrap_or("INBOX"))
             .await?;

@@ -1,5 +1,7 @@
 //! One message: decoded as JSON, or downloaded chunk by chunk. Reading sets no flag.
 
+mod plain;
+
 use std::{io, ops::Range};
 
 use bytes::Bytes;
@@ -34,6 +36,9 @@ pub struct MailShow {
     address: Arg<EmailAddress>,
     /// Id of the message, from mail list
     id: Arg<MailId>,
+    /// Give as text what a person sees: HTML as plain text, without what it hides and without invisible characters
+    #[serde(default)]
+    plain: bool,
 }
 
 /// A decoded message.
@@ -80,11 +85,11 @@ impl Operation for MailShow {
     const SPEC: Spec = Spec::read("mail show").on(Server::Running).administrators();
     type Answer = DecodedMail;
 
-    async fn run(self, context: &AdminContext, _: &Call) -> Result<DecodedMail, Problem> {
-        let account = MailAccount::find(context, &self.address).await?;
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<DecodedMail, Problem> {
+        let account = MailAccount::find(context, call, &self.address).await?;
         let mut mail = account.message(self.id.0).await?;
         account
-            .read(move |account| mail.decode(account).map_err(unreadable))
+            .read(move |account| mail.decode(account, self.plain).map_err(unreadable))
             .await
     }
 }
@@ -102,7 +107,7 @@ impl StoredMail {
         Ok(scanner.finish())
     }
 
-    fn decode(&mut self, account: &MailAccount) -> imap::Result<DecodedMail> {
+    fn decode(&mut self, account: &MailAccount, is_plain: bool) -> imap::Result<DecodedMail> {
         let (structure, source) = (self.structure(account)?, account.source());
         let header_end = structure.parts.first().map_or(0, |message| message.body_start);
         let header = self
@@ -129,7 +134,13 @@ impl StoredMail {
             }
             Ok((!texts.is_empty()).then(|| texts.join("\n")))
         };
-        let (text, html) = (body("text/plain")?, body("text/html")?);
+        let (text, html) = if is_plain {
+            let (text, is_cut) = plain::text_of(self, account, &structure)?;
+            truncated |= is_cut;
+            (Some(text), None)
+        } else {
+            (body("text/plain")?, body("text/html")?)
+        };
         Ok(DecodedMail {
             overview: MailOverview::of(self, &structure.envelope),
             reply_to: addresses(&structure.envelope.reply_to).collect(),
@@ -235,7 +246,7 @@ impl Operation for MailRaw {
     type Answer = ();
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<(), Problem> {
-        let account = MailAccount::find(context, &self.address).await?;
+        let account = MailAccount::find(context, call, &self.address).await?;
         let mut mail = account.message(self.id.0).await?;
         // An error can only be reported before the download has begun.
         let open = move |account: &MailAccount| {
@@ -273,7 +284,7 @@ impl Operation for MailPart {
     type Answer = ();
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<(), Problem> {
-        let account = MailAccount::find(context, &self.address).await?;
+        let account = MailAccount::find(context, call, &self.address).await?;
         let mut mail = account.message(self.id.0).await?;
         let (structure, mail) = account
             .read(move |account| Ok((mail.structure(account).map_err(unreadable)?, mail)))

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use super::endpoints::{Endpoint, Resource};
 
 /// Values in a JSON body. Parsed, one takes up to 40 times the bytes of its text.
-const MAX_VALUES: usize = 10_000;
+pub(crate) const MAX_VALUES: usize = 10_000;
 
 /// The format of limits, which are words such as `5GiB` and `none`, or numbers.
 pub(crate) const LIMIT: &str = "limit";

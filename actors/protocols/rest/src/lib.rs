@@ -2,6 +2,7 @@
 //!
 //! A request is authenticated, counted against the rate limits and turned into an `Invocation`, which checks the caller's
 //! rights and runs the operation. `docs/reference/rest.md` has the rules that clients see. [`events`] has the streams of events.
+//! `mcp` offers some of the operations to AI assistants, as tools.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -12,6 +13,7 @@ mod idempotency;
 mod input;
 mod invocation;
 mod lines;
+mod mcp;
 mod openapi;
 mod paging;
 mod simple_login;
@@ -63,6 +65,8 @@ pub struct Api {
     running_keys: KeyedSemaphore<String, 1>,
     /// Changes with the same `If-Match` run one after the other.
     conditional: KeyedSemaphore<String, 1>,
+    /// The reads of one assistant are recorded one after the other.
+    assistant_reads: KeyedSemaphore<String, 1>,
 }
 
 /// What REST needs of the running server.
@@ -78,7 +82,7 @@ impl Route for RestContext {
     /// `docs` is a page.
     fn handles(&self, _: &Site, request: &Request) -> bool {
         let path = request.head.uri.path().strip_prefix(PREFIX);
-        path.is_some_and(|path| path != "docs") || simple_login::handles(request)
+        path.is_some_and(|path| path != "docs") || simple_login::handles(request) || mcp::handles(request)
     }
 
     fn respond<'a>(&'a self, site: &'a Site, request: Request) -> BoxFuture<'a, Result<Response, Problem>> {
@@ -90,6 +94,9 @@ impl Route for RestContext {
 async fn route(rest: &RestContext, site: &Site, request: Request) -> Result<Response, Problem> {
     if simple_login::handles(&request) {
         return Ok(Box::pin(simple_login::respond(&rest.api, site, request)).await);
+    }
+    if mcp::handles(&request) {
+        return Box::pin(mcp::respond(&rest.api, site, request)).await;
     }
 
     login::ready(site).await?;
@@ -152,9 +159,7 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
     if resource.tenant.is_some() && credential.lapsed_role().is_some() {
         return login::ask_for_proof(site, &credential, invocation::lapsed_role());
     }
-    let mut context = site.admin.of_tenant(credential.caller.reach.tenant());
-    let threads = admission.threads().sharing_cpu_with(&context.node.reads);
-    context.node.reads = threads.of_tenant(credential.caller.reach.tenant());
+    let context = context_for(site, &credential, &admission);
     let context = narrow(context, resource.tenant.clone()).await?;
     // An operator may ask about a tenant that is not loaded. Only the state of the server needs no accounts.
     if path != "status" {
@@ -207,6 +212,15 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
         Ok(client.admission.attach(response?))
     });
     change.await?
+}
+
+/// The context that shows only the tenant of a credential, and reads on that tenant's threads.
+fn context_for(site: &Site, credential: &Credential, admission: &Admission) -> AdminContext {
+    let tenant = credential.caller.reach.tenant();
+    let mut context = site.admin.of_tenant(tenant);
+    let threads = admission.threads().sharing_cpu_with(&context.node.reads);
+    context.node.reads = threads.of_tenant(tenant);
+    context
 }
 
 /// 405, with the methods that the path has.

@@ -224,7 +224,7 @@ fn receipt(
 const GONE: [&str; 5] = [
     "mailboxes, messages and their search index (on other nodes of a cluster within an hour)",
     "calendars, contacts, tasks, notes, files and uploads",
-    "passwords, passkeys, second factor, role, tokens, sessions, devices and the history of log-ins",
+    "passwords, passkeys, second factor, role, tokens, sessions, devices, the history of log-ins and of what assistants have read",
     "scripts, rules, identities, connected accounts, masked addresses, preferences, memberships in the tenant's mailing lists, and its spam filter training",
     "refusals that name its address (on a node that was down, within an hour after its start)",
 ];

@@ -5,15 +5,27 @@
 
 use std::collections::HashMap;
 
-use super::name;
+use super::{
+    name,
+    paint::{Colour, FontSize, is_faint, is_far_away},
+};
 
 /// The declarations that can hide an element. `None` where a property is not declared.
 #[derive(Clone, Copy, Default)]
-struct Style {
+pub(super) struct Style {
     display: Option<Effect>,
     visibility: Option<Effect>,
     max_height: Option<Effect>,
     overflow: Option<Effect>,
+    // Previews do not look at the following properties.
+    height: Option<Effect>,
+    width: Option<Effect>,
+    opacity: Option<Effect>,
+    /// Any property that can move the element out of the window.
+    offset: Option<Effect>,
+    pub(super) font_size: Option<FontSize>,
+    pub(super) colour: Option<Colour>,
+    pub(super) background: Option<Colour>,
 }
 
 /// What the value of a property does to an element.
@@ -44,6 +56,21 @@ impl Style {
                 "visibility" => style.visibility = Some(Effect::hides_if(value == "hidden")),
                 "max-height" => style.max_height = Some(Effect::hides_if(is_zero(&value))),
                 "overflow" | "overflow-y" => style.overflow = Some(Effect::hides_if(value == "hidden")),
+                "height" => style.height = Some(Effect::hides_if(is_zero(&value))),
+                "width" | "max-width" => style.width = Some(Effect::hides_if(is_zero(&value))),
+                "opacity" => style.opacity = Some(Effect::hides_if(is_faint(&value))),
+                "left" | "top" | "margin-left" | "margin-top" | "text-indent" if is_far_away(&value) => {
+                    style.offset = Some(Effect::Hides);
+                }
+                "font-size" if value != "inherit" => style.font_size = Some(FontSize::parse(&value)),
+                "color" if value != "inherit" => style.colour = Some(Colour::parse(&value)),
+                "background" | "background-color" | "background-image" => {
+                    // A picture lies over the colour, whichever is declared first.
+                    let colour = Colour::parse(&value);
+                    if colour != Colour::Transparent && style.background != Some(Colour::Unknown) {
+                        style.background = Some(colour);
+                    }
+                }
                 _ => {}
             }
         }
@@ -55,9 +82,23 @@ impl Style {
         self.visibility = later.visibility.or(self.visibility);
         self.max_height = later.max_height.or(self.max_height);
         self.overflow = later.overflow.or(self.overflow);
+        self.height = later.height.or(self.height);
+        self.width = later.width.or(self.width);
+        self.opacity = later.opacity.or(self.opacity);
+        self.offset = later.offset.or(self.offset);
+        self.font_size = later.font_size.or(self.font_size);
+        self.colour = later.colour.or(self.colour);
+        self.background = later.background.or(self.background);
     }
 
-    fn hides(self) -> bool {
+    /// Whether the element cannot be seen for a reason that [`Self::hides`] does not know.
+    pub(super) fn conceals(self) -> bool {
+        let hides = Some(Effect::Hides);
+        let is_clipped = self.overflow == hides && (self.height == hides || self.width == hides);
+        is_clipped || self.opacity == hides || self.offset == hides
+    }
+
+    pub(super) fn hides(self) -> bool {
         let hides = Some(Effect::Hides);
         let is_collapsed = self.max_height == hides && self.overflow == hides;
         is_collapsed || self.display == hides || self.visibility == hides
@@ -73,7 +114,7 @@ fn is_zero(length: &str) -> bool {
 /// The rules of the `style` elements of a document.
 #[derive(Default)]
 pub(super) struct StyleSheet {
-    /// By selector, in lower case. Only the forms `.class`, `#id`, `element.class` and `element#id` are ever looked up.
+    /// By selector, in lower case. Only the forms `element`, `.class`, `#id`, `element.class` and `element#id` are ever looked up.
     rules: HashMap<String, Style>,
 }
 
@@ -109,6 +150,35 @@ impl StyleSheet {
 
     /// Whether the element with this start tag is hidden. `tag` begins after its `<`.
     pub(super) fn hides(&self, tag: &str) -> bool {
+        self.style_of(tag).hides()
+    }
+
+    /// The style of the element with this start tag, also from the rules for its name and from the attributes of old HTML.
+    pub(super) fn whole_style(&self, tag: &str) -> Style {
+        let tag = tag.to_ascii_lowercase();
+        let element = name(&tag);
+
+        let mut style = Style::default();
+        if element == "a" {
+            // Browsers give links a colour of their own.
+            style.colour = Some(Colour::Unknown);
+        }
+        for (attribute, value) in attributes(tag.split_at(element.len()).1) {
+            match attribute {
+                "color" if element == "font" => style.colour = Some(Colour::parse(value)),
+                "bgcolor" => style.background = style.background.or(Some(Colour::parse(value))),
+                "background" => style.background = Some(Colour::Unknown),
+                _ => {}
+            }
+        }
+
+        style.override_with(self.rules.get(element).copied().unwrap_or_default());
+        style.override_with(self.style_of(&tag));
+        style
+    }
+
+    /// The style that an element has by its class, its id, and its attributes `hidden` and `style`.
+    fn style_of(&self, tag: &str) -> Style {
         let tag = tag.to_ascii_lowercase();
         let element = name(&tag);
         let attributes = attributes(tag.split_at(element.len()).1);
@@ -131,7 +201,7 @@ impl StyleSheet {
             }
         }
         style.override_with(Style::read(value_of("style").unwrap_or_default()));
-        style.hides()
+        style
     }
 }
 

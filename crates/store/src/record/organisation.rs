@@ -134,11 +134,18 @@ pub enum SelfService {
     ConnectedAccounts,
     /// Sending through the outgoing server of a connected account.
     ProviderSending,
+    /// Using AI assistants through MCP. Stored only when all nodes have [format level 14](super::assistant::ASSISTANT_FORMAT_LEVEL).
+    Assistants,
 }
 
 impl SelfService {
     /// All features.
-    pub const ALL: &[Self] = &[Self::Masks, Self::ConnectedAccounts, Self::ProviderSending];
+    pub const ALL: &[Self] = &[
+        Self::Masks,
+        Self::ConnectedAccounts,
+        Self::ProviderSending,
+        Self::Assistants,
+    ];
 
     /// The name of the feature in requests and answers.
     #[must_use]
@@ -147,6 +154,7 @@ impl SelfService {
             Self::Masks => "masks",
             Self::ConnectedAccounts => "connected_accounts",
             Self::ProviderSending => "provider_sending",
+            Self::Assistants => "assistants",
         }
     }
 
@@ -157,6 +165,7 @@ impl SelfService {
             Self::Masks => "masked addresses",
             Self::ConnectedAccounts => "connected accounts",
             Self::ProviderSending => "sending through other providers",
+            Self::Assistants => "AI assistants",
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Operations that turn masks, connected accounts and sending through other providers off and on for a tenant.
+//! Operations that turn masks, connected accounts, sending through other providers and AI assistants off and on for a tenant.
 
 use directory::{DirectorySnapshot, current_snapshot};
 use message::TenantId;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use store::{
     key::{fetching::CONNECTED_ACCOUNTS, masks::MASKS, organisation::SELF_SERVICE_RULES},
     read::outbound::saved_after,
-    record::organisation::SelfService,
+    record::{assistant::ASSISTANT_FORMAT_LEVEL, organisation::SelfService},
     view::View,
 };
 
@@ -37,7 +37,7 @@ impl Switch {
     }
 }
 
-/// Show whether users can have masked addresses and connected accounts, and send through other providers
+/// Show whether users can have masked addresses, connected accounts and AI assistants, and send through other providers
 #[derive(Deserialize, JsonSchema)]
 pub struct SelfServiceShow {
     #[serde(flatten)]
@@ -47,9 +47,10 @@ pub struct SelfServiceShow {
 /// A feature that an organisation can turn off.
 #[derive(Serialize, JsonSchema)]
 pub struct SelfServiceRow {
-    /// One of masks, connected_accounts and provider_sending.
+    /// One of masks, connected_accounts, provider_sending and assistants.
     feature: &'static str,
-    /// What applies to users. Sending through providers is also off while connected accounts are.
+    /// What applies to users. Sending through providers is also off while connected accounts are. Assistants also need
+    /// the setting web.mcp.
     state: Switch,
     /// What the tenant's tier allows.
     tier: Switch,
@@ -76,7 +77,7 @@ impl Operation for SelfServiceShow {
     }
 }
 
-/// Turn masked addresses, connected accounts or sending through other providers off or on for a tenant; nothing is deleted
+/// Turn masked addresses, connected accounts, sending through other providers or AI assistants off or on for a tenant; nothing is deleted
 #[derive(Deserialize, JsonSchema)]
 pub struct SelfServiceSet {
     /// Making masked addresses and sending from them; existing ones receive mail in either case
@@ -85,6 +86,8 @@ pub struct SelfServiceSet {
     connected_accounts: Option<Switch>,
     /// Sending through the outgoing server of a connected account
     provider_sending: Option<Switch>,
+    /// Using AI assistants through /mcp, if the setting web.mcp is on
+    assistants: Option<Switch>,
     #[serde(flatten)]
     tenant: TenantChoice,
 }
@@ -96,6 +99,7 @@ impl SelfServiceSet {
             (SelfService::Masks, self.masks),
             (SelfService::ConnectedAccounts, self.connected_accounts),
             (SelfService::ProviderSending, self.provider_sending),
+            (SelfService::Assistants, self.assistants),
         ];
         let wanted = Vec::from_iter(
             options
@@ -104,7 +108,7 @@ impl SelfServiceSet {
         );
         if wanted.is_empty() {
             return Err(Problem::usage(
-                "name what to turn off or on (`--masks`, `--connected-accounts` or `--provider-sending`)",
+                "name what to turn off or on (`--masks`, `--connected-accounts`, `--provider-sending` or `--assistants`)",
             ));
         }
         Ok(wanted)
@@ -119,6 +123,9 @@ impl Operation for SelfServiceSet {
         let wanted = self.wanted()?;
         let tenant = self.tenant.find(context).await?;
         directory::require_level(context, directory::SELF_SERVICE_RULE_FORMAT_LEVEL).await?;
+        if self.assistants.is_some() {
+            directory::require_level(context, ASSISTANT_FORMAT_LEVEL).await?;
+        }
         let before = current_snapshot(context).await?;
         let mut rule = Edited::read(context, tenant, &SELF_SERVICE_RULES).await?;
 
@@ -146,6 +153,9 @@ impl Operation for SelfServiceSet {
         let has_connected_accounts = !rule.after.turned_off.contains(&SelfService::ConnectedAccounts);
         if self.provider_sending == Some(Switch::On) && !has_connected_accounts {
             notes.push("nothing is sent through other providers while connected accounts are off".to_owned());
+        }
+        if self.assistants == Some(Switch::On) && !context.config().web.mcp {
+            notes.push("no assistant can connect while the setting web.mcp is off".to_owned());
         }
         if steps.is_empty() {
             return Ok(Changed {

@@ -1,4 +1,4 @@
-//! Whether an organisation lets its users have masks and connected accounts, and send through other providers.
+//! Whether an organisation lets its users have masks, connected accounts and AI assistants, and send through other providers.
 //!
 //! Every path asks here at each use, and nothing is deleted or paused when a feature is turned off. So a reload, another tier or
 //! the tenant's own rule applies at once, and all goes on by itself when the feature is turned on again.
@@ -26,7 +26,7 @@ impl PolicyIndex {
                 self.self_service_rules.remove_mut(&tenant);
             }
             Err(error) => {
-                tracing::error!(target: "angarium::directory", %tenant, %error, "cannot read the rule about self-service; turning off masks and connected accounts in the tenant");
+                tracing::error!(target: "angarium::directory", %tenant, %error, "cannot read the rule about self-service; turning off masks, connected accounts and assistants in the tenant");
                 let turned_off = SelfService::ALL.iter().copied().collect();
                 self.self_service_rules
                     .insert_mut(tenant, SelfServiceRule { turned_off });

@@ -1,0 +1,113 @@
+//! What a search over several mailboxes and a thread show of a message. Both name a message by the id that JMAP has for it.
+
+use std::fmt;
+
+use imap::FieldSelection;
+use message::{MessageId, Structure};
+use runtime::admin::Word;
+use schemars::JsonSchema;
+use search::{PREVIEW_SOURCE_OCTETS, readable};
+use serde::Serialize;
+
+use crate::{
+    EmailAccount, EmailCopy, Emails, IndexedEmail, ObjectId as _,
+    account::{MailId, StoredMail},
+    overview::{FIELDS, MailOverview},
+};
+
+const PREVIEW_CHARACTERS: usize = 200;
+
+/// Names all copies of a message in an account. Unlike a [`MailId`], it stays the same when the message is moved.
+#[derive(Clone, Copy)]
+pub(crate) struct EmailId(pub(crate) MessageId);
+
+impl Word for EmailId {
+    const FORMAT: &'static str = "email-id";
+
+    fn parse(word: &str) -> Result<Self, String> {
+        MessageId::from_object_id(word)
+            .map(Self)
+            .ok_or_else(|| format!("{word:?} is not the id of a message; such an id begins with M"))
+    }
+}
+
+impl fmt::Display for EmailId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.object_id())
+    }
+}
+
+/// A message, with its copies in the mailboxes that the caller may read.
+#[derive(Serialize, JsonSchema)]
+pub struct FoundMail {
+    #[serde(flatten)]
+    overview: MailOverview,
+    /// The id in JMAP, which stays the same when the message is moved.
+    email: String,
+    /// The number of messages in its thread, including itself.
+    thread_messages: usize,
+    /// The first words that its author has written.
+    preview: String,
+    copies: Vec<FoundCopy>,
+}
+
+/// A copy of a message.
+#[derive(Serialize, JsonSchema)]
+struct FoundCopy {
+    /// The id for mail show, mail flag and mail move.
+    id: String,
+    /// The name of its mailbox.
+    mailbox: String,
+}
+
+impl FoundMail {
+    /// Reads the beginning of the message. Blocks.
+    pub(crate) fn of(account: &EmailAccount, emails: &Emails, email: &IndexedEmail) -> imap::Result<Self> {
+        let source = account.source();
+        let mut mail = StoredMail {
+            id: id_of(&email.first),
+            row: email.first.row.clone(),
+            flags: email.flags.clone(),
+            content: email.open(),
+        };
+        let fields = mail.content.fields(&source, &[], &FieldSelection::only(FIELDS))?;
+        let beginning = mail
+            .content
+            .beginning(&source, 0..email.size.into(), PREVIEW_SOURCE_OCTETS)?;
+
+        let copies = email.copies.iter().filter_map(|copy| {
+            Some(FoundCopy {
+                id: id_of(copy).to_string(),
+                mailbox: emails
+                    .mailboxes
+                    .get(copy.mailbox.mailbox)?
+                    .mailbox
+                    .name
+                    .to_string(),
+            })
+        });
+        Ok(Self {
+            overview: MailOverview::of(&mail, &Structure::of(&fields).envelope),
+            email: EmailId(email.id).to_string(),
+            thread_messages: emails.index.thread(email.thread).count(),
+            preview: preview(&beginning),
+            copies: copies.collect(),
+        })
+    }
+}
+
+const fn id_of(copy: &EmailCopy) -> MailId {
+    MailId {
+        mailbox: copy.mailbox.mailbox,
+        uid: copy.row.uid,
+    }
+}
+
+/// The preview of IMAP and JMAP would show hidden text for a message that has no other.
+fn preview(beginning: &[u8]) -> String {
+    let text = readable::without_quotes(&readable::text_of_message(beginning));
+    let words = text.split_whitespace().flat_map(|word| word.chars().chain([' ']));
+    String::from_iter(words.take(PREVIEW_CHARACTERS))
+        .trim_end()
+        .to_owned()
+}

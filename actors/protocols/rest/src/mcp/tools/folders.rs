@@ -1,0 +1,77 @@
+//! The tool `list_folders`.
+
+use message::{MailboxId, mailbox::Rights};
+use operation_schema::Problem;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::json;
+use store::record::assistant::ReadItem;
+
+use super::{Tool, ToolAnswer, position};
+use crate::mcp::{answer::ResultList, assistant::Assistant};
+
+/// A row of `mail mailboxes`.
+#[derive(Deserialize)]
+pub(super) struct Folder {
+    pub(super) name: String,
+    special_use: Option<String>,
+    messages: u64,
+    unseen: u64,
+    id: String,
+}
+
+impl Folder {
+    pub(super) async fn all(assistant: &Assistant) -> Result<Vec<Self>, Problem> {
+        assistant.list_all("mail mailboxes").await
+    }
+
+    /// Whether the assistant may flag messages here, and move them in and out. A move to or from a folder such as Trash, Junk
+    /// or Scheduled would delete mail, train the filter or cancel sending; a folder can get such a role after the token is made.
+    pub(super) fn can_be_organized(&self, assistant: &Assistant) -> bool {
+        let may_move_out = |id: MailboxId| assistant.access().rights(id, Rights::ALL).has(Rights::EXPUNGE);
+        matches!(self.special_use.as_deref(), None | Some("archive"))
+            && self.id.parse().is_ok_and(may_move_out)
+    }
+}
+
+/// List the mail folders that you may read, with their numbers of messages and of unread messages. The account may have other
+/// folders, which the user has not opened to you. Also gives the user's own address and the current time.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ListFolders {
+    /// The value of `next_cursor` in the previous result, to get the next page.
+    cursor: Option<String>,
+}
+
+impl Tool for ListFolders {
+    async fn run(self, assistant: &Assistant) -> Result<ToolAnswer, Problem> {
+        let start = position(self.cursor.as_deref())?;
+        let folders = Folder::all(assistant).await?;
+
+        let mut list = ResultList::default();
+        for folder in folders.iter().skip(start) {
+            let item = json!({
+                "name": folder.name,
+                "role": folder.special_use,
+                "messages": folder.messages,
+                "unread": folder.unseen,
+                "can_organize": folder.can_be_organized(assistant).then_some(true),
+            });
+            if !list.add(item) {
+                break;
+            }
+        }
+
+        let end = start + list.items.len();
+        let content = json!({
+            "account": assistant.address.to_string(),
+            "now": assistant.now().rfc3339(),
+            "folders": list.items,
+            "next_cursor": (end < folders.len()).then(|| end.to_string()),
+        });
+        Ok(ToolAnswer {
+            content,
+            reads: vec![ReadItem::Folders],
+        })
+    }
+}
