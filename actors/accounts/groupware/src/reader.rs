@@ -1,9 +1,9 @@
 //! Collections and items as one user sees them in one snapshot.
 
+use ::directory::credentials::access::Access;
 use bytes::Bytes;
 use calendar::{BusyType, Component};
 use data_encoding::BASE64URL_NOPAD;
-use directory::credentials::access::Access;
 use message::{
     id::{AccountId, MailboxId, TenantId},
     mailbox::{ModSeq, Uid},
