@@ -40,6 +40,8 @@ people           run      servers  the chores of an organisation, SCIM, OpenLDAP
 guards           run      servers  forged authors, the end of access, each credential on each protocol, and budgets
 mail             run      servers  SMTP, POP3, TLS and StatsD with other programs; replies compared with Postfix
 operations       run      servers  restarts, mailing lists, forwarding, personal data and encryption
+restrictions     run      servers  restricted passwords and tokens find no hidden marker word with any command, method, route or tool
+assistants       run      servers  the tools of /mcp; the official clients from npm and PyPI in both protocol versions; the conformance suite
 wrong-clock      run      servers  jumps of the clock: the alert, the queue, timers and backups
 year-plans       run      servers  the small plans with which the simulated year has shown faults
 groupware        run      servers  CalDAV, CardDAV, WebDAV and ActiveSync clients; invitations, reminders and feeds
@@ -173,10 +175,11 @@ step_build() {
 # Every step installs what it needs. This one gets that done while `build` compiles.
 step_downloads() {
     need_peers
-    fetch_python python groupware jmap lint
+    fetch_python python groupware jmap lint mcp
     need_npm npm
     need_npm console
     need_npm firefox
+    need_npm mcp
     need_npm oidc
     need_page_tools
     need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr thunderbird:thunderbird postgresql pgbouncer libnss-wrapper
@@ -347,7 +350,7 @@ step_hosted_dns() {
 
 step_imap() {
     need_clients
-    interop interop/fetching.py
+    interop interop/{fetching.py,restricted_imap.py}
     tests/interop/imap_clients.py "$ANGARIUM" angarium
 }
 
@@ -363,7 +366,7 @@ step_clients_all() {
 
 step_groupware() {
     need_clients groupware
-    interop interop/{dav_clients.py,scheduling.py,activesync.py,invitations.py,meeting_record.py,meeting_order.py,meeting_accounts.py,proposals.py,instances.py,reminders.py,feeds.py,winmail.py}
+    interop interop/{dav_clients.py,scheduling.py,activesync.py,invitations.py,meeting_record.py,meeting_order.py,meeting_accounts.py,proposals.py,instances.py,reminders.py,feeds.py,winmail.py,restricted_dav.py}
 }
 
 step_meetings() {
@@ -381,7 +384,7 @@ step_jmap() {
     need_clients jmap
     need_corpus
     export CORPUS=$CACHE/corpus
-    interop interop/jmap_{core,email,mailboxes,submission,groupware,clients}.py interop/{export,conversations,gmail_labels,signed_mail,inbox_categories}.py
+    interop interop/jmap_{core,email,mailboxes,submission,groupware,restricted,clients}.py interop/{export,conversations,gmail_labels,signed_mail,inbox_categories}.py
 }
 
 # Alone, because the hostile tenant gets only the CPU time that is left over.
@@ -428,7 +431,19 @@ step_guards() {
     need_debian "${DIRECTORIES[@]}"
     need_tools
     need_programs
-    interop interop/{strangers.py,end_of_access.py,credentials.py,budgets.py}
+    interop interop/{strangers.py,end_of_access.py,credentials.py,restricted_credentials.py,budgets.py}
+}
+
+step_restrictions() {
+    need_clients
+    interop interop/markers.py
+}
+
+step_assistants() {
+    need_python mcp
+    need_npm mcp
+    need_programs
+    interop interop/mcp_{tools,clients}.py
 }
 
 step_revocation() {

@@ -7,6 +7,7 @@ mod accounts;
 mod adoption;
 mod api;
 mod api_isolation;
+mod assistant_reads;
 mod basic_login;
 mod bench;
 mod bounces;
