@@ -21,7 +21,7 @@ use supervision::{Actor, ActorError, Context, HeldTasks, Tasks};
 use tokio::{
     sync::Notify,
     task::AbortHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use super::{
@@ -174,27 +174,30 @@ async fn watch_account(
     watch.changes().await?;
     Box::pin(restricted.begin_new(&watch.call)).await?;
 
+    let mut pause_end = Instant::now();
     loop {
         tokio::select! {
-            // A change comes first, or a new watch would take it for the present state.
+            // A new subscription needs its first states before the next change is pushed, so it does not wait for the pause.
             biased;
-            () = woken(&watch, new_mail.retry_after()) => {}
             () = subscriptions_changed.notified() => {
                 Box::pin(restricted.begin_new(&watch.call)).await?;
                 continue;
             }
+            () = woken(&watch, pause_end, new_mail.retry_after()) => {}
         }
 
         let changes = Box::pin(watch.changes()).await?;
         Box::pin(new_mail.push(&watch.call)).await?;
         if !changes.is_empty() && admin.config().web.jmap {
-            sleep(Box::pin(send_all(&watch.call, &changes, &mut restricted)).await?).await;
+            let pause = Box::pin(send_all(&watch.call, &changes, &mut restricted)).await?;
+            pause_end = Instant::now() + pause;
         }
     }
 }
 
-/// Returns when something may have changed, or else after the time limit. Cancel safe.
-async fn woken(watch: &StateWatch, limit: Option<Duration>) {
+/// Waits for the end of the pause, and then until something may have changed or the time limit has passed. Cancel safe.
+async fn woken(watch: &StateWatch, pause_end: Instant, limit: Option<Duration>) {
+    sleep_until(pause_end).await;
     match limit {
         Some(limit) => _ = timeout(limit, watch.woken()).await,
         None => watch.woken().await,

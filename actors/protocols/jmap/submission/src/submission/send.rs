@@ -175,6 +175,11 @@ impl GivenEnvelope {
             return Err(error.with("invalidRecipients", invalid).into());
         }
         let from = match parse(&self.mail_from) {
+            // The session would refuse it too, but with a reply that does not tell this cause from others.
+            Some(address) if !call.access().may_send(&address) => {
+                let error = format!("this password or token may not send from {address}");
+                return Err(JmapError::new("forbiddenMailFrom").because(error).into());
+            }
             Some(address) => ReversePath::Address(address),
             None if self.mail_from.email.is_empty() => ReversePath::Null,
             None => {
