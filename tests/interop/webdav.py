@@ -68,8 +68,9 @@ class Answer:
 
 
 class Dav:
-    def __init__(self, server, user, address="127.0.0.1"):
+    def __init__(self, server, user, address="127.0.0.1", password=PASSWORD):
         self.port, self.user, self.address = server.ports["web"], user, address
+        self.password = password
         self.principal, self.calendars, self.contacts, self.files = (f"/dav/{it}/{user}/" for it in ("principals", "calendars", "contacts", "files"))
         self.calendar, self.book = self.calendars + "calendar/", self.contacts + "contacts/"
 
@@ -77,7 +78,7 @@ class Dav:
         """`If_Match` stands for If-Match."""
         fields = {name.replace("_", "-"): str(value) for name, value in fields.items()}
         if self.user:
-            fields["Authorization"] = "Basic " + base64.b64encode(f"{self.user}:{PASSWORD}".encode()).decode()
+            fields["Authorization"] = "Basic " + base64.b64encode(f"{self.user}:{self.password}".encode()).decode()
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, 180, (self.address, 0))) as web:
             web.request(method, path, body.encode() if isinstance(body, str) else body, fields)
             answer = Answer(web.getresponse())
