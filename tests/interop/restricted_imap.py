@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-from server import PASSWORD, Server, run_checks
+from server import PASSWORD, Server, run_checks, until
 
 COLLEAGUE = "colleague@example.org"
 # The flags of the messages in each folder.
@@ -334,6 +334,21 @@ def other_commands_are_refused(server):
     assert session.names() == {"Bills"}
 
 
+def the_restriction_outlives_a_crash(server):
+    def sessions():
+        return {actor["path"]: actor["restarts"] for actor in server.shell("tree") if actor["class"] == "imap_session"}
+
+    account = Account(server)
+    others = sessions()
+    session = account.session("--folder Bills")
+    [path] = sessions().keys() - others.keys()
+
+    server.shell("actor", "kill", path)
+    until("the restart", lambda: sessions().get(path) == 1)
+    assert session.names() == {"Bills"}
+    session("CREATE New", "NO [NOPERM]")
+
+
 CHECKS = [
     mbsync_backs_up_and_changes_no_flag,
     mbsync_gets_only_named_folders,
@@ -346,6 +361,7 @@ CHECKS = [
     the_account_as_a_whole_is_withheld,
     notify_reports_only_visible_folders,
     other_commands_are_refused,
+    the_restriction_outlives_a_crash,
 ]
 
 if __name__ == "__main__":
