@@ -241,7 +241,7 @@ mod tests {
         for (text, expected) in [
             (
                 "Yes.\n\nOn 3 May 2026, Ann <ann@example.org> wrote:\n> Come?\n>\n> Ann",
-                "Yes.\n[…]",
+                "Yes.\n\n[…]",
             ),
             ("> One?\nYes.\n\n> Two?\n\nNo.", "[…]\nYes.\n[…]\n\nNo."),
             (
