@@ -48,7 +48,10 @@ const TASKS: [(&str, &str); 11] = [
         "Backups and storage",
         "backup restore salvage space maintenance bucket encryption",
     ),
-    ("Access and abuse", "who kick ban role session token assistant secret audit"),
+    (
+        "Access and abuse",
+        "who kick ban role session token assistant secret audit",
+    ),
     (
         "Organisations and retention",
         "tenant tier second-factor signature self-service retention archive hold",
@@ -135,7 +138,9 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "account recovery" => "Manage the address from which a forgotten password is reset",
         "account profile" => "Manage the job title and phone numbers of a person, for signatures",
         "second-factor" => "Require a second factor in a tenant, and list who lacks one",
-        "self-service" => "Turn masked addresses, connected accounts and AI assistants off or on for a tenant",
+        "self-service" => {
+            "Turn masked addresses, connected accounts and AI assistants off or on for a tenant"
+        }
         "signature" => "Manage the signature template of a tenant",
         "account sender" => "Manage the senders that an account allows or denies",
         "account totp" => "Manage the second factor of an account",
