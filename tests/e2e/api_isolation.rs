@@ -84,6 +84,7 @@ impl Described {
             "with" | "hand_to" => "account",
             "of" => "domain",
             "item" => "event",
+            "email" | "answers" if is_below("/accounts") => "email",
             "address" | "after" if is_below("/lists") && (field == "address" || self.path == "/lists") => {
                 "list"
             }
@@ -304,6 +305,15 @@ async fn populate(node: &Node, name: &str) -> Result<(Http, Objects)> {
         (
             "mail",
             first(&format!("accounts/{account}/messages?wait=60s")).await?,
+        ),
+        (
+            "email",
+            text(
+                &api.get(&format!("/api/v1/accounts/{account}/mail-search"))
+                    .await?
+                    .expect(200)?,
+                "/items/0/email",
+            )?,
         ),
         ("message", message_id(&queued)?.to_string()),
         ("receipt", text(&added, "/receipt/id")?),
