@@ -218,7 +218,18 @@ def only_the_given_addresses_send(site):
 
     until("both messages", lambda: {row["subject"] for row in site.run(f"mail list {BOB}")["items"]} == {"By SMTP", "By REST"}, 30)
     site.run(f"account identity remove {ALICE} {SHOP}")
-    assert site.submit(shop, SHOP, letter("x", SHOP)).startswith("550 5.7.")
+    assert site.submit(shop, SHOP, letter("x", SHOP)).startswith("553 5.7.")
+
+
+def an_answer_does_not_leave_from_a_mask(site):
+    mask = site.run(f"mask add {ALICE}")["mask"]
+    with smtplib.SMTP("127.0.0.1", site.ports["mx"], "client.example", 60) as smtp:
+        smtp.sendmail("shop@example.net", [mask], f"From: shop@example.net\r\nTo: {mask}\r\nMessage-ID: <order@example.net>\r\n\r\nHello\r\n")
+    until("the order", lambda: len(site.run(f"mail list {ALICE}")["items"]) == 2, 30)
+
+    answer = "In-Reply-To: <order@example.net>\r\n" + letter("Re: Order", ALICE)
+    refusal = site.submit(site.password("sender", f"--send-from {ALICE}"), ALICE, answer)
+    assert "masked address" in refusal and mask not in refusal, refusal
 
 
 def rest_keeps_to_the_folders(site):
@@ -241,7 +252,7 @@ def rest_keeps_to_the_folders(site):
 
 
 def rest_keeps_to_calendars_and_contacts(site):
-    site.run(f"contact add {ALICE} --given-name Carol")
+    site.run(f"contact add {ALICE} --first-name Carol")
     planner, reader = site.token("planner", "--calendars write"), site.token("reader", "--contacts read --calendars read --drafts")
     meeting = {"title": "Dentist", "start": "2030-01-02T10:00:00"}
 
@@ -363,6 +374,7 @@ CHECKS = [
     the_last_use_is_shown,
     pop3_reads_and_deletes_as_allowed,
     only_the_given_addresses_send,
+    an_answer_does_not_leave_from_a_mask,
     rest_keeps_to_the_folders,
     rest_keeps_to_calendars_and_contacts,
     a_user_makes_them_and_they_make_nothing,
