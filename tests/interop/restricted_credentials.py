@@ -223,8 +223,9 @@ def only_the_given_addresses_send(site):
 
 def an_answer_does_not_leave_from_a_mask(site):
     mask = site.run(f"mask add {ALICE}")["mask"]
+    order = f"From: shop@example.net\r\nTo: {mask}\r\nMessage-ID: <order@example.net>\r\n\r\nHello\r\n"
     with smtplib.SMTP("127.0.0.1", site.ports["mx"], "client.example", 60) as smtp:
-        smtp.sendmail("shop@example.net", [mask], f"From: shop@example.net\r\nTo: {mask}\r\nMessage-ID: <order@example.net>\r\n\r\nHello\r\n")
+        smtp.sendmail("shop@example.net", [mask], order)
     until("the order", lambda: len(site.run(f"mail list {ALICE}")["items"]) == 2, 30)
 
     answer = "In-Reply-To: <order@example.net>\r\n" + letter("Re: Order", ALICE)
