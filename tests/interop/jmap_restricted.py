@@ -256,6 +256,33 @@ def sending(server):
     assert [it["from"][0]["email"] for it in friend.call("Email/get", ids=None, properties=["from"])["list"]] == [allowed]
 
 
+def a_repeated_request_belongs_to_its_credential(server):
+    owner = Owner(server, "repeater")
+    client = owner.password("--folder=Open", f"--send-from={owner.address}")
+    calls = [
+        ["Email/set", {"create": {"a": owner.draft("once", "Open", to=[{"email": owner.address}])}}],
+        ["EmailSubmission/set", {"create": {"b": {"identityId": "I0", "emailId": "#a"}}}],
+    ]
+
+    def submission_id(sender):
+        return sender.calls(*calls)[1][1]["created"]["b"]["id"]
+
+    assert submission_id(owner) != submission_id(client) == submission_id(client)
+
+
+def only_a_right_to_change_junk_trains_the_filter(server):
+    owner = Owner(server, "trainer")
+    first, second = owner.add("first", "Junk"), owner.add("second", "Junk")
+    before = server.shell("filter", "show", owner.address)
+
+    def copy(client, id, folder):
+        assert id in client.call("Email/set", update={id: {f"mailboxIds/{owner.folders[folder]}": True}})["updated"]
+        return server.shell("filter", "show", owner.address)
+
+    assert copy(owner.password("--read-only", "--drafts"), first, "Drafts") == before
+    assert copy(owner.password("--folder=Junk", "--folder=Open"), second, "Open") != before
+
+
 def shared_accounts(server):
     owner, colleague = Owner(server, "guest"), Owner(server, "host")
     shared, hidden = colleague.add("shared", "Open"), colleague.add(MARKER, MARKER)
@@ -330,6 +357,8 @@ CHECKS = [
     read_only_and_drafts,
     uploads_belong_to_their_credential,
     sending,
+    a_repeated_request_belongs_to_its_credential,
+    only_a_right_to_change_junk_trains_the_filter,
     shared_accounts,
     calendars_and_contacts,
     other_methods_refuse,

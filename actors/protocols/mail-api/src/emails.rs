@@ -8,7 +8,7 @@ use mailbox::{
 };
 use message::{
     AccountId, Id, MailboxId, TenantId,
-    mailbox::{FlagChange, MailboxName, Rights, SpecialUse, Uid},
+    mailbox::{FlagChange, MailboxName, SpecialUse, Uid},
 };
 use operation_schema::Problem;
 use runtime::node::Node;
@@ -202,11 +202,6 @@ impl EmailAccount {
             |email: &IndexedEmail, copy: &EmailCopy| email.copies.iter().any(|it| it.mailbox == copy.mailbox);
         let from = before.copies.iter().find(|copy| !has(&after, copy));
         let from = from.unwrap_or(&before.first).mailbox;
-        // A copy out of Junk must not train the filter if the credential may only read Junk.
-        if !self.access.rights(from.mailbox, Rights::ALL).has(Rights::WRITE) {
-            return;
-        }
-
         let observed = match after.copies.iter().find(|copy| !has(&before, copy)) {
             Some(new) => Some((MailAction::CopiedFrom(from), new)),
             None => MailAction::of_flags(&FlagChange::Add(after.flags.without(&before.flags)))
