@@ -2,7 +2,7 @@
 
 import re
 
-from markers_clients import Web, basic, bearer
+from markers_clients import Web, basic
 from markers_site import FRIEND
 from markers_table import Row, in_source, marker
 from webdav import card, document, event, in_range, prop
@@ -22,7 +22,7 @@ def existing(account):
 
 
 def connect(account, secret):
-    return Web(account.site, bearer(secret) if secret in account.tokens else basic(account.address, secret))
+    return Web(account.site, basic(account.address, secret))
 
 
 def row(method, path, body="", proof=None, name=None, headers=None, **rules):
