@@ -6,8 +6,8 @@ import { ask, showSecret } from '../shared/dialog';
 import type { Field } from '../shared/form';
 import { day, shortTime, userName } from '../shared/format';
 import { t } from '../shared/language';
-import { useList } from '../shared/live';
-import { Item, items, Section } from '../shared/parts';
+import { useList, useWholeList } from '../shared/live';
+import { Failure, Item, items, Section } from '../shared/parts';
 import { type Choice, isUnrestricted, restrictionFields, withRestriction } from './restriction-form';
 import { restrictionWords } from './restriction-words';
 
@@ -49,6 +49,9 @@ const USES: Record<string, string> = {
   activesync: t('Phone (Exchange)'),
 };
 
+/** Those that take a restricted password. */
+const RESTRICTED_PROTOCOLS = ['imap', 'smtp', 'pop3', 'dav', 'jmap'];
+
 export const MASKS_SCOPE = 'masks:write';
 export const MAIL_SCOPES = ['mail:read', 'mail:write', 'mail:send'];
 
@@ -62,7 +65,11 @@ const RIGHTS: Record<string, string> = {
 const usesOf = (protocols: string[]): string => protocols.map((it) => USES[it] ?? it.toUpperCase()).join(', ');
 
 /** What a token may do, by its restriction if it has one. */
-export function rightsOf({ scopes, restriction, account }: Pick<Row<'token_list'>, 'scopes' | 'restriction' | 'account'>): string {
+export function rightsOf({
+  scopes,
+  restriction,
+  account,
+}: Pick<Row<'token_list'>, 'scopes' | 'restriction' | 'account'>): string {
   if (restriction) return restrictionWords(restriction, account);
 
   const rights = isForUsers ? scopes.map((scope) => RIGHTS[scope] ?? t('can manage the account')) : scopes;
@@ -88,7 +95,12 @@ export function timesOf({ expires, last_used: used }: { expires?: string | null;
 
 function detailOf(password: Row<'account_app_password_list'>, address: string): string {
   const { restriction, protocols } = password;
-  const limits = [restriction && restrictionWords(restriction, address), protocols && usesOf(protocols)].filter(Boolean);
+  const limits = restriction ? [restrictionWords(restriction, address)] : [];
+
+  // The server lists all protocols for a restricted password, unless its maker has chosen some.
+  const isNarrowed = !restriction || RESTRICTED_PROTOCOLS.some((protocol) => !protocols?.includes(protocol));
+  if (protocols?.length && isNarrowed) limits.push(usesOf(protocols));
+
   return `${limits.join(' · ') || t('For everything')} · ${timesOf(password)}`;
 }
 
@@ -128,14 +140,24 @@ export function AppPasswords({ address, scope = 'passwords:write' }: { address: 
   );
 }
 
+/** A row of the mail access has neither an id nor a restriction. If it could be one of several tokens, it gets none. */
+function tokenOf(row: Row<'account_mail_access'>, tokens: Row<'token_list'>[]): Row<'token_list'> | undefined {
+  const alike = tokens.filter((it) => it.name === row.name && it.made_by === row.made_by && it.created === row.created);
+  return alike.length === 1 ? alike[0] : undefined;
+}
+
 export function MailAccess({ address }: { address: string }) {
   const list = useList<'account_mail_access'>(path`/accounts/${address}/mail-access`);
+  const tokens = useWholeList<'token_list'>(Boolean(list.data?.length) && '/tokens');
+  const ofAccount = tokens.data?.filter(({ account }) => account === address) ?? [];
+
   return (
     <Section title={t('Programs with access to the mail')}>
+      <Failure error={tokens.error} />
       {items(list, t('None.'), (row) => (
         <Item
           title={t('{name}, made by {maker}', { name: row.name, maker: userName(row.made_by) })}
-          detail={`${rightsOf({ ...row, account: address })} · ${timesOf(row)}`}
+          detail={`${rightsOf({ ...tokenOf(row, ofAccount), scopes: row.scopes })} · ${timesOf(row)}`}
         />
       ))}
     </Section>

@@ -22,7 +22,8 @@ function namedFolders({ read, write, mcp }: Restriction): string[] {
 
 function countedFolders({ read, write }: Restriction): string[] {
   const abilities = [];
-  if (read.length) abilities.push(t('can read {count, plural, one {# folder} other {# folders}}', { count: read.length }));
+  if (read.length)
+    abilities.push(t('can read {count, plural, one {# folder} other {# folders}}', { count: read.length }));
   if (write.length)
     abilities.push(t('can read and change {count, plural, one {# folder} other {# folders}}', { count: write.length }));
   return abilities;

@@ -100,9 +100,9 @@ story('an owner makes tokens, and the console shows their restrictions', async (
   assert.equal(await sectionOf(tab, 'Tokens').getByRole('listitem').count(), 2);
   await tab.check();
 
-  await server.shell('account', 'app-password', 'add', USER, 'backup', '--read-only', '--calendars=read', '--contacts=write');
+  await server.shell('account', 'app-password', 'add', USER, 'backup', '--read-only', '--calendars=read', '--contacts=write', '--protocol=dav');
   await tab.page.goto(`/accounts?id=${USER}`);
-  await tab.see('Restricted: can read all folders · can read calendars · can read and change contacts');
+  await tab.see('Restricted: can read all folders · can read calendars · can read and change contacts · Calendars and contacts · does not expire');
   await tab.see(`Restricted: can read ${FOLDER}`, entryOf(tab, 'Programs with access to the mail', 'n8n'));
   await tab.page.goto('/tokens');
   await tab.see('Owner, restricted', tab.row('n8n'));

@@ -1,7 +1,7 @@
 // A draft that an AI assistant wrote says so, shows where it goes, and leaves only when the person sends it.
 import assert from 'node:assert/strict';
 import { Assistant, WITH_MCP } from '../assistant.mjs';
-import { PHONE } from '../browser.mjs';
+import { activate, PHONE } from '../browser.mjs';
 import { USER } from '../webmail.mjs';
 import { BOB, messagesOf, writingStory } from '../writer.mjs';
 
@@ -12,7 +12,7 @@ const LONG = 'accounts.payable.department.of.the.company@mail.company.example.co
 async function checkAndSend(mail, server) {
   const [question] = await mail.add([{ from: BOB, subject: 'Lunch' }]);
   const assistant = await Assistant.of(server, USER, NAME);
-  const link = await assistant.draft({ reply_to_id: question.id, cc: [`The boss <${LONG}>`], text: 'Noon suits me.' });
+  const link = await assistant.draft({ reply_to_id: question.id, cc: [LONG], text: 'Noon suits me.' });
   const notice = mail.page.getByRole('note');
 
   // The link survives the login.
@@ -27,7 +27,7 @@ async function checkAndSend(mail, server) {
   await mail.click(`Remove ${LONG}`);
   await mail.click('Save and close');
   await mail.stored('Drafts', (all) => all.length === 1 && !all[0].includes(LONG));
-  await mail.page.goto('/mail/drafts');
+  await mail.page.goto('/mail/inbox');
   await mail.read('Lunch');
   await mail.see(AUTHOR, mail.pane);
   assert.deepEqual(await notice.getByRole('listitem').allTextContents(), [BOB]);
@@ -56,8 +56,7 @@ writingStory('the draft of an assistant is checked and sent on a phone', checkAn
 writingStory('a sender cannot pass a message off as the draft of an assistant', async (mail) => {
   await mail.add([{ subject: 'Forged', folder: 'drafts', headers: 'Angarium-Assistant: Helper\r\n' }]);
   await mail.start('/mail/drafts');
-  await mail.read('Forged');
-  await mail.click('Edit draft');
+  await activate(mail.item('Forged'));
   await mail.editor.getByText('Hello.').waitFor();
   assert.equal(await mail.page.getByRole('note').count(), 0);
 });
