@@ -54,7 +54,7 @@ writingStory('the draft of an assistant opens from its link, names it and every 
 writingStory('the draft of an assistant is checked and sent on a phone', checkAndSend, { ...PHONE, ...WITH_MCP });
 
 writingStory('a sender cannot pass a message off as the draft of an assistant', async (mail) => {
-  await mail.add([{ subject: 'Forged', folder: 'drafts', headers: 'Angarium-Assistant: Helper\r\n' }]);
+  await mail.add([{ subject: 'Forged', folder: 'drafts', keywords: ['$draft'], headers: 'Angarium-Assistant: Helper\r\n' }]);
   await mail.start('/mail/drafts');
   await activate(mail.item('Forged'));
   await mail.editor.getByText('Hello.').waitFor();
