@@ -14,19 +14,25 @@ import { addOwnToken, type Token, TokenItem } from './tokens';
 
 const NAME: Field = { name: 'name', label: t('Name'), hint: t('Drafts that it writes are marked with this name.') };
 
-/** What an assistant may do besides reading. The name of each field is a scope of the token. */
-const ABILITIES: Field[] = [
-  { name: 'draft', label: t('Write drafts, which only you can send'), type: 'checkbox', value: true },
-  { name: 'organize', label: t('Mark and move mail in these folders'), type: 'checkbox' },
-  { name: 'calendar', label: t('Read your calendars and add events'), type: 'checkbox' },
-  { name: 'contacts', label: t('Read your contacts'), type: 'checkbox' },
-];
+/** The scopes that a token can have besides `read`. */
+const ABILITIES: Field = {
+  name: 'mcp',
+  label: t('What else it may do'),
+  type: 'several',
+  value: ['draft'],
+  options: [
+    ['draft', t('Write drafts, which only you can send')],
+    ['organize', t('Mark and move mail in these folders')],
+    ['calendar', t('Read your calendars and add events')],
+    ['contacts', t('Read your contacts')],
+  ],
+};
 
 interface Choice {
   name: string;
   folder?: string[];
+  mcp: string[];
   expires?: string;
-  [ability: string]: unknown;
 }
 
 const LeakWarning = () => (
@@ -56,11 +62,9 @@ function showConfiguration(token: string): void {
   );
 }
 
-async function connect(choice: Choice): Promise<void> {
-  const { name, folder, expires } = choice;
-  const scopes = ['read', ...ABILITIES.map((field) => field.name).filter((scope) => choice[scope])];
-
-  showConfiguration(await addOwnToken(name, { mcp: scopes, folder: requireFolders(folder), expires }));
+async function connect({ name, folder, mcp, expires }: Choice): Promise<void> {
+  const token = await addOwnToken(name, { mcp: ['read', ...mcp], folder: requireFolders(folder), expires });
+  showConfiguration(token);
 }
 
 async function openForm(): Promise<void> {
@@ -69,7 +73,7 @@ async function openForm(): Promise<void> {
     title: t('Connect an assistant'),
     text: t('It must accept a token. Assistants that only connect through a login page do not work yet.'),
     body: <LeakWarning />,
-    fields: [NAME, folders, ...ABILITIES, EXPIRY],
+    fields: [NAME, folders, ABILITIES, EXPIRY],
     action: t('Connect'),
     submit: connect,
   });

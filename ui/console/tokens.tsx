@@ -31,7 +31,7 @@ function roleOf({ role, restriction }: Token): string {
 
 const COLUMNS: Columns<Token> = [
   { name: t('Name'), cell: (row) => row.name },
-  { name: t('Role'), width: 180, cell: roleOf },
+  { name: t('Role'), width: 220, cell: roleOf },
   { name: t('Last used'), width: 130, cell: (row) => shortTime(row.last_used) || t('Never') },
   { name: t('Expires'), width: 130, isEssential: true, cell: expiryOf },
 ];
