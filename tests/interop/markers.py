@@ -37,8 +37,8 @@ def useless_here(kind):
     return dataclasses.replace(kind, allows="")
 
 
-def tokens_beside_mcp(account):
-    return tokens(account, [*restrictions(account.sender), useless_here(restrictions_for_mcp()[0])])
+def tokens_beside_mcp(account, kinds):
+    return tokens(account, [*kinds, useless_here(restrictions_for_mcp()[0])])
 
 
 def encoded_markers_are_found(site):
@@ -85,8 +85,10 @@ def jmap_with_passwords(site):
 
 
 def jmap_with_tokens(site):
+    """After the login, JMAP asks the same value for tokens as for passwords, so three kinds are enough here."""
     account = Account(site, "jmap-tokens")
-    check_table(account, markers_jmap, tokens_beside_mcp(account), account.token)
+    kinds = [it for it in restrictions(account.sender) if it.name in ("read-only", "drafts", "combined")]
+    check_table(account, markers_jmap, tokens_beside_mcp(account, kinds), account.token)
 
 
 def dav(site):
@@ -96,7 +98,7 @@ def dav(site):
 
 def rest(site):
     account = Account(site, "rest")
-    check_table(account, markers_rest, tokens_beside_mcp(account), account.token)
+    check_table(account, markers_rest, tokens_beside_mcp(account, restrictions(account.sender)), account.token)
 
 
 def mcp(site):

@@ -124,7 +124,7 @@ def reports(account):
     fields = {"push-resource": f"http://{account.site.outside}/", "subscription-public-key": PUSH_KEY, "auth-secret": "A" * 22}
     content = "".join(f"<p:{name}>{value}</p:{name}>" for name, value in fields.items())
     subscription = f"<p:subscription><p:web-push-subscription>{content}</p:web-push-subscription></p:subscription>"
-    yield row("POST", book, document("p:push-register", subscription), needs="contacts")
+    yield row("POST", book, document("p:push-register", subscription), needs="owner")
 
 
 def meetings(account):

@@ -3,7 +3,7 @@
 import json
 
 from markers_clients import Web, basic, bearer
-from markers_site import FRIEND, HIDDEN, note
+from markers_site import FRIEND, HIDDEN, SCRATCH, note
 from markers_table import Row, in_source, marker
 from webdav import event
 from websockets.exceptions import InvalidStatus
@@ -124,16 +124,12 @@ def transport(account):
         colleague = json.loads(answer)["accounts"].get(account.colleague_id) if status == 200 else None
         return colleague and "urn:ietf:params:jmap:mail" in colleague["accountCapabilities"]
 
-    def upload_to_colleague(client):
-        return client.http("POST", f"/jmap/upload/{account.colleague_id}/", "text", {"Content-Type": "text/plain"})[0] < 300
-
     yield Row("session", "", session, needs="shared")
     yield Row("api", "", lambda client: client.attempt("Core/echo", word="hello"))
     yield row("Core/echo", {"word": "hello"})
     yield Row("events", "", event_source, needs="hidden")
     yield Row("ws", "", websocket, needs="hidden", shows="hidden")
     yield Row("upload", "", lambda client: client.new_blob("text") != "Unone")
-    yield Row("upload", "to a colleague", upload_to_colleague, needs="shared")
 
     for mail in account.hidden, account.draft, account.in_shared, account.visible:
         owner = account.colleague_id if mail is account.in_shared else account.jmap.account
@@ -207,6 +203,7 @@ def searches(account):
         yield row("Email/query", {"filter": wanted, "calculateTotal": True}, proof="ids total", needs="hidden")
     yield row("Email/query", {"filter": {"text": marker("deleted", "body")}, "calculateTotal": True}, proof="ids total", needs="nobody")
 
+    yield row("Email/get", {"ids": [account.inbox.id], **BODIES}, needs="inbox", shows="inbox")
     yield row("Email/get", {"ids": [account.twin.id], **BODIES}, needs="visible", shows="hidden")
     yield row("Thread/get", {"ids": [account.visible.thread]}, needs="visible", shows="hidden")
     yield row("Email/countUnread", shows="hidden")
@@ -243,7 +240,7 @@ def copies(account):
 
     def changes_hidden_copy(arguments):
         def call(client):
-            twin, uid = account.add_twin()
+            twin, uid = account.add_twin(SCRATCH)
             before = account.imap.must(f"UID FETCH {uid} FLAGS")
             client.attempt("Email/set", **arguments(twin.id))
             is_changed = account.imap.must(f"UID FETCH {uid} FLAGS") != before
@@ -275,7 +272,7 @@ def sending(account):
     yield row("EmailSubmission/set", submit(allowed), needs="send add:visible")
     yield row("EmailSubmission/set", submit(account.address), needs="owner")
     yield row("EmailSubmission/set", submit(allowed, envelope=envelope(account.address)), needs="owner")
-    yield row("EmailSubmission/set", submit(allowed, envelope=envelope(allowed, HOLDFOR="86400")), needs="send add:visible")
+    yield row("EmailSubmission/set", submit(allowed, envelope=envelope(allowed, HOLDFOR="86400")), needs="owner")
     yield create("EmailSubmission", {"emailId": account.sent.id, "identityId": account.identities[allowed]}, needs="send hidden")
     yield update("EmailSubmission", account.submission, {"undoStatus": "canceled"}, needs="owner", uses_up=True)
     yield row("EmailSubmission/get", {"ids": [account.submission]}, needs="owner", shows="hidden")

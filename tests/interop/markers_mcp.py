@@ -63,7 +63,7 @@ def rows(account):
         yield row("read_thread", place, place, id=id)
         yield row("read_attachment", place, place, id=id, part=2)
         yield row("create_draft", f"{place} add:drafts", text="Hello", reply_to_id=id, reply_all=True)
-        yield row("organize_mail", f"write:{place}", ids=[id], read=True, flagged=True)
+        yield row("organize_mail", "nobody" if mail is account.draft else f"write:{place}", ids=[id], read=True, flagged=True)
 
     yield row("organize_mail", "write:visible", ids=[account.twin.id], read=True, flagged=True)
     yield row("organize_mail", "write:hidden", uses_up=True, ids=[account.hidden.id], move_to="Paid")

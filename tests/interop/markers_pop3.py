@@ -31,7 +31,9 @@ def row(*commands, name=None, has_sasl=False, **rules):
     def call(client):
         plain = base64.b64encode(f"\0{client.user}\0{client.password}".encode()).decode()
         for command in [f"AUTH PLAIN {plain}"] if has_sasl else [f"USER {client.user}", f"PASS {client.password}"]:
-            client.command(command)
+            answer = client.command(command)
+        if not answer.startswith("+OK"):
+            return False
 
         answers = [client.command(command) for command in commands]
         # This frees the inbox for the next row, and carries out DELE.

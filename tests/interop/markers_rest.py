@@ -260,7 +260,7 @@ def credentials(account, route):
     yield route("DELETE app-passwords/{name}", uses_up=True, name=marker("settings", "password"))
     yield route("GET /tokens", shows="settings")
     yield route("POST /tokens", name=account.unique(), account=account.address)
-    yield route("POST /tokens", name=account.unique(), account=account.address, read_only=True)
+    yield route("POST /tokens", name=account.unique(), account=account.address, expires="1d", read_only=True)
     yield route("DELETE /tokens/{id}", uses_up=True, id=account.spare_token["id"])
     yield route("GET /tenants/{tenant}/tokens", tenant="default")
     yield route("POST /tenants/{tenant}/tokens", tenant="default", name=account.unique(), account=account.address)

@@ -22,6 +22,8 @@ HIDDEN = marker("hidden", "name")
 HIDDEN_CHILD = "Bills/" + marker("hidden", "child")
 # Mail and folders with this word appear while a client listens, so they are no change by that client.
 NEWS = marker("hidden", "news")
+# The subject of mail that a row has the owner add and delete again.
+SCRATCH = "scratch"
 SAME_ORIGIN = {"Sec-Fetch-Site": "same-origin"}
 
 
@@ -151,7 +153,9 @@ class Account:
         imap.must(f'SETMETADATA "{name}" (/private/comment "{marker(place, "private")}" /shared/comment "{marker(place, "metadata")}")')
 
     def add_mail(self, place, folder, text, flags=""):
-        answer = self.imap.must(f'APPEND "{folder}" ({marker(place, "keyword")}{flags}) {literal(text)}')
+        # A folder goes on listing the keyword of a deleted message.
+        keyword = marker("hidden" if place == "deleted" else place, "keyword")
+        answer = self.imap.must(f'APPEND "{folder}" ({keyword}{flags}) {literal(text)}')
         uid = int(re.search(r"APPENDUID \d+ (\d+)", answer)[1])
         self.imap.must(f'EXAMINE "{folder}"')
         id = re.search(r"EMAILID \((.*?)\)", self.imap.must(f"UID FETCH {uid} EMAILID"))[1]
@@ -164,9 +168,9 @@ class Account:
         self.ids |= dict.fromkeys([id, email["id"], email["blobId"], attachment], place)
         return Mail(place, folder, uid, email["id"], email["threadId"], email["blobId"], attachment, rest)
 
-    def add_twin(self):
+    def add_twin(self, name):
         """A visible message that has a copy in the hidden folder: one email for JMAP. Returns it, and the UID of the copy."""
-        twin = self.add_mail("visible", "Bills", letter("visible", self.address, self.unique("twin")))
+        twin = self.add_mail("visible", "Bills", letter("visible", self.address, self.unique(name)))
         uid = re.search(r"COPYUID \d+ \d+ (\d+)", self.imap.must(f"UID COPY {twin.uid} {HIDDEN}"))[1]
         self.imap.must(f"SELECT {HIDDEN}")
         self.imap.must(f"UID STORE {uid} +FLAGS ({marker('hidden', 'copy')})")
@@ -244,7 +248,7 @@ class Account:
         self.reply = add("hidden", HIDDEN, "reply", "References: <letter.visible@outside.example>")
         assert self.reply.thread == self.visible.thread
         self.ids[self.hidden.thread] = "hidden"
-        self.twin, _ = self.add_twin()
+        self.twin, _ = self.add_twin("twin")
 
         add("hidden", HIDDEN_CHILD, "child")
         self.junk = add("hidden", "Junk", "junk")
@@ -294,7 +298,7 @@ class Account:
             ("PATCH", "/profile/personal", {"pronouns": word("profile")}),
         ]:
             self.owner.rest(method, self.path + path, body)
-        self.spare_token = self.owner.rest("POST", "/tokens", {"name": "spare", "account": self.address})
+        self.spare_token = self.owner.rest("POST", "/tokens", {"name": "spare", "account": self.address, "expires": "1d"})
         self.session_id = self.owner.rest("GET", "/sessions")["items"][0]["id"]
         self.receipt = self.owner.rest("POST", f"{self.path}/app-passwords", {"name": "undone"})["receipt"]["id"]
         [self.rule] = (it["rule"] for it in self.owner.rest("GET", f"{self.path}/rules")["items"])
@@ -329,7 +333,8 @@ class Account:
         return self.owner.rest("POST", f"{self.path}/app-passwords", {"name": restriction.name, **restriction.options})["app_password"]
 
     def restricted_token(self, restriction):
-        token = self.owner.rest("POST", "/tokens", {"name": restriction.name, "account": self.address, **restriction.options})["token"]
+        request = {"name": restriction.name, "account": self.address, "expires": "1d", **restriction.options}
+        token = self.owner.rest("POST", "/tokens", request)["token"]
         self.tokens.add(token)
         return token
 
@@ -339,6 +344,8 @@ class Account:
 
     def folder_contents(self):
         places = {"INBOX": "inbox", "Bills": "visible", "Paid": "visible", "Drafts": "drafts", self.shared: "shared"}
+        # This takes the news of the selected folder, which would be part of the next answer.
+        self.imap.must("NOOP")
         yield ("settings", "metadata"), self.imap.must('GETMETADATA (DEPTH infinity) "" (/private /shared)')
 
         for flags, name in re.findall(r'\* LIST \((.*)\) "/" "?(.*?)"?\r', self.imap.must('LIST "" * RETURN (SUBSCRIBED SPECIAL-USE)')):
@@ -381,7 +388,8 @@ class Account:
         for path in f"{self.path}/app-passwords", "/tokens":
             yield ("settings", path), [it["name"] for it in self.owner.rest("GET", path)["items"]]
         for it in self.owner.rest("GET", f"{self.path}/deleted-messages")["items"]:
-            yield ("deleted", it["id"]), it["subject"]
+            if not it["subject"].startswith(SCRATCH):
+                yield ("deleted", it["id"]), it["subject"]
 
         # A message has its trail from the moment at which it is accepted, also if it is held.
         for it in self.site.operator.rest("GET", "/messages?limit=1000")["items"]:

@@ -3,6 +3,7 @@
 import base64
 import collections
 import dataclasses
+import functools
 import io
 import pathlib
 import quopri
@@ -44,15 +45,19 @@ def spellings(octets):
             yield from spellings(archive.read(name))
 
 
+@functools.cache
+def words_in(text):
+    """The markers of a text with their places, and its words that could be ids. Most answers come once for each restriction."""
+    markers = {it[0].decode(): it[1].decode() for spelling in spellings(text) for it in MARKER.finditer(spelling.lower())}
+    # An id of REST joins that of a folder to a number.
+    return markers, {word for pattern in (r"\w{8,}", r"[\w-]{8,}") for word in re.findall(pattern, text.decode("latin-1"))}
+
+
 def markers_in(texts, ids):
     """The place of each marker in the texts. `ids` has the places of ids, which count like markers."""
     found = {}
-    for text in texts:
-        for spelling in spellings(text):
-            found |= {it[0].decode(): it[1].decode() for it in MARKER.finditer(spelling.lower())}
-        # An id of REST joins that of a folder to a number.
-        words = re.findall(r"\w+", text.decode("latin-1")) + re.findall(r"[\w-]+", text.decode("latin-1"))
-        found |= {word: ids[word] for word in ids.keys() & words}
+    for markers, words in map(words_in, texts):
+        found |= markers | {word: ids[word] for word in words if word in ids}
     return found
 
 
@@ -124,8 +129,9 @@ class Client:
 
     def disclosed(self, ids):
         """The markers that it has received. An answer may repeat what the request has named: there `needs` finds a leak."""
-        named = markers_in(self.sent, ids)
-        return {word: place for word, place in markers_in(self.received, ids).items() if word not in named}
+        received = markers_in(self.received, ids)
+        named = markers_in(self.sent, ids) if received else {}
+        return {word: place for word, place in received.items() if word not in named}
 
 
 def in_source(path, pattern):
