@@ -45,7 +45,12 @@ use store::{
 };
 use supervision::boxed;
 
-use crate::{commits::Commits, metadata, own_seen::OwnSeenView};
+use crate::{
+    commits::Commits,
+    empty_inbox::{self, is_empty_inbox},
+    metadata,
+    own_seen::OwnSeenView,
+};
 
 /// What every IMAP session of a listener needs.
 pub struct Parts {
@@ -328,8 +333,20 @@ impl Backend for StoreBackend {
     }
 
     fn find(&self, owner: AccountId, name: &MailboxName) -> Result<MailboxInfo> {
-        let (snapshot, (tenant, _)) = (self.snapshot(), self.user()?);
+        let (snapshot, (tenant, user)) = (self.snapshot(), self.user()?);
         let id = found(mailbox::by_name(&snapshot, tenant, owner, name))?;
+
+        let is_own_inbox = owner == user && name.as_str() == "INBOX";
+        if is_own_inbox && !self.access.rights(id, Rights::ALL).has(Rights::LOOKUP) {
+            return Ok(MailboxInfo {
+                mailbox: MailboxRef {
+                    owner,
+                    id: empty_inbox::ID,
+                },
+                name: name.clone(),
+                special_use: None,
+            });
+        }
         found(mailbox::entry(&snapshot, MailboxKey::new(tenant, owner, id))).map(info)
     }
 
@@ -353,6 +370,9 @@ impl Backend for StoreBackend {
     }
 
     fn limit_rights(&self, mailbox: MailboxRef, granted: Rights) -> Rights {
+        if is_empty_inbox(mailbox) {
+            return empty_inbox::RIGHTS;
+        }
         self.access.rights(mailbox.id, granted)
     }
 
@@ -394,6 +414,9 @@ impl Backend for StoreBackend {
     }
 
     fn metadata(&self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>> {
+        if mailbox.is_some_and(is_empty_inbox) {
+            return Ok(Vec::new());
+        }
         let (tenant, user) = self.user()?;
         let (owner, id) = mailbox.map_or((user, None), |mailbox| (mailbox.owner, Some(mailbox.id)));
         mailbox::metadata(&self.snapshot(), tenant, owner, id, user)
@@ -413,6 +436,9 @@ impl Backend for StoreBackend {
     }
 
     fn counters(&self, mailbox: MailboxRef) -> Result<MailboxCounters> {
+        if is_empty_inbox(mailbox) {
+            return Ok(empty_inbox::counters());
+        }
         if self.own_seen_reader(mailbox).is_some() {
             return Ok(self.view(mailbox)?.counters);
         }
@@ -423,6 +449,9 @@ impl Backend for StoreBackend {
     }
 
     fn view(&self, mailbox: MailboxRef) -> Result<Arc<MailboxView>> {
+        if is_empty_inbox(mailbox) {
+            return Ok(Arc::new(empty_inbox::view()));
+        }
         let Parts { views, node, .. } = &*self.parts;
         let key = self.key(mailbox)?;
         let view = found(views.view_with(&node.store, key, &mut self.own_view.lock()))?;
@@ -433,10 +462,16 @@ impl Backend for StoreBackend {
     }
 
     fn vanished_since(&self, mailbox: MailboxRef, modseq: u64) -> Result<Option<NumberSet>> {
+        if is_empty_inbox(mailbox) {
+            return Ok(Some(NumberSet::default()));
+        }
         views::vanished_since(&self.snapshot(), self.key(mailbox)?, ModSeq::new(modseq)).map_err(unavailable)
     }
 
     fn recent(&self, mailbox: MailboxRef, claimed: u32) -> Result<u32> {
+        if is_empty_inbox(mailbox) {
+            return Ok(0);
+        }
         let (node, mailbox) = (&self.parts.node, self.key(mailbox)?);
         let stored = mailbox::recent_mark(&self.snapshot(), mailbox).map_err(unavailable)?;
         let mark = self.parts.views.claim_recent(mailbox, claimed).max(stored.get());
@@ -466,7 +501,8 @@ impl Backend for StoreBackend {
     fn watch_selected(&mut self, accounts: Vec<Id>, selected: Option<MailboxRef>) {
         self.watch.set(accounts);
 
-        let key = selected.and_then(|mailbox| self.key(mailbox).ok());
+        let stored = selected.filter(|mailbox| !is_empty_inbox(*mailbox));
+        let key = stored.and_then(|mailbox| self.key(mailbox).ok());
         if key != self.subscription.as_ref().map(Subscription::key) {
             let Parts { views, watchers, .. } = &*self.parts;
             self.subscription = key.map(|key| views.subscribe(key, self.waker.clone(), watchers));
@@ -509,6 +545,9 @@ impl Backend for StoreBackend {
 
     fn copy<'b>(&'b mut self, request: CopyRequest, uids: &'b NumberSet) -> Pending<'b, Result<CopiedUids>> {
         Box::pin(async move {
+            if is_empty_inbox(request.from) {
+                return Ok(CopiedUids::default());
+            }
             let copy = CopyMessages {
                 from: self.key(request.from)?,
                 to: self.key(request.to)?,
@@ -539,6 +578,9 @@ impl Backend for StoreBackend {
         unchanged_since: Option<u64>,
     ) -> Pending<'b, Result<NumberSet>> {
         Box::pin(async move {
+            if is_empty_inbox(mailbox) {
+                return Ok(NumberSet::default());
+            }
             let change = ChangeFlags {
                 mailbox: self.key(mailbox)?,
                 uids: Vec::new(),
@@ -560,6 +602,11 @@ impl Backend for StoreBackend {
     }
 
     fn expunge<'b>(&'b mut self, mailbox: MailboxRef, uids: &'b NumberSet) -> Pending<'b, Result<()>> {
-        Box::pin(async move { self.commits.expunge(self.key(mailbox)?, uids, true).await })
+        Box::pin(async move {
+            if is_empty_inbox(mailbox) {
+                return Ok(());
+            }
+            self.commits.expunge(self.key(mailbox)?, uids, true).await
+        })
     }
 }

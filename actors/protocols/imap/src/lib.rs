@@ -8,6 +8,7 @@
 
 mod backend;
 mod commits;
+mod empty_inbox;
 mod errors;
 mod metadata;
 mod own_seen;
