@@ -25,6 +25,7 @@ use store::{
     record::{
         access::{CredentialKind, Grant, Maker, StoredCredential},
         ban::Network,
+        organisation::SelfService,
         restriction::{RESTRICTED_SCOPE, RestrictedCredential},
         tenant::Status,
     },
@@ -121,6 +122,7 @@ impl Operation for TokenAdd {
                 "restricted token",
             )
         };
+        let notes = obstacles(context, &principal, &grant, &access);
         let details = details(context, call, &grant, Some(access)).await?;
 
         let kind = CredentialKind::Token {
@@ -129,10 +131,6 @@ impl Operation for TokenAdd {
             made_by: call.caller.name.clone(),
         };
         check_token_limits(&principal, &grant)?;
-        let refusal = grant
-            .tenant()
-            .and_then(|tenant| require_api(&principal.snapshot, tenant).err());
-        let notes = Vec::from_iter(refusal.map(|why| format!("the token does not work yet: {why}")));
         let ends = [
             self.expires.map(|lifetime| now + lifetime.0),
             parent.and_then(|it| it.record.expires),
@@ -313,6 +311,38 @@ impl TokenAdd {
             None => Ok(wanted),
         }
     }
+}
+
+/// A note for each setting that keeps a new token from working.
+fn obstacles(
+    context: &AdminContext,
+    principal: &Principal<'_>,
+    grant: &Grant,
+    access: &Access,
+) -> Vec<String> {
+    let Some(tenant) = grant.tenant() else {
+        return Vec::new();
+    };
+
+    let mut reasons = Vec::new();
+    if let Err(refusal) = require_api(&principal.snapshot, tenant) {
+        reasons.push(refusal.to_string());
+    }
+    if !access.mcp_scopes().is_empty() {
+        if !context.config().web.mcp {
+            reasons
+                .push("this server takes no AI assistants until its operator sets web.mcp = true".to_owned());
+        }
+        if let Err(refusal) = principal
+            .snapshot
+            .require_allowed(tenant, SelfService::Assistants)
+        {
+            reasons.push(refusal.to_string());
+        }
+    }
+
+    let note = |reason| format!("the token does not work yet: {reason}");
+    reasons.into_iter().map(note).collect()
 }
 
 /// The account of a token that is to be restricted.
@@ -530,6 +560,11 @@ pub struct MailAccessRow {
     expires: Option<Time>,
     /// For anything, not only for this account.
     last_used: Option<Time>,
+    /// What it may do, in words; null if it is not restricted.
+    restricted_to: Option<String>,
+    /// The same for programs.
+    #[schemars(extend("x-code" = true))]
+    restriction: Option<RestrictionDetails>,
 }
 
 impl Operation for MailAccessList {
@@ -540,7 +575,7 @@ impl Operation for MailAccessList {
         let principal = Principal::of(context, &call.caller).await?;
         let (tenant, account) = principal.owner(context, &self.address)?;
         let (snapshot, owner) = (&principal.snapshot, Grant::Owner(tenant, account));
-        let row = |token: &IndexedCredential| {
+        let row = |token: &IndexedCredential, restriction: Option<RestrictionDetails>| {
             let record = &token.record;
             let CredentialKind::Token { made_by, .. } = &record.kind else {
                 return None;
@@ -555,11 +590,20 @@ impl Operation for MailAccessList {
                 created: record.created.into(),
                 expires: record.expires.map(Into::into),
                 last_used: token.last_used().map(Into::into),
+                restricted_to: restriction.as_ref().map(ToString::to_string),
+                restriction,
             })
         };
         let mut tokens = snapshot.credentials_acting_as(Some(account));
         tokens.extend(snapshot.credentials_acting_as(None));
         tokens.retain(|token| includes(snapshot, &token.record.grant, &owner));
-        Ok(newest_first(tokens).into_iter().filter_map(row).collect())
+
+        let mut rows = Vec::new();
+        for token in newest_first(tokens) {
+            let access = snapshot.access_of_token(token);
+            let restriction = details(context, call, &token.record.grant, access).await?;
+            rows.extend(row(token, restriction));
+        }
+        Ok(rows)
     }
 }

@@ -108,10 +108,17 @@ const RESTRICTED_PROTOCOLS: [Protocol; 5] = [
 ];
 
 /// The protocols of a restricted password, from those of its request.
-fn restricted_protocols(wanted: Vec<Protocol>) -> Result<Vec<Protocol>, Problem> {
+fn restricted_protocols(
+    wanted: Vec<Protocol>,
+    options: &RestrictionOptions,
+) -> Result<Vec<Protocol>, Problem> {
     if let Some(other) = wanted.iter().find(|it| !RESTRICTED_PROTOCOLS.contains(it)) {
         let problem = Problem::usage(format!("{other} does not take restricted passwords"));
         return Err(problem.in_field("protocol"));
+    }
+
+    for protocol in &wanted {
+        options.check_use_in(*protocol)?;
     }
 
     let mut protocols = RESTRICTED_PROTOCOLS.to_vec();
@@ -174,7 +181,7 @@ impl Operation for AppPasswordAdd {
         let restriction = self.restriction.restriction(context, (tenant, id)).await?;
         let mut details = None;
         if let Some(restriction) = &restriction {
-            protocols = restricted_protocols(protocols)?;
+            protocols = restricted_protocols(protocols, &self.restriction)?;
             let access = Some(restriction.clone().into());
             details = RestrictionDetails::of(context, &call.caller, (tenant, id), access).await?;
         }

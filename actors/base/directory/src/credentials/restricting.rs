@@ -22,6 +22,7 @@ use store::{
     },
     record::{
         collection::AccessLevel,
+        directory::Protocol,
         restriction::{RESTRICTIONS_FORMAT_LEVEL, RestrictedCredential, RestrictedCredentials},
     },
     view::View,
@@ -128,6 +129,25 @@ impl RestrictionOptions {
             || !self.send_from.is_empty()
             || self.calendars.is_some()
             || self.contacts.is_some()
+    }
+
+    /// Refuses a protocol in which a password with these options could do nothing.
+    pub(crate) fn check_use_in(&self, protocol: Protocol) -> Result<(), Problem> {
+        let reads_all = self.read_only && self.folder.is_empty();
+        let reads_inbox = reads_all || self.folder.iter().any(|name| name.eq_ignore_ascii_case("INBOX"));
+        let opens_folder = reads_all || !self.folder.is_empty() || self.drafts;
+
+        let needed = match protocol {
+            Protocol::Smtp if self.send_from.is_empty() => "an address to send from",
+            Protocol::Pop3 if !reads_inbox => "the folder INBOX",
+            Protocol::Imap if !opens_folder => "a folder",
+            Protocol::Dav if self.calendars.is_none() && self.contacts.is_none() => "calendars or contacts",
+            _ => return Ok(()),
+        };
+        let text = format!(
+            "the password could do nothing in {protocol}, because its restriction does not include {needed}"
+        );
+        Err(Problem::usage(text).in_field("protocol"))
     }
 
     /// Finds the folders and checks the senders. `None` if no option is given.

@@ -1,8 +1,8 @@
 //! Shows a restriction in lists: as fields for programs, and as one line for people.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
-use message::{AccountId, MailboxId, TenantId};
+use message::{AccountId, EmailAddress, MailboxId, TenantId};
 use operation_schema::{Problem, Role, Scope};
 use runtime::admin::{AdminContext, Caller};
 use schemars::JsonSchema;
@@ -10,7 +10,10 @@ use serde::Serialize;
 use store::{read::mailbox::names, record::collection::AccessLevel};
 
 use super::CollectionAccess;
-use crate::credentials::access::{Access, READING};
+use crate::{
+    credentials::access::{Access, READING},
+    current_snapshot,
+};
 
 /// What a restricted app password or token may do.
 #[derive(Default, Serialize, JsonSchema)]
@@ -31,6 +34,10 @@ pub struct RestrictionDetails {
     mcp: Vec<&'static str>,
     /// Whether the record of the restriction is lost. The credential then opens nothing.
     damaged: bool,
+    /// How many of its folders were deleted. A folder that is created again or recovered is another one, and stays closed.
+    deleted_folders: usize,
+    /// The addresses that it names, but from which the account may no longer send. They are not in `send_from`.
+    lost_senders: Vec<String>,
 }
 
 impl RestrictionDetails {
@@ -68,10 +75,12 @@ impl RestrictionDetails {
             })
         };
 
+        let named = restriction.folders.iter().map(|(id, _)| *id);
+        let named: BTreeSet<MailboxId> = named.chain(restriction.drafts).collect();
         let mut details = Self {
+            deleted_folders: named.into_iter().filter(|id| label(*id).is_none()).count(),
             all_folders: restriction.reads_all_folders,
             drafts: restriction.drafts.and_then(label).is_some(),
-            send_from: restriction.senders.iter().map(ToString::to_string).collect(),
             calendars: restriction.calendars.map(collection_access),
             contacts: restriction.contacts.map(collection_access),
             mcp: restriction.mcp.iter().map(|scope| scope.word()).collect(),
@@ -84,7 +93,52 @@ impl RestrictionDetails {
                 details.write.extend(label(*id));
             }
         }
+        details
+            .add_senders(context, (tenant, account), &restriction.senders)
+            .await?;
         Ok(Some(details))
+    }
+
+    /// Sorts the addresses of a restriction by whether the account may still send from them.
+    async fn add_senders(
+        &mut self,
+        context: &AdminContext,
+        (tenant, account): (TenantId, AccountId),
+        senders: &[EmailAddress],
+    ) -> Result<(), Problem> {
+        if senders.is_empty() {
+            return Ok(());
+        }
+
+        let snapshot = current_snapshot(context).await?;
+        for address in senders {
+            let is_allowed =
+                snapshot.may_send_as(account, address) || snapshot.tolerates_sender(account, address);
+            // While the tenant is being loaded, an unknown address may still be the account's.
+            if is_allowed || !snapshot.is_loaded(tenant) {
+                self.send_from.push(address.to_string());
+            } else {
+                self.lost_senders.push(address.to_string());
+            }
+        }
+        Ok(())
+    }
+
+    /// What the credential has lost since it was made, in words.
+    fn losses(&self) -> Vec<String> {
+        let mut losses = Vec::new();
+        match self.deleted_folders {
+            0 => {}
+            1 => losses.push("1 of its folders was deleted".to_owned()),
+            count => losses.push(format!("{count} of its folders were deleted")),
+        }
+        if !self.lost_senders.is_empty() {
+            losses.push(format!(
+                "the account may no longer send from {}",
+                self.lost_senders.join(", ")
+            ));
+        }
+        losses
     }
 }
 
@@ -129,9 +183,13 @@ impl fmt::Display for RestrictionDetails {
             }
         }
 
-        if parts.is_empty() {
+        if parts.is_empty() && self.lost_senders.is_empty() {
             return f.write_str("nothing: its folders were deleted");
         }
+        if parts.is_empty() {
+            return write!(f, "nothing: {}", self.losses().join("; "));
+        }
+        parts.extend(self.losses());
         f.write_str(&parts.join("; "))
     }
 }
