@@ -136,6 +136,7 @@ impl Operation for MailList {
         let mailbox = account
             .mailbox(self.mailbox.as_deref().unwrap_or("INBOX"))
             .await?;
+        account.require(mailbox, Rights::READ)?;
         let mut uids = self.uids(mailbox)?;
         // Before the first read, so that no arrival is missed. New messages belong on the first page.
         let watch = wait

@@ -25,7 +25,7 @@ use telemetry::SECURITY_SENDERS_FORGED;
 use super::{
     SmtpSession,
     masks::Authorship,
-    text::{Text, forged_author},
+    text::{Text, forged_author, unlisted_author},
 };
 
 /// The message that is arriving.
@@ -330,18 +330,29 @@ impl SmtpSession {
             Ok(Some(_)) if !self.is_tenant_loaded() => {
                 self.fail_body(Failure::Text(super::loading::still_loading()));
             }
-            Ok(Some(_)) => {
+            Ok(Some(claims)) => {
+                let access = self.access();
+                let mut authors = claims.from.iter().chain(&claims.sender);
+                let (reason, reply) = if authors.all(|author| access.may_send(author)) {
+                    ("From or Sender is not the account's", forged_author())
+                } else {
+                    (
+                        "From or Sender is outside the credential's restriction",
+                        unlisted_author(),
+                    )
+                };
+
                 let login = self.login();
                 tracing::warn!(
                     target: "angarium::security",
                     peer = %self.state.peer,
                     account = login.map(|login| &*login.name),
                     mechanism = login.map(|login| login.mechanism),
-                    reason = "From or Sender is not the account's",
+                    reason,
                     "a message was refused",
                 );
                 SECURITY_SENDERS_FORGED.count(1);
-                self.fail_body(Failure::Text(forged_author()));
+                self.fail_body(Failure::Text(reply));
             }
             Err(why) => self.fail_body(why),
         }

@@ -16,7 +16,11 @@ use smtp::{SmtpReply, SmtpSettings, reply::table};
 use store::command::Spooled;
 use supervision::{ActorError, Settings};
 
-use super::{Parts, SmtpSession, accept::Checked, text::forged_author};
+use super::{
+    Parts, SmtpSession,
+    accept::Checked,
+    text::{forged_author, unlisted_author},
+};
 pub use super::{
     accept::{ExtraCommands, Together},
     masks::{AnsweredMail, mask_of_draft},
@@ -104,10 +108,10 @@ impl Refused {
         self.has_reply(&scanners::not_scanned_reply())
     }
 
-    /// Whether From or Sender has an address that the account may not use.
+    /// Whether From or Sender has an address that the account, or its restricted credential, may not use.
     #[must_use]
     pub fn is_forged_author(&self) -> bool {
-        self.has_reply(&forged_author())
+        self.has_reply(&forged_author()) || self.has_reply(&unlisted_author())
     }
 
     /// Replies with the same status codes differ only in their text, so this compares with the value that the session has sent.

@@ -154,6 +154,12 @@ pub(super) fn forged_author() -> SmtpReply {
     SmtpReply::new("550 5.7.1", text)
 }
 
+/// The reply to a message with a From or Sender that the restriction of the client's credential does not list.
+pub(super) fn unlisted_author() -> SmtpReply {
+    let text = "This password or token may not write as the address in From or Sender";
+    SmtpReply::new("550 5.7.1", text)
+}
+
 /// X.6.0: "other or undefined media error". RFC 3463 §3.7
 fn not_submittable(fault: SubmissionFault) -> SmtpReply {
     let text = format!("Message cannot be submitted: {fault}");
