@@ -71,8 +71,9 @@ def about_the_account(account):
     yield row('LIST (SPECIAL-USE) "" *', proof="Junk|Sent|Trash", needs="hidden")
     yield row('LIST "Other Users/" %', proof=account.colleague, needs="shared")
     yield row(f"STATUS {HIDDEN_CHILD} {COUNTS}", needs="hidden")
-    yield row(f"STATUS INBOX {COUNTS}", needs="inbox")
-    yield row("SELECT INBOX", f"FETCH 1:* {READ}", needs="inbox", shows="inbox")
+    # An empty mailbox stands in for a hidden INBOX, so OK proves nothing here.
+    yield row(f"STATUS INBOX {COUNTS}", proof=r"(MESSAGES|UNSEEN|SIZE) [1-9]|(UIDNEXT|HIGHESTMODSEQ) (?!1 )", needs="inbox")
+    yield row("SELECT INBOX", f"FETCH 1:* {READ}", proof=r"\* \d+ FETCH", needs="inbox", shows="inbox")
 
     yield row('GETQUOTA ""', proof=r"\* QUOTA ", needs="owner")
     yield row("GETQUOTAROOT Bills", proof=r"\* QUOTA ", needs="owner")

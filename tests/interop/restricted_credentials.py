@@ -24,7 +24,7 @@ from server import PASSWORD, Server, run_checks, until
 ALICE, BOB, SHOP = "alice@example.org", "bob@example.org", "shop@example.org"
 MAIL = f"/accounts/{ALICE}"
 NOTHING = {"all_folders": False, "read": [], "write": [], "drafts": False, "send_from": [], "calendars": None, "contacts": None}
-NOTHING |= {"mcp": [], "damaged": False}
+NOTHING |= {"mcp": [], "damaged": False, "deleted_folders": 0, "lost_senders": []}
 
 
 def letter(subject, author=BOB):
@@ -129,6 +129,8 @@ def lists_show_each_restriction(site):
     assert listed["backup"]["restriction"] == NOTHING | {"all_folders": True} and listed["backup"]["protocols"] == ["imap"]
     assert listed["paperless"]["restricted_to"] == f"change Bills, INBOX; send from {SHOP}; add drafts; change calendars; read contacts"
     assert listed["assistant"]["restriction"] == NOTHING | {"read": ["Trash"], "write": ["Bills"], "mcp": ["read", "organize"]}
+    [row] = site.run(f"account mail-access {ALICE}")
+    assert (row["restriction"], row["restricted_to"]) == (listed["assistant"]["restriction"], listed["assistant"]["restricted_to"])
 
     # The help desk learns that there are folders, but not their names.
     help_desk = site.run("token add desk --role help-desk --tenant default")["token"]
@@ -142,6 +144,10 @@ def mistakes_are_refused(site):
         (f"{password} --folder Missing", "no folder Missing"),
         (f"{password} --send-from {BOB}", "may not send from"),
         (f"{password} --read-only --protocol activesync", "does not take restricted passwords"),
+        (f"{password} --send-from {SHOP} --protocol imap", "could do nothing in"),
+        (f"{password} --read-only --protocol imap --protocol smtp", "an address to send from"),
+        (f"{password} --folder Bills --protocol pop3", "the folder INBOX"),
+        (f"{password} --read-only --protocol dav", "calendars or contacts"),
         ("token add x --read-only", "for one account"),
         (f"token add x --account {ALICE} --read-only", "must expire"),
         (f"{token} --read-only --scope mail:write", "no scopes"),
@@ -165,6 +171,34 @@ def a_folder_is_its_id(site):
         imap.delete("Invoices")
         imap.create("Invoices")
         assert site.readable(password) == set() and "folders were deleted" in site.listed()["paperless"]["restricted_to"]
+
+
+def lists_show_what_is_gone(site):
+    site.password("paperless", "--folder Bills --folder Private")
+    site.password("scanner", f"--send-from {SHOP}")
+    site.token("both", f"--send-from {SHOP} --send-from {ALICE}")
+    with site.imap(PASSWORD) as imap:
+        imap.delete("Bills")
+    site.run(f"mail undelete {ALICE} --within 1h")
+    site.run(f"account identity remove {ALICE} {SHOP}")
+
+    listed = site.listed()
+    assert listed["paperless"]["restricted_to"] == "change Private; 1 of its folders was deleted"
+    assert listed["scanner"]["restricted_to"] == f"nothing: the account may no longer send from {SHOP}"
+    assert listed["both"]["restriction"] == NOTHING | {"send_from": [ALICE], "lost_senders": [SHOP]}
+
+    site.run(f"account rename {ALICE} carol@example.org")
+    assert site.run("token list")[0]["restriction"] == NOTHING | {"lost_senders": [SHOP, ALICE]}
+
+
+def a_token_for_a_closed_endpoint_comes_with_a_note(site):
+    def notes(name, options):
+        return " ".join(site.run(f"token add {name} --account {ALICE} --expires 1d {options}")["notes"])
+
+    assert "web.mcp" in notes("first", "--mcp draft") and "turned off" not in notes("second", "--mcp draft")
+    site.run("self-service set --assistants=off")
+    assert "turned off AI assistants" in notes("third", "--mcp draft")
+    assert not notes("script", "--read-only")
 
 
 def the_last_use_is_shown(site):
@@ -207,6 +241,7 @@ def only_the_given_addresses_send(site):
     for sender, text in [(ALICE, letter("x", SHOP)), ("", letter("x", SHOP)), (SHOP, letter("x", ALICE))]:
         assert site.submit(shop, sender, text).startswith("550 5.7."), (sender, text)
     assert site.submit(shop, SHOP, f"Sender: {ALICE}\r\n" + letter("x", SHOP)).startswith("550 5.7.")
+    assert "This password or token may not write as" in site.submit(shop, SHOP, letter("x", ALICE))
     assert "may not send mail" in site.submit(site.password("backup", "--read-only"), ALICE, letter("x", ALICE))
 
     token = site.token("shop", f"--send-from {SHOP}")
@@ -244,6 +279,8 @@ def rest_keeps_to_the_folders(site):
         assert site.api(reader, method, bill + path, body)[0] == 403, method
         assert site.api(writer, method, private + path, body)[0] == 404, method
 
+    status, refusal = site.api(reader, "GET", f"{MAIL}/messages?mailbox=Drafts")
+    assert status == 403 and "restriction" in refusal["detail"], refusal
     assert site.api(writer, "GET", f"{MAIL}/messages?mailbox=Private")[0] == 404
     assert site.api(writer, "POST", f"{bill}/move", {"mailbox": "Private"})[0] == 404
     assert site.api(writer, "PATCH", f"{bill}/flags", {"add": ["$seen"]})[0] == 200
@@ -372,6 +409,8 @@ CHECKS = [
     lists_show_each_restriction,
     mistakes_are_refused,
     a_folder_is_its_id,
+    lists_show_what_is_gone,
+    a_token_for_a_closed_endpoint_comes_with_a_note,
     the_last_use_is_shown,
     pop3_reads_and_deletes_as_allowed,
     only_the_given_addresses_send,

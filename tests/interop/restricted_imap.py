@@ -214,7 +214,7 @@ def drafts_can_be_added_but_not_read(server):
     for command in ["SELECT Drafts", "EXAMINE Drafts", "STATUS Drafts (MESSAGES)", "GETMETADATA Drafts /private/comment"]:
         writer(command, "NO [NOPERM]")
     writer('APPEND Drafts CATENATE (URL "/Drafts/;UID=1")', "NO [BADURL")
-    writer(f"APPEND INBOX {literal(message('forged'))}", "NO [TRYCREATE]")
+    writer(f"APPEND INBOX {literal(message('forged'))}", "NO [NOPERM]")
 
     account.owner("EXAMINE Drafts")
     assert "* SEARCH 2\r" in account.owner('SEARCH DRAFT SEEN SUBJECT "by imaplib"')
@@ -227,7 +227,7 @@ def a_hidden_folder_answers_like_a_missing_one(server):
     colleague = Session(server, COLLEAGUE, PASSWORD)
     colleague(f"SETACL INBOX {account.user} lrswite")
     shared = f"Other Users/{COLLEAGUE}/"
-    pairs = [("Private", "Missing"), ("Bills/Private", "Bills/Missing"), ("INBOX", "Missing"), (shared + "INBOX", shared + "Missing")]
+    pairs = [("Private", "Missing"), ("Bills/Private", "Bills/Missing"), (shared + "INBOX", shared + "Missing")]
     before = account.state()
 
     new = literal(message("new"))
@@ -263,6 +263,51 @@ def a_hidden_folder_answers_like_a_missing_one(server):
 
     # Selecting Bills with the right to write has taken its \Recent.
     assert re.sub(r"RECENT \d+| ?\\Recent", "", account.state()) == re.sub(r"RECENT \d+| ?\\Recent", "", before)
+
+
+def an_empty_inbox_stands_in_for_a_hidden_one(server):
+    account = Account(server)
+    account.owner('SETMETADATA INBOX (/private/comment "hidden")')
+    new = literal(message("new"))
+    reading = ["EXAMINE INBOX", "SELECT inbox (QRESYNC (404 1))"]
+    reading += ["STATUS INBOX (MESSAGES RECENT UNSEEN SIZE UIDNEXT HIGHESTMODSEQ MAILBOXID)"]
+    reading += ["FETCH 1:* BODY[]", "UID FETCH 1:4 FLAGS (CHANGEDSINCE 1 VANISHED)", "SEARCH TEXT About", "SORT (DATE) UTF-8 ALL"]
+    reading += ["THREAD REFERENCES UTF-8 ALL", "GETMETADATA INBOX /private/comment", "MYRIGHTS INBOX", "GETQUOTAROOT INBOX"]
+    changing = [r"UID STORE 1:4 +FLAGS (\Deleted)", "EXPUNGE", "UID EXPUNGE 4", "CLOSE"]
+
+    def answers(session):
+        session("ENABLE QRESYNC")
+        return [session(command) for command in reading + changing]
+
+    # The answers must not depend on the account, nor on what its INBOX holds.
+    other = Account(server)
+    other.owner(f"APPEND INBOX {new}")
+    expected = answers(other.session("--folder Bills"))
+    assert "* 0 EXISTS" in expected[1] and "OK [READ-WRITE]" in expected[1], expected
+    before = account.state()
+    for options in ["--folder Bills", "--folder Bills --read-only", "--drafts", f"--send-from {account.user}"]:
+        assert answers(account.session(options)) == expected, options
+
+    session = account.session("--folder Bills")
+    session("SELECT INBOX")
+    session("UID COPY 1:4 Bills")
+    session("UID MOVE 1:4 Bills")
+    session(f"UID REPLACE 1 Bills {new}", "NO")
+    session('APPEND Bills CATENATE (URL "/INBOX/;UID=1")', "NO [BADURL")
+    session(f"APPEND INBOX {new}", "NO [NOPERM]")
+    assert account.state() == before
+
+    session("NOTIFY SET STATUS (SELECTED (MessageNew MessageExpunge)) (INBOXES (MessageNew MessageExpunge))")
+    account.owner(f"APPEND INBOX {new}")
+    assert session("NOOP") == "t OK completed\r\n"
+
+    session("SELECT Bills")
+    for command in ["COPY 1 INBOX", "MOVE 1 INBOX", f"REPLACE 1 INBOX {new}"]:
+        session(command, "NO [NOPERM]")
+    assert session.names() == {"Bills"}
+
+    # This is how imap-tools logs in. imaplib raises an error if the answer is READ-ONLY.
+    assert session.client.select("INBOX") == ("OK", [b"0"])
 
 
 def lists_name_only_visible_folders(server):
@@ -356,6 +401,7 @@ CHECKS = [
     named_folders_can_be_worked_in,
     drafts_can_be_added_but_not_read,
     a_hidden_folder_answers_like_a_missing_one,
+    an_empty_inbox_stands_in_for_a_hidden_one,
     lists_name_only_visible_folders,
     shared_folders_are_read_only_too,
     the_account_as_a_whole_is_withheld,

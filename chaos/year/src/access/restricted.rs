@@ -185,7 +185,11 @@ async fn try_password(
     let mut imap = imap.context("the password has just worked")?;
     let mut readable = BTreeSet::new();
     for Folder { name, .. } in folders {
-        if imap.command(&format!("EXAMINE \"{name}\"")).await?.is_ok() {
+        let reply = imap.command(&format!("EXAMINE \"{name}\"")).await?;
+        // An empty mailbox with this UIDVALIDITY stands in for a hidden INBOX.
+        let is_stand_in =
+            reply.code("UIDVALIDITY").as_deref() == Some("404") && reply.text().contains("* 0 EXISTS");
+        if reply.is_ok() && !is_stand_in {
             readable.insert(name.clone());
         }
     }
