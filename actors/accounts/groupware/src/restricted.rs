@@ -2,14 +2,14 @@
 //!
 //! - The [`Reader`] leaves out the kinds of collections that the credential does not name, and lowers the level of the others.
 //! - [`User::commit`] takes only changes of items in collections that are still writable then.
-//! - The mail of a meeting needs the right to send from its author's address, and a new attendee needs the right to send at all.
+//! - The mail of a meeting needs the right to send from its author's address. So does a new attendee or organizer.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use calendar::{Component, Property};
 use directory::credentials::access::Access;
-use message::EmailAddress;
+use message::{AccountId, EmailAddress};
 use store::{
     command::Command,
     read::collection as stored,
@@ -19,7 +19,7 @@ use store::{
 use crate::{
     error::{GroupwareError, Result},
     reader::{Collection, Reader},
-    scheduling::attendees,
+    scheduling::Scheduling,
     target::WriteTarget,
     user::User,
 };
@@ -125,38 +125,73 @@ impl User {
         Ok(())
     }
 
-    /// Refuses a new attendee if the credential cannot send, also when no mail leaves now: the owner's next change would invite them.
-    pub(crate) async fn check_new_attendees(&self, target: &WriteTarget, data: &Bytes) -> Result<()> {
-        if self.access.may_send_at_all() || target.collection.kind == CollectionKind::Contacts {
+    /// Treats a new attendee or organizer as sending, also when no mail leaves now: the owner's next change would invite that
+    /// attendee, and the owner's answer would go to that organizer.
+    pub(crate) async fn check_new_people(&self, target: &WriteTarget, data: &Bytes) -> Result<()> {
+        if self.access.is_unrestricted() || target.collection.kind == CollectionKind::Contacts {
             return Ok(());
         }
 
+        let user = self.clone();
         let collection = target.collection.clone();
         let old = target.item.clone();
         let data = data.clone();
         self.read(move |reader| {
-            let wanted = attendees_in(&data)?;
-            if wanted.is_empty() {
+            let new = Component::parse(&data)?;
+            if addresses(&new, "ATTENDEE").is_empty() {
                 return Ok(());
             }
 
-            let known = match old {
-                Some(old) => attendees_in(&reader.data(&collection, &old)?)?,
-                None => BTreeSet::new(),
-            };
-            if !wanted.is_subset(&known) {
+            if let Some(old) = old {
+                let old = Component::parse(&reader.data(&collection, &old)?)?;
+                let is_known = |role| addresses(&new, role).is_subset(&addresses(&old, role));
+                if is_known("ATTENDEE") && is_known("ORGANIZER") {
+                    return Ok(());
+                }
+            }
+
+            if !user.may_send_for(&new, collection.owner()) {
                 return Err(GroupwareError::Forbidden(
-                    "adding an attendee counts as sending mail, and the password or token may not send",
+                    "adding an attendee or changing the organizer counts as sending mail, and the password or token may not send \
+                     from the address that the meeting uses",
                 ));
             }
             Ok(())
         })
         .await
     }
+
+    /// Whether the credential may send from every address that later mail about an event can come from. `owner` has the
+    /// calendar. May block.
+    fn may_send_for(&self, event: &Component, owner: AccountId) -> bool {
+        let holders = [owner, self.account].map(|account| Scheduling::new(self, account));
+        let own_addresses = |role| {
+            let mut found = addresses(event, role);
+            found.retain(|address| holders.iter().any(|holder| holder.owns(address)));
+            found
+        };
+
+        // Invitations come from the organizer, and answers from the invited address.
+        let mut authors = own_addresses("ORGANIZER");
+        if authors.is_empty() && !addresses(event, "ORGANIZER").is_empty() {
+            authors = own_addresses("ATTENDEE");
+        }
+
+        // A client gives an event without an organizer the main address when the user next saves it.
+        if authors.is_empty() {
+            let directory = self.groupware.directory.snapshot();
+            return directory
+                .address(self.account)
+                .is_some_and(|main| self.access.may_send(main));
+        }
+        authors
+            .iter()
+            .all(|author| EmailAddress::parse_utf8(author).is_ok_and(|author| self.access.may_send(&author)))
+    }
 }
 
-/// The mail addresses of the attendees in an iCalendar object.
-fn attendees_in(data: &[u8]) -> Result<BTreeSet<String>> {
-    let event = Component::parse(data)?;
-    Ok(attendees(&event).filter_map(Property::address).collect())
+/// The mail addresses in the properties ATTENDEE or ORGANIZER of all instances.
+fn addresses(event: &Component, role: &str) -> BTreeSet<String> {
+    let lines = event.entries().flat_map(|entry| entry.all(role));
+    lines.filter_map(Property::address).collect()
 }

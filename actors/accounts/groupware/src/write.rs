@@ -157,7 +157,7 @@ impl User {
             .prepare(collection, name, data.clone(), old.as_ref(), false)
             .await?;
 
-        self.check_new_attendees(target, data).await?;
+        self.check_new_people(target, data).await?;
 
         // Scheduling may change the object: it records for each attendee whether mail was sent.
         let scheduled = self.schedule(target, Some((&put.item, data)), options).await?;
