@@ -6,7 +6,8 @@
 //! - [`watchers`] are those who wait, for a mailbox or for a whole account.
 //!
 //! These need no actor: [`content`] reads messages, [`emails`] is the index of an account that JMAP uses, [`upload`] receives a
-//! message that is added without a delivery, as by IMAP APPEND, and [`thread`] finds its thread.
+//! message that is added without a delivery, as by IMAP APPEND, and [`thread`] finds its thread. [`restricted`] has the rules
+//! for such a message from a restricted credential.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -16,6 +17,7 @@ pub mod content;
 pub mod emails;
 mod lease;
 pub mod open;
+pub mod restricted;
 #[cfg(test)]
 mod tests;
 pub mod thread;

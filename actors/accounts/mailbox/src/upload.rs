@@ -1,7 +1,8 @@
 //! Receives a message for [`ImportMessages`](store::command::ImportMessages), with one chunk in memory at a time.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
+use directory::credentials::access::Access;
 use imap::SummaryScanner;
 use message::{
     id::{BlobId, TenantId},
@@ -15,12 +16,16 @@ use store::{
     record::mailbox::{MAX_SUMMARY_OCTETS, Parsed},
 };
 
+use crate::restricted::FieldRenamer;
+
 /// A message that is being received. Its chunks are deleted if this, or the finished message, is dropped without
 /// being imported.
 #[derive(Debug)]
 pub struct Upload {
     writer: BlobWriter,
     scanner: SummaryScanner,
+    /// Present if the message comes from a restricted credential.
+    renamer: Option<FieldRenamer>,
 }
 
 impl Upload {
@@ -36,6 +41,7 @@ impl Upload {
         Self {
             writer: node.store.blob_writer(tenant, id),
             scanner: SummaryScanner::default(),
+            renamer: None,
         }
     }
 
@@ -46,7 +52,17 @@ impl Upload {
         Self {
             writer: node.store.direct_blob_writer(tenant, node.ids.id()),
             scanner: SummaryScanner::default(),
+            renamer: None,
         }
+    }
+
+    /// Names the credential that writes the message. A restricted one [cannot write the app's header fields](crate::restricted).
+    #[must_use]
+    pub fn with_access(mut self, access: &Access) -> Self {
+        if !access.is_unrestricted() {
+            self.renamer = Some(FieldRenamer::default());
+        }
+        self
     }
 
     /// Reserves disk space for a message of known size.
@@ -57,13 +73,20 @@ impl Upload {
         self.writer.expect(octets)
     }
 
-    /// Adds octets, which are stored as they are.
+    /// Adds octets, which are stored as they are unless [`Self::with_access`] says otherwise.
     ///
     /// # Errors
     /// [`BlobError`]: drop the upload.
     pub async fn push(&mut self, octets: &[u8]) -> Result<(), BlobError> {
-        self.scanner.feed(octets);
-        self.writer.push(octets).await
+        let mut octets = Cow::Borrowed(octets);
+        if let Some(renamer) = &mut self.renamer
+            && !renamer.is_in_body()
+        {
+            renamer.rename(octets.to_mut());
+        }
+
+        self.scanner.feed(&octets);
+        self.writer.push(&octets).await
     }
 
     /// Ends the message.

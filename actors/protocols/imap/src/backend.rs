@@ -4,6 +4,7 @@ use std::{sync::Arc, task::Waker};
 
 use ::mailbox::{
     content::{TenantMessages, unavailable},
+    restricted::{has_assistant_keyword, without_assistant_keyword},
     views::{self, OwnView, Subscription, ViewCache},
     watchers::{SessionWatch, Watchers},
 };
@@ -515,7 +516,14 @@ impl Backend for StoreBackend {
 
     fn begin_upload(&mut self, size: u64, flags: Flags, date: Option<Timestamp>) -> Result<()> {
         let date = date.unwrap_or_else(|| self.parts.node.clock.timestamp());
-        self.commits.begin_upload(self.user()?.0, size, flags, date)
+        // A mail client that saves an assistant's draft again may repeat the keyword, and must not fail for that.
+        let flags = if self.access.is_unrestricted() {
+            flags
+        } else {
+            without_assistant_keyword(&flags)
+        };
+        self.commits
+            .begin_upload(self.user()?.0, size, flags, date, &self.access)
     }
 
     fn upload<'b>(&'b mut self, octets: &'b [u8]) -> Pending<'b, Result<()>> {
@@ -538,6 +546,9 @@ impl Backend for StoreBackend {
             // The search covers mailboxes that others, and a restricted login, may not read.
             if key.account == self.user()?.1 && self.access.reads_all_folders() {
                 self.commits.join_thread(key).await;
+            }
+            if !self.access.is_unrestricted() {
+                Box::pin(self.commits.record_restricted(key)).await?;
             }
             self.commits.append(key, count, replaced.transpose()?).await
         })
@@ -581,6 +592,15 @@ impl Backend for StoreBackend {
             if is_empty_inbox(mailbox) {
                 return Ok(NumberSet::default());
             }
+            if let FlagChange::Add(flags) | FlagChange::Replace(flags) = &change
+                && !self.access.is_unrestricted()
+                && has_assistant_keyword(flags)
+            {
+                return Err(ImapError::No(
+                    "[NOPERM] a restricted password cannot set the keyword $assistant".into(),
+                ));
+            }
+
             let change = ChangeFlags {
                 mailbox: self.key(mailbox)?,
                 uids: Vec::new(),

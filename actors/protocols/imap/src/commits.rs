@@ -5,8 +5,9 @@ mod quota;
 
 use std::{collections::VecDeque, sync::Arc};
 
+use directory::credentials::access::Access;
 use imap::{ImapError, NumberSet, Result, backend::CopiedUids};
-use mailbox::{content::unavailable, upload::Upload};
+use mailbox::{content::unavailable, restricted, upload::Upload};
 use message::{
     AccountId, CommandId, TenantId, Timestamp,
     mailbox::{Flags, Uid},
@@ -126,6 +127,7 @@ impl Commits {
         size: u64,
         flags: Flags,
         date: Timestamp,
+        access: &Access,
     ) -> Result<()> {
         if let Some(lost) = &self.lost {
             return lost.front().map(drop).ok_or(ImapError::Crashed);
@@ -146,7 +148,7 @@ impl Commits {
             Upload::new(&self.node, tenant)
         };
         upload.expect(size).map_err(not_written)?;
-        self.upload = Some(Box::new((upload, flags, date)));
+        self.upload = Some(Box::new((upload.with_access(access), flags, date)));
         Ok(())
     }
 
@@ -172,6 +174,13 @@ impl Commits {
         if let [message] = &mut *self.uploaded {
             mailbox::thread::join(&self.node, key, message).await;
         }
+    }
+
+    /// Notes that the uploaded messages come from a restricted login. That can be repeated, so it stays out of the journal.
+    pub(crate) async fn record_restricted(&mut self, key: MailboxKey) -> Result<()> {
+        self.finish_upload();
+        let recorded = restricted::record(&self.node, key, &self.uploaded).await;
+        recorded.map_err(not_committed)
     }
 
     pub(crate) fn discard_uploads(&mut self) {

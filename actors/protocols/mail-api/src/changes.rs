@@ -1,5 +1,6 @@
 //! Flags, moves and deletes a message. IMAP sessions learn of it through the change feed.
 
+use mailbox::restricted::has_assistant_keyword;
 use message::{
     EmailAddress,
     mailbox::{FlagChange, Flags, Rights, Uid},
@@ -83,6 +84,11 @@ impl Operation for MailFlag {
         let account = MailAccount::find(context, call, &self.address).await?;
         let mut mail = account.message(self.id.0).await?;
         account.require(mail.id.mailbox, FLAGGING)?;
+        if has_assistant_keyword(&add) {
+            account
+                .access()
+                .require_unrestricted("setting the keyword $assistant")?;
+        }
 
         if call.is_dry_run {
             mail.flags = mail.flags.with(&add).without(&remove);
@@ -133,6 +139,12 @@ impl Operation for MailMove {
         let mailbox = account.mailbox(&self.mailbox).await?;
         account.require(mail.id.mailbox, REMOVING)?;
         account.require(mailbox, Rights::INSERT)?;
+        if account.is_used_by_assistant() {
+            let source = mail.id.mailbox;
+            account
+                .read(move |account| account.check_assistant_move(source, mailbox))
+                .await?;
+        }
 
         if !call.is_dry_run && mailbox != mail.id.mailbox {
             let copy = CopyMessages {

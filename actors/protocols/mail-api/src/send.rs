@@ -406,14 +406,20 @@ impl MailAccount {
         text: &[u8],
         flags: Flags,
     ) -> Result<ImportMessages, Problem> {
-        let mut upload = Upload::new(&self.node, self.tenant);
+        let mut upload = Upload::new(&self.node, self.tenant).with_access(self.access());
         // In pieces, so that other tasks run while it is scanned.
         for piece in text.chunks(64 << 10) {
             upload.push(piece).await?;
         }
+
+        let key = self.key(mailbox);
+        let messages = vec![upload.finish(flags, self.node.clock.timestamp())];
+        if !self.access().is_unrestricted() {
+            ::mailbox::restricted::record(&self.node, key, &messages).await?;
+        }
         Ok(ImportMessages {
-            mailbox: self.key(mailbox),
-            messages: vec![upload.finish(flags, self.node.clock.timestamp())],
+            mailbox: key,
+            messages,
             replace: None,
         })
     }

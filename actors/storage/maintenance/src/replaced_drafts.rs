@@ -9,14 +9,19 @@
 //!
 //! The last version of a draft has no such successor, so it can come back like other mail. In doubt a draft is kept: if it cannot be
 //! read now, if its successor lacks one of its files, if many drafts were deleted after it, and under a legal hold.
+//!
+//! Anybody can write a Message-ID, and a restricted credential can set `\Draft` and move mail. Neither may make the server forget
+//! a message. So delivered mail is never a version of a draft, and what a restricted credential has added replaces nothing.
 
 use std::{
     collections::{BTreeSet, HashMap},
     time::Duration,
 };
 
+use ::mailbox::restricted;
 use message::{
     Structure,
+    field::named_fields,
     id::{AccountId, BlobId, MessageId, TenantId},
     mailbox::{SpecialUse, Uid},
     structure::{ImapAddress, MimePart, PartKind},
@@ -42,6 +47,10 @@ use store::{
 
 /// The longest time between saving a version and deleting the previous one, in either order.
 pub(crate) const SAME_SAVE: Duration = Duration::from_secs(30);
+
+/// A version replaces no draft that is deleted this much later. The limit lies well within the time for which the server remembers
+/// what restricted credentials have added.
+const MAX_SUCCESSOR_AGE: Duration = Duration::from_hours(30 * 24);
 
 /// Only so many of the drafts that were deleted last are examined, because the beginning of each is read from the store.
 const MAX_EXAMINED_DRAFTS: usize = 200;
@@ -74,13 +83,27 @@ struct Version {
     bytes: u64,
     /// Whether the message goes on after its first chunk, where it may have further files.
     is_long: bool,
+    /// Whether a restricted credential has added the message.
+    is_from_restricted: bool,
 }
 
 impl Version {
-    /// `None` if the beginning of the message cannot be read now. Blocks.
-    fn read(store: &Store, view: &View, tenant: TenantId, id: MessageId, blob: BlobId) -> Option<Self> {
+    /// `None` if the beginning of the message cannot be read now, or if another server has received it. Blocks.
+    fn read(
+        store: &Store,
+        view: &View,
+        tenant: TenantId,
+        account: AccountId,
+        id: MessageId,
+        blob: BlobId,
+    ) -> Option<Self> {
+        let is_from_restricted = restricted::is_recorded(view, tenant, account, blob).ok()?;
         let blob = read::blob(view, tenant, blob).ok()?;
         let beginning = store.blob_reader(tenant, &blob).chunk(0).ok()?;
+        if named_fields(&beginning).any(|(name, _)| name.eq_ignore_ascii_case(b"received")) {
+            return None;
+        }
+
         let structure = Structure::of(&beginning);
         let files = structure.parts.iter().filter(|part| is_file(part));
         let files = files.map(|part| beginning_of_file(part, &beginning)).collect();
@@ -100,6 +123,7 @@ impl Version {
             files,
             bytes: blob.octets,
             is_long: blob.chunks > 1,
+            is_from_restricted,
         })
     }
 
@@ -109,6 +133,10 @@ impl Version {
 
     /// Whether this version is the later one, and does not need the files of the other.
     fn can_replace(&self, earlier: &Self) -> bool {
+        if self.is_from_restricted {
+            return false;
+        }
+
         // The only file of an outline is the note that stands for the others.
         self.id > earlier.id && (earlier.is_outline || self.has_files_of(earlier))
     }
@@ -179,6 +207,8 @@ pub fn replaced_drafts(
     let was_in_drafts =
         |row: &ExpungedMessage| drafts_folder.is_some_and(|it| it.mailbox.name == row.mailbox);
     deleted.retain(|(_, row)| was_in_drafts(row) || row.flags.system.has(SystemFlags::DRAFT));
+    // Only a delivery gives a message a prefix.
+    deleted.retain(|(_, row)| row.prefix.is_empty());
     deleted.drain(..deleted.len().saturating_sub(MAX_EXAMINED_DRAFTS));
     let Some(oldest) = deleted.iter().map(|(_, row)| row.message).min() else {
         return Ok(BTreeSet::new());
@@ -190,7 +220,7 @@ pub fn replaced_drafts(
         let key = MailboxKey::new(tenant, account, folder.id);
         messages.extend(possible_successors(view, key, folder, oldest)?);
     }
-    let read = |(id, blob)| Version::read(store, view, tenant, id, blob);
+    let read = |(id, blob)| Version::read(store, view, tenant, account, id, blob);
     let versions = Vec::from_iter(messages.into_iter().filter_map(read));
 
     let mut by_message_id: HashMap<&String, Vec<&Version>> = HashMap::new();
@@ -211,7 +241,9 @@ pub fn replaced_drafts(
 
         // The version that outlasts the others is the last one, even if a clock that was set back has given it the lowest id.
         let is_successor = |other: &Version| {
-            other.can_replace(draft) && deleted_at.get(&other.id).is_none_or(|at| *at >= row.at)
+            other.can_replace(draft)
+                && other.saved() + MAX_SUCCESSOR_AGE >= row.at
+                && deleted_at.get(&other.id).is_none_or(|at| *at >= row.at)
         };
 
         let namesakes = draft.message_id.as_ref().and_then(|it| by_message_id.get(it));
@@ -247,13 +279,13 @@ fn deleted_since(
     Ok(deleted)
 }
 
-/// The newest drafts and sent messages of a folder that were saved after a message. Blocks.
+/// The newest drafts and sent messages of a folder that were saved after a message, without delivered mail. Blocks.
 fn possible_successors(
     view: &View,
     key: MailboxKey,
     folder: &MailboxEntry,
     after: MessageId,
-) -> Result<Vec<(MessageId, BlobId)>, StoreError> {
+) -> Result<Vec<(MessageId, BlobId)>, ReadError> {
     let needs_flag = match folder.mailbox.special_use {
         Some(SpecialUse::Drafts | SpecialUse::Sent | SpecialUse::Scheduled) => false,
         Some(SpecialUse::Trash) => true,
@@ -262,12 +294,19 @@ fn possible_successors(
 
     let next = folder.state.uid_next;
     let newest = Uid::new(next.get().saturating_sub(NEWEST_UIDS))..=next;
-    let mut found = Vec::new();
-    mailbox::each_message(view, key, newest, |_, row| {
+    let mut later = Vec::new();
+    mailbox::each_message(view, key, newest, |uid, row| {
         if row.message > after && (!needs_flag || row.flags.system.has(SystemFlags::DRAFT)) {
-            found.push((row.message, row.blob()));
+            later.push((uid, row.message, row.blob()));
         }
     })?;
+
+    let mut found = Vec::new();
+    for (uid, message, blob) in later {
+        if mailbox::content(view, key, uid)?.is_some_and(|content| content.prefix.is_empty()) {
+            found.push((message, blob));
+        }
+    }
     Ok(found)
 }
 

@@ -14,8 +14,12 @@ use jmap::{
 };
 use jmap_server::{JmapCall, Memo, OpenBlob, REPEAT_WINDOW, Result, explain};
 use mail_api::ObjectId as _;
-use mailbox::upload::Upload;
-use message::{MessageId, StructureScanner, ThreadId, Timestamp, mailbox::Rights, structure::Encoding};
+use mailbox::{restricted, upload::Upload};
+use message::{
+    MessageId, StructureScanner, ThreadId, Timestamp,
+    mailbox::{Flags, Rights},
+    structure::Encoding,
+};
 use serde_json::{Value, json};
 use store::{
     command::{Command, CopyMessages, ImportMessages, LAST_UID},
@@ -203,7 +207,8 @@ async fn write(call: &JmapCall, origin: &EmailOrigin, object: JsonObject) -> Res
     let plan = call
         .read(move |call, store| plan(call, store, &origin, object))
         .await?;
-    let (mut upload, mut room) = (Upload::new(call.admin(), call.tenant), max_size(call));
+    let mut upload = Upload::new(call.admin(), call.tenant).with_access(call.access());
+    let mut room = max_size(call);
     for piece in plan.pieces {
         let mut reader = PieceReader::Unread(piece);
         while !matches!(reader, PieceReader::Ended) {
@@ -224,6 +229,9 @@ async fn write(call: &JmapCall, origin: &EmailOrigin, object: JsonObject) -> Res
     // The search covers mailboxes that others may not read.
     if crate::reads_whole_account(call) {
         mailbox::thread::join(call.admin(), first, &mut message).await;
+    }
+    if !call.access().is_unrestricted() {
+        restricted::record(call.admin(), first, std::slice::from_ref(&message)).await?;
     }
     let (id, size) = (
         MessageId::new(message.blob.sealed.blob.id.id()),
@@ -296,6 +304,7 @@ fn plan(
     }
     let (filing, visible) = (EmailFiling::take(call, &mut object)?, account(call)?.mailboxes()?);
     no_other_properties(&object)?;
+    filing.check_added_keywords(call, &Flags::default())?;
     let mailboxes = filing
         .mailboxes
         .iter()

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jmap::{JmapError, JsonObject, take_property};
 use jmap_server::JmapCall;
 use mail_api::{ChangeRefusal, ObjectId as _, parse_keywords};
+use mailbox::restricted::has_assistant_keyword;
 use message::{
     MailboxId,
     mailbox::{Flags, MAX_KEYWORDS},
@@ -42,6 +43,16 @@ impl EmailFiling {
         let flags = parse_keywords(keywords.iter().map(String::as_str));
         let flags = flags.ok_or_else(|| JmapError::invalid_property("keywords", "a keyword is not valid"))?;
         Ok(Self { mailboxes, flags })
+    }
+
+    /// Refuses a restricted credential that adds the keyword of an assistant's draft. `before` are the flags so far.
+    pub(super) fn check_added_keywords(&self, call: &JmapCall, before: &Flags) -> jmap::Result<()> {
+        if !call.access().is_unrestricted() && has_assistant_keyword(&self.flags.without(before)) {
+            return Err(JmapError::forbidden(
+                "a restricted password or token cannot set the keyword $assistant",
+            ));
+        }
+        Ok(())
     }
 }
 

@@ -193,6 +193,7 @@ fn patched(call: &JmapCall, id: &str, email: &IndexedEmail, patch: PatchObject) 
     patch.apply(&mut after)?;
     let mut after = after.as_object_mut().map(std::mem::take).unwrap_or_default();
     let filing = EmailFiling::take(call, &mut after)?;
+    filing.check_added_keywords(call, &email.flags)?;
 
     // Other metadata may be repeated, but not changed. RFC 8620 §5.3
     let mut others = patch.0;
