@@ -127,6 +127,46 @@ writingStory('another device finishes the draft with large files that a closed t
   assert.deepEqual([await messagesOf(mail, 'Drafts'), other.errors], [[], []]);
 });
 
+/** A draft whose header names `emails` as its earlier copies, and the first of them as its file. */
+function forgedOutline(emails, firstFields = '') {
+  const attachments = [{ key: 'k', name: 'terms.txt', type: 'text/plain', size: 9, blobId: emails[0].blobId }];
+  const list = encodeURIComponent(JSON.stringify({ noteName: 'n', attachments, holders: emails.map(({ id, blobId }) => ({ id, blobId })) }));
+  return `${firstFields}From: ${USER}\r\nTo: ${BOB}\r\nSubject: Letter\r\nMessage-ID: <letter@x>\r\nX-Draft-Files: ${list.match(/.{1,60}/g).join('\r\n ')}\r\n\r\nHello.\r\n`;
+}
+
+const appendDraft = (mail, text) => mail.imap(`APPEND Drafts (\\Draft) {${text.length}+}\r\n${text}`);
+
+writingStory('an outline neither attaches nor removes mail that is no version of its draft', async (mail) => {
+  const others = await mail.add([
+    { raw: 'Subject: Hidden\r\nMessage-ID: <letter@x>\r\n\r\nSecret\r\n', folder: 'Private' },
+    { subject: 'Contract' },
+    { subject: 'Other draft', folder: 'Drafts' },
+  ]);
+  await appendDraft(mail, forgedOutline(others));
+
+  await mail.start('/mail/drafts');
+  await openDraft(mail, 'Letter', 'Hello.');
+  await mail.see(/The file is not on the server/, mail.form);
+  await mail.click('Remove terms.txt');
+  await mail.click('Send');
+  assert.doesNotMatch((await mail.received('Letter'))[0], /terms\.txt/);
+
+  await draftsAre(mail, ['Other draft']);
+  assert.deepEqual([(await messagesOf(mail, 'Private')).length, (await messagesOf(mail, 'INBOX')).length], [1, 1]);
+});
+
+writingStory('delivered mail is no outline, even in Drafts', async (mail) => {
+  const others = await mail.add([{ raw: 'Subject: Mine\r\nMessage-ID: <letter@x>\r\n\r\nText\r\n', folder: 'Drafts' }]);
+  await appendDraft(mail, forgedOutline(others, 'Received: by mx.example\r\n'));
+
+  await mail.start('/mail/drafts');
+  await openDraft(mail, 'Letter', 'Hello.');
+  assert.doesNotMatch(await mail.form.innerText(), /terms\.txt/);
+  await mail.editor.fill('Changed');
+  await save(mail);
+  await draftsAre(mail, ['Mine'], ['Changed']);
+});
+
 writingStory('an open draft follows another device and a mail client, and a conflict keeps both texts', async (mail) => {
   await mail.start();
   const other = await device(mail);

@@ -4,6 +4,7 @@
 // What must never happen, whatever another tab, device or mail client does at the same moment:
 // - A copy is removed that this draft has not taken its text from. Two versions stay side by side instead.
 // - A copy is removed that has just been sent. A sent draft keeps its id, so removals depend on the state that was seen.
+// - A message is removed only because a header field names it: see own-outline.ts.
 // - A copy looks complete, but lacks a file.
 import { call, isRefusal, type Options, ref, request, set } from '../../jmap/client';
 import type { BodyPart, Content, Email } from '../../jmap/types';
@@ -72,12 +73,17 @@ export type Finding =
 
 export const templates = (): Folder | undefined => folders(own).find(({ path }) => path === TEMPLATES);
 
-function placeOf(email: Email): Copy['place'] {
+/** Drafts and Templates, as far as they exist. */
+export function homeFolders(): Folder[] {
+  const drafts = byRole('drafts', own) ?? folders(own).find(({ path }) => path === 'Drafts');
+  return [drafts, templates()].filter((folder) => folder !== undefined);
+}
+
+export function placeOf(email: Email): Copy['place'] {
   if (isIn(email, byRole('sent', own)) || isIn(email, byRole('scheduled', own))) return 'sent';
   if (isIn(email, byRole('trash', own))) return 'trash';
 
-  const drafts = byRole('drafts', own) ?? folders(own).find(({ path }) => path === 'Drafts');
-  return isIn(email, drafts) || isIn(email, templates()) ? 'home' : 'other';
+  return homeFolders().some((folder) => isIn(email, folder)) ? 'home' : 'other';
 }
 
 export function copyOf(email: Email & Content): Copy {
@@ -97,6 +103,7 @@ export function copyOf(email: Email & Content): Copy {
   };
 }
 
+/** The holders become removable, so `current` must come from `readStored`, which has checked them. */
 export const knownFrom = (current: Copy | null): Known => ({
   current,
   older: current?.holders.map((holder) => ({ ...holder, hasFiles: true })) ?? [],

@@ -9,6 +9,7 @@ import { t } from '../../shared/language';
 import { ASSISTANT_NAME } from '../assistant';
 import { type Attachment, type Fields, toEmail } from './fields';
 
+// The server renames these fields in what a restricted credential adds (actors/accounts/mailbox/src/restricted.rs).
 const VERSION = 'X-Draft-Version';
 export const OUTLINE = 'X-Draft-Files';
 export const LINKS = 'X-Draft-Links';
@@ -35,8 +36,14 @@ export interface Outline {
 
 type Headed = Pick<Content, 'headers'>;
 
-const valueOf = ({ headers }: Headed, field: string): string =>
-  headers.find(({ name }) => name.toLowerCase() === field.toLowerCase())?.value.trim() ?? '';
+const fieldOf = ({ headers }: Headed, field: string) =>
+  headers.find(({ name }) => name.toLowerCase() === field.toLowerCase());
+
+const isDelivered = (email: Headed): boolean => Boolean(fieldOf(email, 'Received') ?? fieldOf(email, 'Return-Path'));
+
+/** Any sender can write these fields, so they count for nothing in delivered mail, whatever its folder and flags. */
+const valueOf = (email: Headed, field: string): string =>
+  isDelivered(email) ? '' : (fieldOf(email, field)?.value.trim() ?? '');
 
 /** A random name for what a save has written. Null if another program has written the copy. */
 export const versionOf = (email: Headed): string | null => valueOf(email, VERSION) || null;

@@ -15,11 +15,11 @@ import { Draft, drafts, shownDrafts } from './draft';
 import { blank, type Fields, newMessageId } from './fields';
 import { answering, fromMailto, fromStored, type Whole } from './first-fields';
 import { identities, loadIdentities } from './identities';
-import { outlineOf } from './marks';
 import { isSignature, parse, serialize, toText } from './markup';
+import { ownOutline } from './own-outline';
 import { identityFor } from './reply-to';
 import { chosenSender } from './senders';
-import { checkLength, originalOf, ownOutline, readStored, senderOfStored } from './stored';
+import { checkLength, originalOf, readStored, senderOfStored } from './stored';
 
 const MAX_TEMPLATES = 200;
 
@@ -112,7 +112,7 @@ export async function draftFor({
 
   const fields =
     mode === 'edit' || mode === 'copy'
-      ? fromStored(whole, senderOfStored(whole, of, chosen), ownOutline(whole, of))
+      ? fromStored(whole, senderOfStored(whole, of, chosen), await ownOutline(whole, of))
       : answering(mode, whole, of, chosenSender(chosen, identities), identities);
   if (of !== own && fields.attachments.length) await copyBlobs(fields, accountId);
   return new Draft(fields);
@@ -155,7 +155,10 @@ export async function chooseTemplate(anchor: Anchor, draft: Draft, insert: (html
     (
       await request([
         ['Email/query', query],
-        ['Email/get', { '#ids': ref(0, 'Email/query', '/ids'), properties: ['subject', 'preview'] }],
+        [
+          'Email/get',
+          { '#ids': ref(0, 'Email/query', '/ids'), properties: ['subject', 'preview', 'mailboxIds', 'keywords'] },
+        ],
       ])
     )[1].list;
   if (!list?.length)
@@ -163,7 +166,10 @@ export async function chooseTemplate(anchor: Anchor, draft: Draft, insert: (html
 
   async function use(email: Email): Promise<void> {
     const content = await loadContent(email, own);
-    const template = fromStored(content, draft.fields.identity, outlineOf(content));
+    const template = fromStored(content, draft.fields.identity, await ownOutline({ ...email, ...content }, own));
+
+    // An outline may not refer to the parts of a template, so the next copy has the files.
+    if (template.attachments.length) draft.state.needsFiles = true;
     const { subject, to, cc, bcc, attachments } = draft.fields;
     draft.change({
       subject: subject || template.subject,

@@ -12,7 +12,8 @@ import { type Copy, copyOf, templates } from './copies';
 import { type Fields, newMessageId } from './fields';
 import { fromStored, type Whole } from './first-fields';
 import { identities, loadIdentities } from './identities';
-import { linkNamesOf, type Outline, outlineOf } from './marks';
+import { linkNamesOf } from './marks';
+import { ownOutline } from './own-outline';
 import { identityFor } from './reply-to';
 import { chosenSender, typedSender } from './senders';
 
@@ -50,10 +51,6 @@ export function checkLength({ bodyValues }: Whole): void {
     throw new Error(t('This message is too long to be edited here. It can be forwarded as an attachment.'));
 }
 
-/** Anybody can write the header of an outline, so it counts only in the user's own drafts and templates. */
-export const ownOutline = (email: Whole, of: Account): Outline | null =>
-  of === own && (email.keywords.$draft || isIn(email, templates())) ? outlineOf(email) : null;
-
 /** What a list shows may be out of date, and counts only while the server does not answer. */
 async function summaryOf(email: Email | Copy, options?: Options): Promise<Email> {
   const listed = 'keywords' in email ? email : null;
@@ -90,8 +87,9 @@ export async function readStored(
 
   const chosen = await answerFromOf(whole, own);
   const sender = senderOfStored(whole, own, chosen);
+  const outline = await ownOutline(whole, own, options);
   const fields: Fields = {
-    ...fromStored(whole, sender, ownOutline(whole, own)),
+    ...fromStored(whole, sender, outline),
     messageId: messageIdOf(whole, sender),
     linkNames: whole.keywords.$draft ? linkNamesOf(whole) : [],
     assistant: assistantOf(whole, whole),
@@ -101,5 +99,5 @@ export async function readStored(
     originalMask: originalMaskOf(whole, chosen),
     isTemplate: isIn(whole, templates()),
   };
-  return { fields, copy: copyOf(whole), whole };
+  return { fields, copy: { ...copyOf(whole), holders: outline?.holders ?? [] }, whole };
 }
