@@ -6,8 +6,8 @@ import { ask, showSecret } from '../shared/dialog';
 import type { Field } from '../shared/form';
 import { day, shortTime, userName } from '../shared/format';
 import { t } from '../shared/language';
-import { useList, useWholeList } from '../shared/live';
-import { Failure, Item, items, Section } from '../shared/parts';
+import { useList } from '../shared/live';
+import { Item, items, Section } from '../shared/parts';
 import { type Choice, isUnrestricted, restrictionFields, withRestriction } from './restriction-form';
 import { restrictionWords } from './restriction-words';
 
@@ -140,24 +140,15 @@ export function AppPasswords({ address, scope = 'passwords:write' }: { address: 
   );
 }
 
-/** A row of the mail access has neither an id nor a restriction. If it could be one of several tokens, it gets none. */
-function tokenOf(row: Row<'account_mail_access'>, tokens: Row<'token_list'>[]): Row<'token_list'> | undefined {
-  const alike = tokens.filter((it) => it.name === row.name && it.made_by === row.made_by && it.created === row.created);
-  return alike.length === 1 ? alike[0] : undefined;
-}
-
 export function MailAccess({ address }: { address: string }) {
   const list = useList<'account_mail_access'>(path`/accounts/${address}/mail-access`);
-  const tokens = useWholeList<'token_list'>(Boolean(list.data?.length) && '/tokens');
-  const ofAccount = tokens.data?.filter(({ account }) => account === address) ?? [];
 
   return (
     <Section title={t('Programs with access to the mail')}>
-      <Failure error={tokens.error} />
       {items(list, t('None.'), (row) => (
         <Item
           title={t('{name}, made by {maker}', { name: row.name, maker: userName(row.made_by) })}
-          detail={`${rightsOf({ ...tokenOf(row, ofAccount), scopes: row.scopes })} · ${timesOf(row)}`}
+          detail={`${rightsOf({ ...row, account: address })} · ${timesOf(row)}`}
         />
       ))}
     </Section>

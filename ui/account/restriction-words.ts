@@ -51,11 +51,23 @@ function otherAbilities({ calendars, contacts, mcp }: Restriction): string[] {
   return abilities;
 }
 
+/** What it has lost since it was made. */
+function losses({ deleted_folders: count, lost_senders: senders }: Restriction): string[] {
+  const lost = [];
+  if (count) lost.push(t('deleted folders: {count, number}', { count }));
+  if (senders.length) lost.push(t('can no longer send from {addresses}', { addresses: senders.join(', ') }));
+  return lost;
+}
+
 /** `account` is the address of the account that the password or token opens. */
 export function restrictionWords(restriction: Restriction, account?: string | null): string {
   if (restriction.damaged) return t('No longer works, because it is damaged');
 
   const abilities = [...mailAbilities(restriction, account), ...otherAbilities(restriction)];
-  if (!abilities.length) return t('No longer works, because its folders were deleted');
-  return t('Restricted: {abilities}', { abilities: abilities.join(' · ') });
+  if (abilities.length)
+    return t('Restricted: {abilities}', { abilities: [...abilities, ...losses(restriction)].join(' · ') });
+
+  const addresses = restriction.lost_senders.join(', ');
+  if (addresses) return t('No longer works, because the account may not send from {addresses} any more', { addresses });
+  return t('No longer works, because its folders were deleted');
 }

@@ -116,10 +116,17 @@ story('an owner makes tokens, and the console shows their restrictions', async (
   await tab.page.goto('/accounts?id=bob@localhost');
   await tab.see('Restricted: can read and change 2 folders');
 
+  await server.shell('account', 'identity', 'add', USER, 'shop@localhost');
+  await server.shell('account', 'app-password', 'add', USER, 'printer', '--send-from=shop@localhost');
+  await server.shell('account', 'app-password', 'add', USER, 'shop', '--send-from=shop@localhost', '--folder=INBOX', `--folder=${FOLDER}`);
+  await server.shell('account', 'identity', 'remove', USER, 'shop@localhost');
+
   const jmap = await jmapClient(server);
   await jmap.call('Mailbox/set', { destroy: [await jmap.folderId(FOLDER)], onDestroyRemoveEmails: true });
   await tab.page.goto('/settings/security');
   await tab.see('No longer works, because its folders were deleted', entryOf(tab, 'Tokens', 'n8n'));
+  await tab.see('No longer works, because the account may not send from shop@localhost any more', entryOf(tab, 'App passwords', 'printer'));
+  await tab.see('mail in Inbox · deleted folders: 1 · can no longer send from shop@localhost');
   await tab.click('Remove…', entryOf(tab, 'Tokens', 'n8n'));
   await tab.submit();
   await entryOf(tab, 'Tokens', 'n8n').waitFor({ state: 'detached' });
