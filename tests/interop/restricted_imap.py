@@ -272,7 +272,7 @@ def an_empty_inbox_stands_in_for_a_hidden_one(server):
     reading = ["EXAMINE INBOX", "SELECT inbox (QRESYNC (404 1))"]
     reading += ["STATUS INBOX (MESSAGES RECENT UNSEEN SIZE UIDNEXT HIGHESTMODSEQ MAILBOXID)"]
     reading += ["FETCH 1:* BODY[]", "UID FETCH 1:4 FLAGS (CHANGEDSINCE 1 VANISHED)", "SEARCH TEXT About", "SORT (DATE) UTF-8 ALL"]
-    reading += ["THREAD REFERENCES UTF-8 ALL", "GETMETADATA INBOX /private/comment", "MYRIGHTS INBOX", "GETQUOTAROOT INBOX"]
+    reading += ["THREAD REFERENCES UTF-8 ALL", "MYRIGHTS INBOX", "GETQUOTAROOT INBOX"]
     changing = [r"UID STORE 1:4 +FLAGS (\Deleted)", "EXPUNGE", "UID EXPUNGE 4", "CLOSE"]
 
     def answers(session):
@@ -290,6 +290,7 @@ def an_empty_inbox_stands_in_for_a_hidden_one(server):
 
     session = account.session("--folder Bills")
     session("SELECT INBOX")
+    session("GETMETADATA INBOX /private/comment", "NO [NOPERM]")
     session("UID COPY 1:4 Bills")
     session("UID MOVE 1:4 Bills")
     session(f"UID REPLACE 1 Bills {new}", "NO")
