@@ -225,6 +225,26 @@ def answers_count_as_sending(server):
     assert organizer.mail().count("METHOD:REPLY") == 1
 
 
+def the_owner_is_not_made_to_send(server):
+    account = Account(server)
+    owner, calendar = account.owner, account.owner.calendar
+    scan = f"scan-{account.user}"
+    server.shell("account", "identity", "add", account.user, scan)
+    silent, scanner = account.client("--calendars write"), account.client(f"--calendars write --send-from {scan}")
+    past = "20010107T090000Z"
+
+    owner("PUT", calendar + "lunch.ics", meeting("lunch", COLLEAGUE, account.user), 201)
+    for client in [silent, scanner]:
+        client("PUT", calendar + "lunch.ics", meeting("lunch", STRANGER, account.user), 403)
+        client("PUT", calendar + "new.ics", meeting("new", STRANGER, account.user), 403)
+        client("PUT", calendar + "new.ics", meeting("new", account.user, STRANGER, start=past), 403)
+        client("PUT", calendar + "new.ics", event("new", f"ATTENDEE:mailto:{STRANGER}"), 403)
+    assert STRANGER not in owner("GET", calendar + "lunch.ics", status=200).text
+
+    scanner("PUT", calendar + "new.ics", meeting("new", scan, STRANGER, start=past), 201)
+    scanner("PUT", calendar + "new.ics", meeting("new", account.user, STRANGER, start=past), 403)
+
+
 def python_caldav_works_on_a_new_account(server):
     account = Account(server, is_filled=False)
 
@@ -248,6 +268,7 @@ CHECKS = [
     a_share_keeps_the_lower_level,
     invitations_count_as_sending,
     answers_count_as_sending,
+    the_owner_is_not_made_to_send,
     python_caldav_works_on_a_new_account,
 ]
 

@@ -8,10 +8,12 @@ import imaplib
 import itertools
 import pathlib
 import re
+import smtplib
 import subprocess
 import sys
 import tempfile
 
+from jmap import Jmap
 from server import PASSWORD, Server, run_checks, until
 
 COLLEAGUE = "colleague@example.org"
@@ -221,6 +223,71 @@ def drafts_can_be_added_but_not_read(server):
     assert "* SEARCH 3\r" in account.owner('SEARCH SUBJECT "by curl"')
 
 
+def version(subject, message_id):
+    return f"Message-ID: <{message_id}@example.net>\r\n{message(subject)}"
+
+
+def deleted_mail_stays_restorable(server):
+    def deleted():
+        return str(server.shell("mail", "deleted", account.user))
+
+    def delete(session, folder, subject):
+        session(f"SELECT {folder}")
+        number = re.search(r"SEARCH (\d+)", session(f"SEARCH SUBJECT {subject}"))[1]
+        session(rf"STORE {number} +FLAGS (\Draft \Deleted)")
+        session("EXPUNGE")
+
+    account = Account(server)
+    owner, password = account.owner, account.password("--folder Bills --folder INBOX --drafts")
+    program, jmap = Session(server, account.user, password), Jmap(server.ports["web"], account.user, password)
+    for subject in ["Contract", "Lease", "Offer"]:
+        owner(f"APPEND Bills {literal(version(subject, subject))}")
+    for subject in ["Plan", "Autosave"]:
+        owner(rf"APPEND Drafts (\Draft) {literal(version(subject, subject))}")
+        delete(owner, "Drafts", subject)
+
+    # Namesakes by IMAP, by JMAP and by delivery.
+    for subject in ["Contract", "Plan"]:
+        program(rf"APPEND Drafts (\Draft) {literal(version('other', subject))}")
+    [drafts] = [it["id"] for it in jmap.call("Mailbox/get")["list"] if it["role"] == "drafts"]
+    blob = jmap.upload(version("other", "Lease").encode())["blobId"]
+    assert jmap.call("Email/import", emails={"a": {"blobId": blob, "mailboxIds": {drafts: True}}})["created"]
+    with smtplib.SMTP("127.0.0.1", server.ports["submission"], "client.example", 60) as smtp:
+        smtp.login(COLLEAGUE, PASSWORD)
+        smtp.sendmail(COLLEAGUE, account.user, version("other", "Offer").replace("a@example.net", COLLEAGUE))
+    until("the delivery", lambda: "5 EXISTS" in program("SELECT INBOX"))
+    program("MOVE 5 Drafts")
+    for subject in ["Contract", "Lease", "Offer"]:
+        delete(program, "Bills", subject)
+
+    assert "Autosave" in deleted()
+    owner(rf"APPEND Drafts (\Draft) {literal(version('other', 'Autosave'))}")
+    assert {it for it in ["Contract", "Lease", "Offer", "Plan", "Autosave"] if it not in deleted()} == {"Autosave"}
+
+
+def the_marks_of_the_app_cannot_be_forged(server):
+    account = Account(server)
+    password = account.password("--folder Drafts")
+    program, jmap = Session(server, account.user, password), Jmap(server.ports["web"], account.user, password)
+    forged = f"X-Draft-Files: a\r\nX-Draft-Links: b\r\nx-draft-version: c\r\n{message('forged')}"
+
+    program(rf"APPEND Drafts (\Draft $Assistant $Work) {literal(forged)}")
+    program("SELECT Drafts")
+    for change in ["+FLAGS", "FLAGS"]:
+        program(f"STORE 1 {change} ($ASSISTANT)", "NO [NOPERM]")
+
+    email = {"blobId": jmap.upload(forged.encode())["blobId"], "mailboxIds": {jmap.call("Mailbox/get")["list"][0]["id"]: True}}
+    imported = jmap.call("Email/import", emails={"plain": email, "marked": {**email, "keywords": {"$assistant": True}}})
+    assert imported["notCreated"]["marked"]["type"] == "forbidden"
+    plain = imported["created"]["plain"]["id"]
+    assert jmap.call("Email/set", update={plain: {"keywords/$assistant": True}})["notUpdated"][plain]["type"] == "forbidden"
+
+    account.owner("EXAMINE Drafts")
+    stored = account.owner("FETCH 1:* (FLAGS BODY.PEEK[])").lower()
+    assert "$work" in stored and stored.count("subject: forged") == 2
+    assert not re.search(r"\$assistant|x-draft-(files|links|version)", stored), stored
+
+
 def a_hidden_folder_answers_like_a_missing_one(server):
     account = Account(server)
     account.owner('SETMETADATA Private (/private/comment "hidden")')
@@ -401,6 +468,8 @@ CHECKS = [
     read_only_changes_nothing,
     named_folders_can_be_worked_in,
     drafts_can_be_added_but_not_read,
+    deleted_mail_stays_restorable,
+    the_marks_of_the_app_cannot_be_forged,
     a_hidden_folder_answers_like_a_missing_one,
     an_empty_inbox_stands_in_for_a_hidden_one,
     lists_name_only_visible_folders,
