@@ -1,6 +1,6 @@
 //! The bounds of the record of what assistants have read. `tests/interop/mcp_tools.py` tests its content, and the tools.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result};
 use message::{CommandId, Timestamp};
@@ -78,5 +78,19 @@ async fn records_go_with_their_account_or_after_90_days() -> Result<()> {
     node.advance_clock(Duration::from_hours(92 * 24));
     node.kill("/store/sweeper").await?;
     eventually("the record is gone", async || Ok(records(&node)?.is_empty())).await?;
+    node.stop().await
+}
+
+#[tokio::test]
+async fn a_clock_that_is_behind_does_not_shorten_the_record() -> Result<()> {
+    let node = Node::new(&["web.mcp=true"]).await?;
+    let assistant = assistant(&node, "alice@example.org").await?;
+    let now = Timestamp::from(SystemTime::now());
+
+    node.make_clock_wrong(-200);
+    search(&assistant, "kim").await?;
+
+    let (_, record) = records(&node)?.pop().context("no record")?;
+    assert!(record.expires > now + Duration::from_hours(89 * 24));
     node.stop().await
 }

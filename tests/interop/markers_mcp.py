@@ -67,7 +67,8 @@ def rows(account):
 
     yield row("organize_mail", "write:visible", ids=[account.twin.id], read=True, flagged=True)
     yield row("organize_mail", "write:hidden", uses_up=True, ids=[account.hidden.id], move_to="Paid")
-    yield row("organize_mail", "add:hidden", uses_up=True, ids=[account.visible.id], move_to=HIDDEN)
+    # The hidden folder is shared with the colleague, so even a token that names it moves nothing there.
+    yield row("organize_mail", "nobody", ids=[account.visible.id], move_to=HIDDEN)
     yield row("organize_mail", "nobody", ids=[account.twin.id], move_to="Trash")
 
     yield row("list_events", "calendars", "calendars", **DAYS)

@@ -1,6 +1,8 @@
 //! The text that an HTML document displays. (The converter of mail-parser joins the words of adjacent `div` and `td` elements,
 //! and shows style sheets whose tag has attributes.)
 
+mod colour;
+mod css;
 mod hiding;
 mod paint;
 pub(crate) mod visible;

@@ -6,6 +6,7 @@ use message::{Structure, structure::MimePart};
 use crate::{
     decode,
     html::{is_document, visible::visible_text},
+    parts::BodyLists,
     preview::{begins_quoted_header, is_rule, remove_attribution},
     signed,
 };
@@ -13,56 +14,41 @@ use crate::{
 /// Stands where [`without_quotes`] has left out quoted lines.
 const QUOTE_MARK: &str = "[…]";
 
-/// The parts that make up the text of a message. Of an alternative these are the HTML parts, if it has any: mail clients show
-/// them, so the plain text could say something that no person sees.
+/// The parts that make up the text of a message: those that the app shows. Of an alternative these are the HTML parts, if it has
+/// any, so its plain text could say something that no person sees.
 #[must_use]
-pub fn shown_parts(structure: &Structure) -> Vec<&MimePart> {
-    // Each part with the start of its outermost alternative.
-    let mut texts = Vec::new();
-    let mut alternative: Option<&MimePart> = None;
-    let mut attached_depth = u8::MAX;
-
-    for part in &structure.parts {
-        if part.depth > attached_depth {
-            continue;
-        }
-        let is_attached = part
-            .disposition
-            .as_ref()
-            .is_some_and(|it| it.kind == "attachment");
-        let is_message = part.media.as_str().starts_with("message/");
-        attached_depth = if is_attached || is_message {
-            part.depth
-        } else {
-            u8::MAX
-        };
-
-        alternative = alternative.filter(|open| part.depth > open.depth);
-        if alternative.is_none() && part.media.as_str() == "multipart/alternative" {
-            alternative = Some(part);
-        }
-
-        let is_text = matches!(part.media.as_str(), "text/plain" | "text/html") && !is_attached;
-        if is_text || (part.depth == 0 && signed::may_be_opaque(part)) {
-            texts.push((part, alternative.map(|open| open.header_start)));
-        }
+pub fn shown_parts(parts: &[MimePart]) -> Vec<&MimePart> {
+    if let Some(top) = parts.first().filter(|top| signed::may_be_opaque(top)) {
+        return vec![top];
     }
 
-    let html = texts.iter().filter(|(part, _)| part.media.sub() == "html");
-    let with_html = Vec::from_iter(html.filter_map(|(_, alternative)| *alternative));
-    texts.retain(|(part, alternative)| {
-        part.media.sub() == "html" || !alternative.is_some_and(|start| with_html.contains(&start))
-    });
-    texts.into_iter().map(|(part, _)| part).collect()
+    let shown = BodyLists::of(parts)
+        .html
+        .into_iter()
+        .filter_map(|index| parts.get(index));
+    shown.filter(|part| part.media.main() == "text").collect()
 }
 
 /// The text of one of the [`shown_parts`], from its encoded body or the beginning of that.
 #[must_use]
 pub fn text_of_part(part: &MimePart, encoded: &[u8]) -> String {
-    match signed::content(part, encoded) {
-        Some(content) => join_parts(&content, text_of_unsigned_part),
-        None => text_of_unsigned_part(part, encoded),
+    let Some(content) = signed::content(part, encoded) else {
+        return text_of_unsigned_part(part, encoded);
+    };
+
+    let structure = Structure::of(&content);
+    let mut shown = shown_parts(&structure.parts);
+    // The HTML that replaces a plain text may lie in the missing end.
+    let is_cut = (encoded.len() as u64) < part.octets();
+    if is_cut
+        && structure
+            .parts
+            .iter()
+            .any(|it| it.media.as_str() == "multipart/alternative")
+    {
+        shown.retain(|it| it.media.sub() == "html");
     }
+    join_parts(&content, &shown, text_of_unsigned_part)
 }
 
 fn text_of_unsigned_part(part: &MimePart, encoded: &[u8]) -> String {
@@ -80,15 +66,13 @@ fn of_plain_text(text: &str) -> String {
     tidy(text)
 }
 
-/// The text of a message, or of its beginning.
-#[must_use]
-pub fn text_of_message(message: &[u8]) -> String {
-    join_parts(message, text_of_part)
+/// The text of a whole message.
+fn text_of_message(message: &[u8]) -> String {
+    join_parts(message, &shown_parts(&Structure::of(message).parts), text_of_part)
 }
 
-fn join_parts(message: &[u8], text_of: fn(&MimePart, &[u8]) -> String) -> String {
-    let structure = Structure::of(message);
-    let texts = shown_parts(&structure).into_iter().filter_map(|part| {
+fn join_parts(message: &[u8], parts: &[&MimePart], text_of: fn(&MimePart, &[u8]) -> String) -> String {
+    let texts = parts.iter().filter_map(|part| {
         let body = message.get(part.body_start as usize..part.body_end as usize)?;
         Some(text_of(part, body))
     });
@@ -174,8 +158,51 @@ pub fn without_quotes(text: &str) -> String {
 /// A text without invisible characters, without white space at the ends of lines, and with single empty lines. Lines end with LF.
 #[must_use]
 pub fn tidy(text: &str) -> String {
-    let visible = text.replace(is_invisible, "");
+    tidy_lines(&text.replace(is_invisible, ""))
+}
 
+/// Like [`tidy`], for a text that a program writes for people. Single joiners and emoji selectors stay where they change what is
+/// seen: Persian and Indic words and many emoji are wrong without them.
+#[must_use]
+pub fn tidy_writing(text: &str) -> String {
+    let mut visible = String::with_capacity(text.len());
+    let mut characters = text.chars().peekable();
+    while let Some(character) = characters.next() {
+        let before = visible.chars().next_back().unwrap_or(' ');
+        let after = characters.peek().copied().unwrap_or(' ');
+        if !is_invisible(character) || shapes_neighbours(before, character, after) {
+            visible.push(character);
+        }
+    }
+    tidy_lines(&visible)
+}
+
+/// Whether an invisible character has its purpose between these two characters.
+const fn shapes_neighbours(before: char, invisible: char, after: char) -> bool {
+    const NON_JOINER: char = '\u{200c}';
+    const JOINER: char = '\u{200d}';
+    const EMOJI_SELECTOR: char = '\u{fe0f}';
+    const KEYCAP: char = '\u{20e3}';
+
+    // The blocks from Arabic to Sinhala.
+    let follows_joining_script = matches!(before, '\u{600}'..='\u{dff}');
+    match invisible {
+        NON_JOINER | JOINER if follows_joining_script => true,
+        JOINER => (is_pictograph(before) || before == EMOJI_SELECTOR) && is_pictograph(after),
+        EMOJI_SELECTOR => is_pictograph(before) || (after == KEYCAP && before.is_ascii()),
+        _ => false,
+    }
+}
+
+/// The characters and blocks of Unicode that have emoji.
+const fn is_pictograph(character: char) -> bool {
+    matches!(
+        character,
+        '©' | '®' | '‼' | '⁉' | '™' | 'ℹ' | '\u{2190}'..='\u{27bf}' | '\u{2900}'..='\u{2bff}' | '\u{1f000}'..='\u{1faff}'
+    )
+}
+
+fn tidy_lines(visible: &str) -> String {
     let mut tidy = String::with_capacity(visible.len());
     for line in visible.lines().map(str::trim_end) {
         let follows_gap = tidy.is_empty() || tidy.ends_with("\n\n");

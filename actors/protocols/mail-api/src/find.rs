@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use imap::{ImapError, Matcher};
+use imap::{ImapError, Matcher, OpenMessage};
 use message::{
     EmailAddress, MailboxId, Timestamp,
     mailbox::{MailboxName, SpecialUse, SystemFlags},
 };
-use operation_schema::{Page, Problem, Server, Spec};
+use operation_schema::{Problem, Server, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Operation};
 use schemars::JsonSchema;
-use search::{Scope, TextKey};
-use serde::Deserialize;
+use search::{Scope, TextKey, parts::has_attachment};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     EmailAccount, Emails, IndexRow,
@@ -21,10 +21,14 @@ use crate::{
     mailbox_ref,
 };
 
-/// Messages of a page, at most. The beginning of each is read for its preview.
+/// Messages of a page, at most. The text of each is read for its preview.
 pub(crate) const MAX_FOUND: u64 = 100;
 /// Words and phrases of a search.
 const MAX_WORDS: usize = 32;
+/// The [work](Matcher::work) after which counting is given up: about two seconds.
+const MAX_COUNTING_WORK: usize = 6 * MAX_WORK;
+/// The work of reading the list of a message's parts.
+const PARTS_WORK: usize = 2048;
 
 /// Search the messages of several mailboxes, the newest first
 #[derive(Deserialize, JsonSchema)]
@@ -49,6 +53,9 @@ pub struct MailSearch {
     /// Only those with $flagged
     #[serde(default)]
     flagged: bool,
+    /// Only those with an attachment
+    #[serde(default)]
+    has_attachment: bool,
     /// Only those received at this time or later, such as 2026-12-24T18:00:00Z
     since: Option<Arg<Timestamp>>,
     /// Only those received before this time
@@ -58,15 +65,92 @@ pub struct MailSearch {
     /// List the oldest first
     #[serde(default)]
     oldest_first: bool,
+    /// Also count the matches of all pages
+    #[serde(default)]
+    count: bool,
     /// Number of messages (default and at most: 100)
     limit: Option<u64>,
     /// Continue after this message; a page may be empty although others follow
     after: Option<Arg<EmailId>>,
 }
 
+/// A page of the messages that a search has found.
+#[derive(Serialize, JsonSchema)]
+pub struct FoundPage {
+    /// The items of this page.
+    items: Vec<FoundMail>,
+    /// The value of `after` for the next page; null on the last page.
+    next: Option<String>,
+    /// The matches of all pages. Missing without count, or if counting would take too long.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total: Option<usize>,
+}
+
+/// Tests messages against the conditions of a search.
+struct SearchFilter<'s> {
+    search: &'s MailSearch,
+    account: &'s EmailAccount,
+    emails: &'s Emails,
+    mailboxes: BTreeSet<MailboxId>,
+    texts: Vec<Vec<TextKey>>,
+    matchers: BTreeMap<MailboxId, Matcher>,
+    /// The [work](Matcher::work) of all tests so far.
+    work: usize,
+}
+
+impl<'s> SearchFilter<'s> {
+    fn new(search: &'s MailSearch, account: &'s EmailAccount, emails: &'s Emails) -> Result<Self, Problem> {
+        Ok(Self {
+            search,
+            account,
+            emails,
+            mailboxes: search.searched_mailboxes(emails)?,
+            texts: search.texts()?,
+            matchers: BTreeMap::new(),
+            work: 0,
+        })
+    }
+
+    /// The copy to examine, if the message is in a searched mailbox and has the wanted date and flags. Reads nothing.
+    fn searched_copy(&self, row: &'s IndexRow) -> Option<&'s IndexRow> {
+        let emails = self.emails;
+        let mut copies = emails.index.copies(row);
+        let searched = copies.find(|copy| self.mailboxes.contains(&emails.index.mailbox(copy).mailbox));
+        searched.filter(|_| self.search.has_date_and_flags(emails, row))
+    }
+
+    /// Whether a copy has the wanted texts and an attachment, if one is wanted. Blocks.
+    fn matches(&mut self, copy: &IndexRow) -> Result<bool, Problem> {
+        match self.examine(copy) {
+            Err(ImapError::Expunged) => Ok(false),
+            is_match => is_match.map_err(unreadable),
+        }
+    }
+
+    fn examine(&mut self, copy: &IndexRow) -> imap::Result<bool> {
+        let source = self.account.source();
+        let mailbox = self.emails.index.mailbox(copy);
+        if self.search.has_attachment {
+            self.work += PARTS_WORK;
+            let parts = OpenMessage::new(mailbox_ref(mailbox), &copy.row, None).parts(&source)?;
+            if !has_attachment(&parts) {
+                return Ok(false);
+            }
+        }
+
+        let matcher = self
+            .matchers
+            .entry(mailbox.mailbox)
+            .or_insert_with(|| Matcher::of_alternatives(mailbox_ref(mailbox), self.texts.clone()));
+        let is_match = matcher.matches(&copy.row, &source);
+        self.work += std::mem::take(&mut matcher.work);
+        is_match
+    }
+}
+
 impl Operation for MailSearch {
     const SPEC: Spec = Spec::read("mail search").on(Server::Running).administrators();
-    type Answer = Page<FoundMail>;
+    type Answer = FoundPage;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let account = MailAccount::find(context, call, &self.address).await?;
@@ -81,54 +165,62 @@ impl Operation for MailSearch {
 
 impl MailSearch {
     /// Blocks.
-    fn page(&self, account: &EmailAccount, emails: &Emails) -> Result<Page<FoundMail>, Problem> {
-        let mailboxes = self.searched_mailboxes(emails)?;
-        let texts = self.texts()?;
+    fn page(&self, account: &EmailAccount, emails: &Emails) -> Result<FoundPage, Problem> {
+        let mut filter = SearchFilter::new(self, account, emails)?;
         let limit = self.limit.unwrap_or(MAX_FOUND).clamp(1, MAX_FOUND) as usize;
 
-        let mut matchers = BTreeMap::new();
-        let mut work = 0;
         let mut items = Vec::new();
         let mut last_examined = None;
-
-        for row in self.candidates(emails)? {
-            let mut copies = emails.index.copies(row);
-            let searched = copies.find(|copy| mailboxes.contains(&emails.index.mailbox(copy).mailbox));
-            let Some(copy) = searched.filter(|_| self.has_date_and_flags(emails, row)) else {
+        let mut next = None;
+        for row in self.candidates(emails, self.after.as_deref())? {
+            let Some(copy) = filter.searched_copy(row) else {
                 continue;
             };
-            if items.len() == limit || work > MAX_WORK {
-                let next = last_examined.map(|id| EmailId(id).to_string());
-                return Ok(Page { items, next });
+            if items.len() == limit || filter.work > MAX_WORK {
+                next = last_examined.map(|id| EmailId(id).to_string());
+                break;
             }
             last_examined = Some(row.id);
 
-            let mailbox = emails.index.mailbox(copy);
-            let matcher = matchers
-                .entry(mailbox.mailbox)
-                .or_insert_with(|| Matcher::of_alternatives(mailbox_ref(mailbox), texts.clone()));
-            let found = matcher
-                .matches(&copy.row, &account.source())
-                .and_then(|is_match| {
-                    let email = is_match.then(|| emails.email(row.id)).flatten();
-                    email
-                        .map(|email| FoundMail::of(account, emails, &email))
-                        .transpose()
-                });
-            work += std::mem::take(&mut matcher.work);
-
-            match found {
-                Err(ImapError::Expunged) => {}
-                found => items.extend(found.map_err(unreadable)?),
+            if filter.matches(copy)?
+                && let Some(email) = emails.email(row.id)
+            {
+                match FoundMail::of(account, emails, &email) {
+                    Err(ImapError::Expunged) => {}
+                    found => items.push(found.map_err(unreadable)?),
+                }
             }
         }
-        Ok(Page { items, next: None })
+
+        let total = if self.count {
+            self.count_matches(account, emails)?
+        } else {
+            None
+        };
+        Ok(FoundPage { items, next, total })
     }
 
-    /// The messages that the caller may read, in the order of the answer, from the beginning of this page on.
+    /// The matches of all pages; `None` if counting would take too long. Blocks.
+    fn count_matches(&self, account: &EmailAccount, emails: &Emails) -> Result<Option<usize>, Problem> {
+        let mut filter = SearchFilter::new(self, account, emails)?;
+        let mut total = 0;
+        for row in self.candidates(emails, None)? {
+            let Some(copy) = filter.searched_copy(row) else {
+                continue;
+            };
+            if filter.work > MAX_COUNTING_WORK {
+                return Ok(None);
+            }
+            total += usize::from(filter.matches(copy)?);
+        }
+        Ok(Some(total))
+    }
+
+    /// The messages that the caller may read, in the order of the answer, from the one that follows `after` on.
     fn candidates<'e>(
         &self,
         emails: &'e Emails,
+        after: Option<&EmailId>,
     ) -> Result<Box<dyn Iterator<Item = &'e IndexRow> + 'e>, Problem> {
         if let Some(Arg(EmailId(id))) = self.email {
             let row = emails
@@ -139,7 +231,7 @@ impl MailSearch {
         }
 
         let all = emails.index.list(None, false);
-        let position = self.after.as_deref().map(|after| {
+        let position = after.map(|after| {
             all.position(after.0).ok_or_else(|| {
                 Problem::not_found("the last message of the previous page is gone; begin again")
                     .in_field("after")

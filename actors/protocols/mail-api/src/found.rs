@@ -6,13 +6,14 @@ use imap::FieldSelection;
 use message::{MessageId, Structure};
 use runtime::admin::Word;
 use schemars::JsonSchema;
-use search::{PREVIEW_SOURCE_OCTETS, readable};
+use search::{parts::has_attachment, readable};
 use serde::Serialize;
 
 use crate::{
     EmailAccount, EmailCopy, Emails, IndexedEmail, ObjectId as _,
     account::{MailId, StoredMail},
     overview::{FIELDS, MailOverview},
+    read::plain,
 };
 
 const PREVIEW_CHARACTERS: usize = 200;
@@ -46,6 +47,8 @@ pub struct FoundMail {
     email: String,
     /// The number of messages in its thread, including itself.
     thread_messages: usize,
+    /// Whether it has a file to download. Signatures and pictures in its HTML do not count.
+    has_attachment: bool,
     /// The first words that its author has written.
     preview: String,
     copies: Vec<FoundCopy>,
@@ -61,7 +64,7 @@ struct FoundCopy {
 }
 
 impl FoundMail {
-    /// Reads the beginning of the message. Blocks.
+    /// Reads the text of the message. Blocks.
     pub(crate) fn of(account: &EmailAccount, emails: &Emails, email: &IndexedEmail) -> imap::Result<Self> {
         let source = account.source();
         let mut mail = StoredMail {
@@ -71,9 +74,9 @@ impl FoundMail {
             content: email.open(),
         };
         let fields = mail.content.fields(&source, &[], &FieldSelection::only(FIELDS))?;
-        let beginning = mail
-            .content
-            .beginning(&source, 0..email.size.into(), PREVIEW_SOURCE_OCTETS)?;
+        // The beginning of a message does not tell what a person sees: its HTML or a style sheet may come much later.
+        let parts = mail.content.parts(&source)?;
+        let (text, _) = plain::text_of(&mut mail.content, &source, &parts)?;
 
         let copies = email.copies.iter().filter_map(|copy| {
             Some(FoundCopy {
@@ -90,7 +93,8 @@ impl FoundMail {
             overview: MailOverview::of(&mail, &Structure::of(&fields).envelope),
             email: EmailId(email.id).to_string(),
             thread_messages: emails.index.thread(email.thread).count(),
-            preview: preview(&beginning),
+            has_attachment: has_attachment(&parts),
+            preview: preview(&text),
             copies: copies.collect(),
         })
     }
@@ -104,8 +108,8 @@ const fn id_of(copy: &EmailCopy) -> MailId {
 }
 
 /// The preview of IMAP and JMAP would show hidden text for a message that has no other.
-fn preview(beginning: &[u8]) -> String {
-    let text = readable::without_quotes(&readable::text_of_message(beginning));
+fn preview(whole: &str) -> String {
+    let text = readable::without_quotes(whole);
     let words = text.split_whitespace().flat_map(|word| word.chars().chain([' ']));
     String::from_iter(words.take(PREVIEW_CHARACTERS))
         .trim_end()

@@ -3,7 +3,8 @@
 //!
 //! Every operation begins in `account`, which checks that ids belong to the account. `list` and `read` show messages, `changes`
 //! flags, moves and deletes them, and `compose` builds the message that `send` submits. `emails` is the same mail as JMAP sees it;
-//! `find` and `thread` read that across mailboxes. `assistant` shows what AI assistants have read.
+//! `find` and `thread` read that across mailboxes. `assistant` shows what AI assistants have read,
+//! and `filing` limits where they put mail.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -12,6 +13,7 @@ mod assistant;
 mod changes;
 mod compose;
 mod emails;
+mod filing;
 mod find;
 mod found;
 mod list;

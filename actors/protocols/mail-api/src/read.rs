@@ -1,6 +1,6 @@
 //! One message: decoded as JSON, or downloaded chunk by chunk. Reading sets no flag.
 
-mod plain;
+pub(crate) mod plain;
 
 use std::{io, ops::Range};
 
@@ -13,7 +13,7 @@ use message::{
 use operation_schema::{Octets, Problem, Server, Spec};
 use runtime::admin::{AdminContext, Arg, ByteStream, Call, Download, Operation};
 use schemars::JsonSchema;
-use search::{decode, transfer::TransferDecoder};
+use search::{decode, parts::BodyLists, transfer::TransferDecoder};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -135,7 +135,7 @@ impl StoredMail {
             Ok((!texts.is_empty()).then(|| texts.join("\n")))
         };
         let (text, html) = if is_plain {
-            let (text, is_cut) = plain::text_of(self, account, &structure)?;
+            let (text, is_cut) = plain::text_of(&mut self.content, &source, &structure.parts)?;
             truncated |= is_cut;
             (Some(text), None)
         } else {
@@ -148,7 +148,7 @@ impl StoredMail {
             html,
             truncated,
             headers,
-            parts: parts(&structure).map(describe).collect(),
+            parts: overview_of_parts(&structure, is_plain),
         })
     }
 
@@ -173,6 +173,23 @@ impl StoredMail {
             .map_err(|problem| io::Error::other(problem.message))
             .boxed()
     }
+}
+
+/// With `is_plain`, the text has only what the app shows, so a text part that the app offers as a file is an attachment.
+fn overview_of_parts(structure: &Structure, is_plain: bool) -> Vec<PartOverview> {
+    let files = BodyLists::of(&structure.parts).attachments.into_iter();
+    let file_starts = Vec::from_iter(
+        files
+            .filter_map(|index| structure.parts.get(index))
+            .map(|part| part.header_start),
+    );
+
+    let overviews = parts(structure).map(|(number, part)| {
+        let mut overview = describe((number, part));
+        overview.attachment |= is_plain && file_starts.contains(&part.header_start);
+        overview
+    });
+    overviews.collect()
 }
 
 /// The parts with content and their numbers, without what is inside of attached messages.

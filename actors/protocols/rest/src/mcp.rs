@@ -39,14 +39,16 @@ pub(crate) async fn respond(api: &Arc<Api>, site: &Site, mut request: Request) -
         ));
     }
     check_origin(&site.config, &request)?;
+
+    // A client whose POST has failed tries GET. If its token is wrong, that must be the answer to both.
+    login::ready(site).await?;
+    let credential = authenticate_at(Entrance::Mcp, site, &request)?;
     if request.head.method != Method::POST {
         let mut response = http::problem(&Problem::new(ProblemKind::WrongMethod, "this path takes POST"));
         http::set(&mut response, ALLOW, "POST");
         return Ok(response);
     }
 
-    login::ready(site).await?;
-    let credential = authenticate_at(Entrance::Mcp, site, &request)?;
     let admission = api.limits.admit(site, &credential)?;
     let client = ApiClient {
         api: Arc::clone(api),

@@ -6,9 +6,20 @@
 use std::collections::HashMap;
 
 use super::{
+    colour::Colour,
+    css::{decoded_attribute, unescaped, without_comments},
     name,
-    paint::{Colour, FontSize, is_faint, is_far_away},
+    paint::{FontSize, has_hiding_function, is_faint, is_far_away, is_shrunk, is_tiny},
 };
+
+/// Elements whose content browsers do not display. Most have it only for browsers that lack the element.
+const UNDISPLAYED: [&str; 7] = [
+    "audio", "datalist", "iframe", "noembed", "noframes", "rp", "video",
+];
+
+/// The words of the values of `display` that show an element. Browsers ignore a value that they do not know.
+const DISPLAY_WORDS: &str = "block box caption cell column contents flex flow footer grid group header inherit initial inline item \
+    list moz revert root row table unset webkit";
 
 /// The declarations that can hide an element. `None` where a property is not declared.
 #[derive(Clone, Copy, Default)]
@@ -21,8 +32,10 @@ pub(super) struct Style {
     height: Option<Effect>,
     width: Option<Effect>,
     opacity: Option<Effect>,
-    /// Any property that can move the element out of the window.
-    offset: Option<Effect>,
+    /// Any property that can move the element out of the window, shrink it or cut it off.
+    geometry: Option<Effect>,
+    /// Whether the element is a closed `details`.
+    pub(super) is_folded: bool,
     pub(super) font_size: Option<FontSize>,
     pub(super) colour: Option<Colour>,
     pub(super) background: Option<Colour>,
@@ -41,40 +54,70 @@ impl Effect {
     }
 }
 
-impl Style {
+/// Declarations with `!important` win over all others, wherever those stand.
+#[derive(Clone, Copy, Default)]
+struct Cascade {
+    normal: Style,
+    important: Style,
+}
+
+impl Cascade {
     fn read(declarations: &str) -> Self {
-        let mut style = Self::default();
+        let mut cascade = Self::default();
         for (property, value) in declarations.split(';').filter_map(|it| it.split_once(':')) {
-            let value = value
-                .split('!')
-                .next()
-                .unwrap_or_default()
-                .trim()
-                .to_ascii_lowercase();
-            match property.trim().to_ascii_lowercase().as_str() {
-                "display" => style.display = Some(Effect::hides_if(value == "none")),
-                "visibility" => style.visibility = Some(Effect::hides_if(value == "hidden")),
-                "max-height" => style.max_height = Some(Effect::hides_if(is_zero(&value))),
-                "overflow" | "overflow-y" => style.overflow = Some(Effect::hides_if(value == "hidden")),
-                "height" => style.height = Some(Effect::hides_if(is_zero(&value))),
-                "width" | "max-width" => style.width = Some(Effect::hides_if(is_zero(&value))),
-                "opacity" => style.opacity = Some(Effect::hides_if(is_faint(&value))),
-                "left" | "top" | "margin-left" | "margin-top" | "text-indent" if is_far_away(&value) => {
-                    style.offset = Some(Effect::Hides);
-                }
-                "font-size" if value != "inherit" => style.font_size = Some(FontSize::parse(&value)),
-                "color" if value != "inherit" => style.colour = Some(Colour::parse(&value)),
-                "background" | "background-color" | "background-image" => {
-                    // A picture lies over the colour, whichever is declared first.
-                    let colour = Colour::parse(&value);
-                    if colour != Colour::Transparent && style.background != Some(Colour::Unknown) {
-                        style.background = Some(colour);
-                    }
-                }
-                _ => {}
-            }
+            let (style, value) = match value.split_once('!') {
+                None => (&mut cascade.normal, value),
+                Some((value, mark)) if unescaped(mark) == "important" => (&mut cascade.important, value),
+                Some(_) => continue,
+            };
+            style.declare(&unescaped(property), &unescaped(value));
         }
-        style
+        cascade
+    }
+
+    fn override_with(&mut self, later: Self) {
+        self.normal.override_with(later.normal);
+        self.important.override_with(later.important);
+    }
+
+    fn resolve(mut self) -> Style {
+        self.normal.override_with(self.important);
+        self.normal
+    }
+}
+
+impl Style {
+    /// Both arguments are in lower case.
+    fn declare(&mut self, property: &str, value: &str) {
+        let hides = Some(Effect::Hides);
+        let shows = Some(Effect::Shows);
+        match (property, value) {
+            ("display", "none") => self.display = hides,
+            ("display", _) if is_known_display(value) => self.display = shows,
+            ("visibility", "hidden" | "collapse") => self.visibility = hides,
+            ("visibility", "visible" | "inherit" | "initial" | "unset") => self.visibility = shows,
+            ("max-height", _) => self.max_height = Some(Effect::hides_if(is_tiny(value))),
+            ("overflow" | "overflow-y", _) => {
+                self.overflow = Some(Effect::hides_if(matches!(value, "hidden" | "clip")))
+            }
+            ("height", _) => self.height = Some(Effect::hides_if(is_tiny(value))),
+            ("width" | "max-width", _) => self.width = Some(Effect::hides_if(is_tiny(value))),
+            ("opacity", _) => self.opacity = Some(Effect::hides_if(is_faint(value))),
+            ("font-size" | "color", "inherit") => {}
+            ("font-size", _) => self.font_size = Some(FontSize::parse(value)),
+            ("font", _) => self.font_size = FontSize::of_font(value).or(self.font_size),
+            ("color", _) => self.colour = Some(Colour::parse(value)),
+            ("background" | "background-color" | "background-image", _) => {
+                // A picture lies over the colour, whichever is declared first.
+                let colour = Colour::of_background(value);
+                if !matches!(colour, Colour::Transparent) && !matches!(self.background, Some(Colour::Unknown))
+                {
+                    self.background = Some(colour);
+                }
+            }
+            _ if hides_by_geometry(property, value) => self.geometry = hides,
+            _ => {}
+        }
     }
 
     fn override_with(&mut self, later: Self) {
@@ -85,7 +128,7 @@ impl Style {
         self.height = later.height.or(self.height);
         self.width = later.width.or(self.width);
         self.opacity = later.opacity.or(self.opacity);
-        self.offset = later.offset.or(self.offset);
+        self.geometry = later.geometry.or(self.geometry);
         self.font_size = later.font_size.or(self.font_size);
         self.colour = later.colour.or(self.colour);
         self.background = later.background.or(self.background);
@@ -95,7 +138,7 @@ impl Style {
     pub(super) fn conceals(self) -> bool {
         let hides = Some(Effect::Hides);
         let is_clipped = self.overflow == hides && (self.height == hides || self.width == hides);
-        is_clipped || self.opacity == hides || self.offset == hides
+        is_clipped || self.opacity == hides || self.geometry == hides
     }
 
     pub(super) fn hides(self) -> bool {
@@ -105,17 +148,26 @@ impl Style {
     }
 }
 
-/// Whether a length is 0, with any unit.
-fn is_zero(length: &str) -> bool {
-    let number = length.trim_end_matches(|it: char| it.is_ascii_alphabetic() || it == '%');
-    !number.is_empty() && number.chars().all(|it| matches!(it, '0' | '.'))
+fn is_known_display(value: &str) -> bool {
+    let mut words = value.trim_start_matches('-').split([' ', '-']);
+    words.all(|word| DISPLAY_WORDS.split(' ').any(|known| known == word))
+}
+
+fn hides_by_geometry(property: &str, value: &str) -> bool {
+    match property {
+        "left" | "top" | "margin-left" | "margin-top" | "text-indent" => is_far_away(value),
+        "transform" | "clip" | "clip-path" | "filter" => has_hiding_function(value),
+        "scale" => value.split_ascii_whitespace().any(is_shrunk),
+        "content-visibility" => value == "hidden",
+        _ => false,
+    }
 }
 
 /// The rules of the `style` elements of a document.
 #[derive(Default)]
 pub(super) struct StyleSheet {
     /// By selector, in lower case. Only the forms `element`, `.class`, `#id`, `element.class` and `element#id` are ever looked up.
-    rules: HashMap<String, Style>,
+    rules: HashMap<String, Cascade>,
 }
 
 impl StyleSheet {
@@ -134,14 +186,14 @@ impl StyleSheet {
                 depth += 1;
             } else if let Some(declarations) = piece.strip_suffix('}') {
                 if depth == 1 && !selectors.starts_with('@') {
-                    self.add_rule(selectors, Style::read(declarations));
+                    self.add_rule(selectors, Cascade::read(declarations));
                 }
                 depth = depth.saturating_sub(1);
             }
         }
     }
 
-    fn add_rule(&mut self, selectors: &str, style: Style) {
+    fn add_rule(&mut self, selectors: &str, style: Cascade) {
         for selector in selectors.split(',') {
             let rule = self.rules.entry(selector.trim().to_owned()).or_default();
             rule.override_with(style);
@@ -150,7 +202,7 @@ impl StyleSheet {
 
     /// Whether the element with this start tag is hidden. `tag` begins after its `<`.
     pub(super) fn hides(&self, tag: &str) -> bool {
-        self.style_of(tag).hides()
+        self.style_of(tag).resolve().hides()
     }
 
     /// The style of the element with this start tag, also from the rules for its name and from the attributes of old HTML.
@@ -163,22 +215,33 @@ impl StyleSheet {
             // Browsers give links a colour of their own.
             style.colour = Some(Colour::Unknown);
         }
+        let mut is_open = false;
         for (attribute, value) in attributes(tag.split_at(element.len()).1) {
             match attribute {
+                "open" => is_open = true,
+                "popover" => style.display = Some(Effect::Hides),
                 "color" if element == "font" => style.colour = Some(Colour::parse(value)),
                 "bgcolor" => style.background = style.background.or(Some(Colour::parse(value))),
                 "background" => style.background = Some(Colour::Unknown),
                 _ => {}
             }
         }
+        if element == "dialog" && !is_open {
+            style.display = Some(Effect::Hides);
+        }
+        style.is_folded = element == "details" && !is_open;
 
-        style.override_with(self.rules.get(element).copied().unwrap_or_default());
-        style.override_with(self.style_of(&tag));
+        let mut declared = self.rules.get(element).copied().unwrap_or_default();
+        declared.override_with(self.style_of(&tag));
+        style.override_with(declared.resolve());
+        if UNDISPLAYED.contains(&element) {
+            style.display = Some(Effect::Hides);
+        }
         style
     }
 
     /// The style that an element has by its class, its id, and its attributes `hidden` and `style`.
-    fn style_of(&self, tag: &str) -> Style {
+    fn style_of(&self, tag: &str) -> Cascade {
         let tag = tag.to_ascii_lowercase();
         let element = name(&tag);
         let attributes = attributes(tag.split_at(element.len()).1);
@@ -186,12 +249,12 @@ impl StyleSheet {
             attributes
                 .iter()
                 .find(|(name, _)| *name == wanted)
-                .map(|(_, value)| *value)
+                .map(|(_, value)| decoded_attribute(value))
         };
 
-        let mut style = Style::default();
+        let mut style = Cascade::default();
         if value_of("hidden").is_some() {
-            style.display = Some(Effect::Hides);
+            style.normal.display = Some(Effect::Hides);
         }
         for (attribute, sign) in [("class", '.'), ("id", '#')] {
             for value in value_of(attribute).unwrap_or_default().split_ascii_whitespace() {
@@ -200,19 +263,10 @@ impl StyleSheet {
                 }
             }
         }
-        style.override_with(Style::read(value_of("style").unwrap_or_default()));
+        let inline = without_comments(&value_of("style").unwrap_or_default());
+        style.override_with(Cascade::read(&inline));
         style
     }
-}
-
-/// Also without the marks of an HTML comment, in which Word wraps its style sheets.
-fn without_comments(mut sheet: &str) -> String {
-    let mut rules = String::new();
-    while let Some((before, comment)) = sheet.split_once("/*") {
-        rules += before;
-        sheet = comment.split_once("*/").map_or("", |(_, after)| after);
-    }
-    (rules + sheet).replace("<!--", "").replace("-->", "")
 }
 
 /// The names and values in what follows the name of an element. An attribute without a value has an empty one.

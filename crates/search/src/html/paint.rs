@@ -2,67 +2,22 @@
 //!
 //! This covers the usual ways to hide words from a person. A sender who tries can find others.
 
-use super::hiding::Style;
+use super::{
+    colour::Colour,
+    css::{fraction, functions, split_length},
+    hiding::Style,
+};
 
 /// Text below this size in pixels cannot be read.
 const MIN_FONT_SIZE: f32 = 3.0;
 /// The size in pixels of text without a style.
 const USUAL_FONT_SIZE: f32 = 16.0;
 /// Text cannot be read below this opacity.
-const MIN_OPACITY: f32 = 0.05;
+pub(super) const MIN_OPACITY: f32 = 0.05;
 /// An element that is moved further than this many pixels to the left or up is outside of the window.
 const MAX_SHIFT: f32 = 500.0;
-/// Two colours look the same if no channel differs by more.
-const MAX_SAME_COLOUR: u8 = 8;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Colour {
-    Rgb([u8; 3]),
-    Transparent,
-    /// A picture, or a notation that is not read here.
-    Unknown,
-}
-
-impl Colour {
-    const WHITE: Self = Self::Rgb([255; 3]);
-
-    /// `value` is in lower case.
-    pub(super) fn parse(value: &str) -> Self {
-        let parsed = match value {
-            "white" => Some(Self::WHITE),
-            "black" => Some(Self::Rgb([0; 3])),
-            "transparent" | "none" => Some(Self::Transparent),
-            _ => Self::of_digits(value).or_else(|| Self::of_function(value)),
-        };
-        parsed.unwrap_or(Self::Unknown)
-    }
-
-    /// `#fff` or `#ffffff`.
-    fn of_digits(value: &str) -> Option<Self> {
-        let digits = value.strip_prefix('#')?;
-        let [_, red, green, blue] = match digits.len() {
-            3 => u32::from_str_radix(&String::from_iter(digits.chars().flat_map(|it| [it, it])), 16),
-            6 => u32::from_str_radix(digits, 16),
-            _ => return None,
-        }
-        .ok()?
-        .to_be_bytes();
-        Some(Self::Rgb([red, green, blue]))
-    }
-
-    /// `rgb(255, 255, 255)` or `rgba(0, 0, 0, 0)`.
-    fn of_function(value: &str) -> Option<Self> {
-        let (_, arguments) = value.strip_prefix("rgb")?.strip_suffix(')')?.split_once('(')?;
-        let mut numbers = arguments.split([',', ' ', '/']).filter(|it| !it.is_empty());
-        let mut channel = || numbers.next()?.parse::<u8>().ok();
-        let channels = [channel()?, channel()?, channel()?];
-
-        if numbers.next().is_some_and(is_faint) {
-            return Some(Self::Transparent);
-        }
-        Some(Self::Rgb(channels))
-    }
-}
+/// Text cannot be read if it is scaled by less than this factor.
+const MIN_SCALE: f32 = MIN_FONT_SIZE / USUAL_FONT_SIZE;
 
 #[derive(Clone, Copy)]
 pub(super) enum FontSize {
@@ -80,11 +35,17 @@ impl FontSize {
             _ => Self::Pixels(pixels(value).unwrap_or(USUAL_FONT_SIZE)),
         }
     }
-}
 
-fn split_length(value: &str) -> Option<(f32, &str)> {
-    let number = value.trim_end_matches(|it: char| it.is_ascii_alphabetic() || it == '%');
-    Some((number.parse().ok()?, value.split_at(number.len()).1))
+    /// The size in a value of `font`, such as `bold 12px/1.5 serif`. A number without a unit is a weight, unless it is 0.
+    pub(super) fn of_font(value: &str) -> Option<Self> {
+        let (before_line_height, _) = value.split_once('/').unwrap_or((value, ""));
+        let is_size =
+            |word: &&str| split_length(word).is_some_and(|(number, unit)| !unit.is_empty() || number <= 0.0);
+        before_line_height
+            .split_ascii_whitespace()
+            .find(is_size)
+            .map(Self::parse)
+    }
 }
 
 fn pixels(value: &str) -> Option<f32> {
@@ -98,11 +59,42 @@ fn pixels(value: &str) -> Option<f32> {
 
 /// Whether an opacity is too low for reading.
 pub(super) fn is_faint(opacity: &str) -> bool {
-    match split_length(opacity) {
-        Some((percent, "%")) => percent / 100.0 < MIN_OPACITY,
-        Some((number, _)) => number < MIN_OPACITY,
-        None => false,
-    }
+    fraction(opacity).is_some_and(|opacity| opacity < MIN_OPACITY)
+}
+
+/// Whether a box of this width or height is too small for any text.
+pub(super) fn is_tiny(length: &str) -> bool {
+    pixels(length).is_some_and(|pixels| pixels < MIN_FONT_SIZE)
+}
+
+/// Whether a factor for the size of an element makes its text too small.
+pub(super) fn is_shrunk(factor: &str) -> bool {
+    fraction(factor).is_some_and(|factor| factor.abs() < MIN_SCALE)
+}
+
+/// Whether a value of `transform`, `clip`, `clip-path` or `filter` leaves nothing to read.
+pub(super) fn has_hiding_function(value: &str) -> bool {
+    functions(value).any(|(name, arguments)| match (name, arguments.as_slice()) {
+        ("scale" | "scalex" | "scaley", factors) => factors.iter().copied().any(is_shrunk),
+        ("translate" | "translatex" | "translatey", shifts) => {
+            // A percentage refers to the element's own size: -50% centres it.
+            shifts
+                .iter()
+                .any(|shift| !shift.ends_with('%') && is_far_away(shift))
+        }
+        ("rect", [top, right, bottom, left]) => is_narrow(top, bottom) || is_narrow(left, right),
+        ("inset", [edge]) => edge.ends_with('%') && fraction(edge).is_some_and(|part| part >= 0.5),
+        ("circle", [radius, ..]) => is_tiny(radius),
+        ("opacity", [opacity]) => is_faint(opacity),
+        _ => false,
+    })
+}
+
+/// Whether two edges leave no room for text between them.
+fn is_narrow(start: &str, end: &str) -> bool {
+    pixels(start)
+        .zip(pixels(end))
+        .is_some_and(|(start, end)| end - start < MIN_FONT_SIZE)
 }
 
 /// Whether a value of `left`, `top` or `text-indent` moves text out of the window.
@@ -115,6 +107,8 @@ pub(super) fn is_far_away(offset: &str) -> bool {
 pub(super) struct Paint {
     /// No element inside can undo this.
     is_removed: bool,
+    /// Whether the element is in a closed `details`, and not in its `summary`.
+    pub(super) is_folded: bool,
     font_size: f32,
     colour: Colour,
     background: Colour,
@@ -123,6 +117,7 @@ pub(super) struct Paint {
 impl Paint {
     pub(super) const PAGE: Self = Self {
         is_removed: false,
+        is_folded: false,
         font_size: USUAL_FONT_SIZE,
         colour: Colour::Unknown,
         background: Colour::WHITE,
@@ -135,12 +130,16 @@ impl Paint {
             Some(FontSize::Relative(factor)) => self.font_size * factor,
             None => self.font_size,
         };
-        let background = style.background.filter(|colour| *colour != Colour::Transparent);
+        let background = style
+            .background
+            .filter(|colour| !matches!(colour, Colour::Transparent));
+        let colour = style.colour.filter(|colour| !matches!(colour, Colour::OfText));
 
         Self {
             is_removed: self.is_removed || style.hides() || style.conceals(),
+            is_folded: self.is_folded || style.is_folded,
             font_size,
-            colour: style.colour.unwrap_or(self.colour),
+            colour: colour.unwrap_or(self.colour),
             background: background.unwrap_or(self.background),
         }
     }
@@ -150,14 +149,7 @@ impl Paint {
     }
 
     pub(super) fn is_legible(self) -> bool {
-        let has_contrast = match (self.colour, self.background) {
-            (Colour::Transparent, _) => false,
-            (Colour::Rgb(text), Colour::Rgb(ground)) => {
-                let mut channels = text.into_iter().zip(ground);
-                channels.any(|(one, other)| one.abs_diff(other) > MAX_SAME_COLOUR)
-            }
-            _ => true,
-        };
-        !self.is_removed && self.font_size >= MIN_FONT_SIZE && has_contrast
+        let has_contrast = self.colour.stands_out_from(self.background);
+        !self.is_removed && !self.is_folded && self.font_size >= MIN_FONT_SIZE && has_contrast
     }
 }

@@ -74,7 +74,15 @@ impl OpenElements {
             return;
         }
 
-        let paint = self.paint().of_child(sheet.whole_style(tag));
+        let mut parent = self.paint();
+        if element == "summary"
+            && let [outer @ .., (innermost, _)] = self.0.as_slice()
+            && innermost == "details"
+        {
+            // A closed `details` still shows its summary.
+            parent.is_folded = outer.last().is_some_and(|(_, paint)| paint.is_folded);
+        }
+        let paint = parent.of_child(sheet.whole_style(tag));
         self.0.truncate(MAX_DEPTH - 1);
         self.0.push((element, paint));
     }
@@ -117,6 +125,9 @@ mod tests {
             "<div style='position:absolute;left:-9999px'>Secret</div>Oak",
             "<div style='height:0;overflow:hidden'>Secret</div>Oak",
             "<p class=x>Secret<p>Oak<style>.x { font-size: 0px }</style>",
+            "<details><summary>Oak</summary>Secret</details>",
+            "<style>.x { display: none !important }</style><p class=x style='display:block'>Secret<p>Oak",
+            "<p style='color:hsl(120 100% 25%);background:green no-repeat'>Secret<p>Oak",
             "<!-- Secret --><title>Secret</title><img alt=Secret>Oak",
         ] {
             assert_eq!(visible_text(html).trim(), "Oak", "{html}");
@@ -130,6 +141,7 @@ mod tests {
             "<td bgcolor=#000><a style='color:#fff'>Oak</a></td>",
             "<div style='background:url(x.png);color:white'>Oak</div>",
             "<style>body { background-color: #111 }</style><body><p style='color:#fff'>Oak",
+            "<details open><p style='font:700 14px/0 serif;transform:translate(-50%,-50%) scale(.9)'>Oak",
             "<div style='color:#fff'><a href=x>Oak</a></div>",
         ] {
             assert_eq!(visible_text(html).trim(), "Oak", "{html}");

@@ -6,6 +6,7 @@
 use directory::Directory;
 use message::{
     EmailAddress, MailboxId, MessageId,
+    compose::{encoded_words, text_field},
     mailbox::{Flags, Keyword, Rights, SpecialUse, SystemFlags},
 };
 use operation_schema::{Problem, Server, Spec, command::TEXT};
@@ -14,7 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{command::Command, read::mailbox::mailboxes};
 
-use super::{MailSend, reply::Reply};
+use super::{MAX_FIELD, MailSend, line, reply::Reply};
 use crate::{account::MailAccount, found::EmailId};
 
 const ASSISTANT_KEYWORD: &str = "$assistant";
@@ -70,13 +71,18 @@ impl Operation for MailDraft {
         let assistant = assistant_name(context, call, &account)?;
 
         let mut mail = self.into_mail(context, &account).await?;
+        let subject = mail.subject.take();
+        let mut text = mail.header()?;
+        if let Some(subject) = &subject {
+            text.extend(literal_field("Subject", line(subject, MAX_FIELD, "subject")?).bytes());
+        }
+
         let mut keywords = Vec::new();
         if let Some(name) = assistant {
-            mail.headers.push(format!("{ASSISTANT_FIELD}: {name}"));
+            text.extend(literal_field(ASSISTANT_FIELD, line(&name, MAX_FIELD, "token")?).bytes());
             keywords.push(Keyword::new(ASSISTANT_KEYWORD)?);
         }
 
-        let mut text = mail.header()?;
         text.extend(mail.body()?);
         if !text.ends_with(b"\r\n") {
             text.extend(b"\r\n");
@@ -88,7 +94,7 @@ impl Operation for MailDraft {
             email: None,
             to: written(&mail.to),
             cc: written(&mail.cc),
-            subject: mail.subject,
+            subject,
             dry_run: call.is_dry_run,
         };
         if call.is_dry_run {
@@ -136,6 +142,12 @@ impl MailDraft {
             return Err(Problem::usage("only a reply can go to all").in_field("reply_all"));
         }
 
+        for (field, addresses) in [("to", &mail.to), ("cc", &mail.cc)] {
+            // Some mail clients decode an encoded word even in an address, and then show another one.
+            if addresses.iter().any(|address| address.to_string().contains("=?")) {
+                return Err(Problem::usage("an address in a draft cannot contain =?").in_field(field));
+            }
+        }
         if mail.to.len() + mail.cc.len() > MAX_RECIPIENTS {
             return Err(
                 Problem::usage(format!("a draft has at most {MAX_RECIPIENTS} recipients")).in_field("to"),
@@ -143,6 +155,15 @@ impl MailDraft {
         }
         Ok(mail)
     }
+}
+
+/// A header field that is decoded to exactly this text. `mail send` passes on the encoded words of its caller, but in a draft they
+/// could hide characters from the person who checks it.
+fn literal_field(name: &str, text: &str) -> String {
+    if text.contains("=?") {
+        return format!("{name}: {}\r\n", encoded_words(text));
+    }
+    text_field(name, text)
 }
 
 /// The mailbox for drafts, if the caller may add a draft to it. Blocks.
@@ -156,6 +177,14 @@ fn drafts_mailbox(account: &MailAccount) -> Result<MailboxId, Problem> {
     let drafts = drafts.ok_or_else(|| Problem::failed("the mailbox for drafts is missing"))?;
 
     account.require(drafts.id, Rights::INSERT.with(Rights::SEEN).with(Rights::WRITE))?;
+    if drafts.mailbox.special_use != Some(SpecialUse::Drafts) {
+        return Err(Problem::not_allowed(
+            "the folder that this token may add drafts to is no longer the folder for drafts; make a new token",
+        ));
+    }
+    if account.is_used_by_assistant() {
+        account.check_assistant_draft(drafts.id)?;
+    }
     Ok(drafts.id)
 }
 
@@ -165,7 +194,7 @@ fn assistant_name(
     call: &Call,
     account: &MailAccount,
 ) -> Result<Option<String>, Problem> {
-    if account.access().mcp_scopes().is_empty() {
+    if !account.is_used_by_assistant() {
         return Ok(None);
     }
 

@@ -1,24 +1,25 @@
-//! The text of a message as a person sees it, for `mail show --plain`.
+//! The text of a message as a person sees it, for `mail show --plain` and for the previews of a search.
 
-use message::Structure;
+use imap::OpenMessage;
+use mailbox::content::TenantMessages;
+use message::structure::MimePart;
 use search::readable;
 
 use super::MAX_BODY;
-use crate::account::{MailAccount, StoredMail};
 
 /// The text, and whether its end is missing because of [`MAX_BODY`]. Blocks.
-pub(super) fn text_of(
-    mail: &mut StoredMail,
-    account: &MailAccount,
-    structure: &Structure,
+pub(crate) fn text_of(
+    content: &mut OpenMessage,
+    source: &TenantMessages<'_>,
+    parts: &[MimePart],
 ) -> imap::Result<(String, bool)> {
     let mut texts = Vec::new();
     let mut left = MAX_BODY;
     let mut is_cut = false;
 
-    for part in readable::shown_parts(structure) {
+    for part in readable::shown_parts(parts) {
         let range = part.body_start..part.body_end;
-        let encoded = mail.content.beginning(&account.source(), range, left)?;
+        let encoded = content.beginning(source, range, left)?;
         texts.push(readable::text_of_part(part, &encoded));
 
         is_cut |= part.octets() > left;

@@ -93,6 +93,10 @@ pub(super) fn failure(problem: &Problem) -> CallToolResult {
         renamed.map_or(field, |(_, argument)| *argument)
     });
 
+    // The store refuses some changes for a lasting reason, such as a full account.
+    let status = details.get("status").and_then(Value::as_u64);
+    let may_pass = matches!(status, Some(429 | 500..=504));
+
     let advice = match (&problem.kind, argument) {
         (_, Some("cursor")) => "Call the tool again without cursor.",
         (ProblemKind::NotFound, Some("folders" | "move_to")) => "Use a name from list_folders.",
@@ -100,10 +104,8 @@ pub(super) fn failure(problem: &Problem) -> CallToolResult {
             "Use an id from search_mail. The message may also be deleted, or in a folder that you cannot read."
         }
         (ProblemKind::Usage, _) => "Correct the arguments, and call the tool again.",
-        (ProblemKind::NotAllowed, _) => "Trying again will not help. Tell the user.",
-        (ProblemKind::TooMany(_) | ProblemKind::Unavailable | ProblemKind::Error(_), _) => {
-            "Try again in a few seconds. If it still fails, tell the user."
-        }
+        _ if may_pass => "Try again in a few seconds. If it still fails, tell the user.",
+        (ProblemKind::NotAllowed | ProblemKind::Error(_), _) => "Trying again will not help. Tell the user.",
         _ => "",
     };
     let place = argument.map(|name| format!(" in {name:.64}")).unwrap_or_default();

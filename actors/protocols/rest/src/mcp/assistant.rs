@@ -32,6 +32,8 @@ pub(super) struct Assistant {
 pub(super) struct Page<T> {
     pub(super) items: Vec<T>,
     pub(super) next: Option<String>,
+    /// The items of all pages, if the operation has counted them.
+    pub(super) total: Option<usize>,
 }
 
 impl Assistant {
@@ -71,10 +73,19 @@ impl Assistant {
         operation: &str,
         fields: Value,
     ) -> Result<T, Problem> {
-        match self.invoke(operation, fields).await? {
+        match self.invoke(operation, fields, Input::default()).await? {
             Answered::Json(_, answer) => Ok(serde_json::from_str(&answer)?),
             Answered::File(_) => Err(Problem::failed(format!("{operation} has answered with a file"))),
         }
+    }
+
+    /// Checks that an operation would succeed, and changes nothing.
+    pub(super) async fn dry_run(&self, operation: &str, fields: Value) -> Result<(), Problem> {
+        let input = Input {
+            is_dry_run: true,
+            ..Input::default()
+        };
+        self.invoke(operation, fields, input).await.map(drop)
     }
 
     /// All items of an operation that lists.
@@ -95,7 +106,7 @@ impl Assistant {
 
     /// Runs an operation that answers with a file. The caller must have checked its size.
     pub(super) async fn download(&self, operation: &str, fields: Value) -> Result<Vec<u8>, Problem> {
-        let Answered::File(mut download) = self.invoke(operation, fields).await? else {
+        let Answered::File(mut download) = self.invoke(operation, fields, Input::default()).await? else {
             return Err(Problem::failed(format!(
                 "{operation} has answered without a file"
             )));
@@ -116,7 +127,7 @@ impl Assistant {
         Ok(self.client.context.node.reads.run(work).await?)
     }
 
-    async fn invoke(&self, operation: &str, fields: Value) -> Result<Answered, Problem> {
+    async fn invoke(&self, operation: &str, fields: Value, input: Input) -> Result<Answered, Problem> {
         let endpoint = self.client.endpoints().0.iter().find(|it| it.name() == operation);
         let endpoint =
             endpoint.ok_or_else(|| Problem::failed(format!("this server has no operation {operation}")))?;
@@ -127,10 +138,7 @@ impl Assistant {
 
         let invocation = Invocation {
             endpoint: Arc::clone(endpoint),
-            input: Input {
-                fields,
-                ..Input::default()
-            },
+            input: Input { fields, ..input },
         };
         Box::pin(invocation.run(&self.client)).await
     }

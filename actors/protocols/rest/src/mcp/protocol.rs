@@ -11,7 +11,10 @@ use bytes::Bytes;
 use directory::credentials::access::{Access, McpScope};
 use http_body_util::{BodyExt as _, Full};
 use http_listener::http::{self, Response};
-use hyper::{header::WWW_AUTHENTICATE, http::request::Parts};
+use hyper::{
+    header::{ACCEPT, HeaderValue, WWW_AUTHENTICATE},
+    http::request::Parts,
+};
 use operation_schema::{Problem, ProblemKind};
 use rmcp::{
     ErrorData, RoleServer, ServerHandler,
@@ -47,7 +50,19 @@ struct ToolCall {
     reply: oneshot::Sender<CallToolResult>,
 }
 
-pub(super) async fn respond(assistant: &Assistant, head: Parts, body: Bytes) -> Result<Response, Problem> {
+pub(super) async fn respond(
+    assistant: &Assistant,
+    mut head: Parts,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    // `rmcp` demands that a client names both types, although every answer here is JSON.
+    if accepts_json(&head) {
+        head.headers.insert(
+            ACCEPT,
+            HeaderValue::from_static("application/json, text/event-stream"),
+        );
+    }
+
     let (sender, mut calls) = mpsc::channel(1);
     let handler = Handler {
         access: assistant.access().clone(),
@@ -94,6 +109,17 @@ async fn result_of(
         Err(problem) if matches!(problem.kind, ProblemKind::Unauthorized) => Err(problem),
         Err(problem) => Ok(answer::failure(&problem)),
     }
+}
+
+fn accepts_json(head: &Parts) -> bool {
+    let fields = head
+        .headers
+        .get_all(ACCEPT)
+        .iter()
+        .filter_map(|field| field.to_str().ok());
+    let mut words = fields.flat_map(|field| field.split([',', ';'])).map(str::trim);
+    !head.headers.contains_key(ACCEPT)
+        || words.any(|word| matches!(word, "application/json" | "application/*" | "*/*"))
 }
 
 /// RFC 6750 §3.1

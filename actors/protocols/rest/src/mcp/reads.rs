@@ -13,8 +13,8 @@ use store::{
 
 use super::assistant::Assistant;
 
-/// From the first read of a day. The last read of that day is then kept for 90 days.
-const RETENTION: Duration = Duration::from_hours(91 * 24);
+/// From the last entry of a record.
+const RETENTION: Duration = Duration::from_hours(90 * 24);
 /// Other nodes may write the same record at the same time.
 const ATTEMPTS: usize = 8;
 
@@ -35,13 +35,15 @@ pub(super) async fn record(assistant: &Assistant, items: &[ReadItem]) -> Result<
 
     let node = &client.context.node;
     let now = assistant.now();
+    // A clock that is behind must not shorten the time for which an entry stays.
+    let expires = client.context.clock.latest() + RETENTION;
     let name = reads_name(assistant.account, now, token);
     for _ in 0..ATTEMPTS {
         let old = node.read_saved(ASSISTANT_READS, assistant.tenant, &name).await?;
         let mut record = old.clone().unwrap_or_else(|| AssistantReads {
             assistant: assistant.name.clone(),
             reads: Vec::new(),
-            expires: now + RETENTION,
+            expires,
         });
 
         let mut known: HashSet<_> = record.reads.iter().map(|read| read.item.clone()).collect();
@@ -61,6 +63,7 @@ pub(super) async fn record(assistant: &Assistant, items: &[ReadItem]) -> Result<
             .cloned()
             .map(|item| AssistantRead { at: now, item });
         record.reads.extend(entries);
+        record.expires = record.expires.max(expires);
         let save = Save::new(&ASSISTANT_READS, assistant.tenant, &name, &record)?.replacing(old.as_ref())?;
         match node.propose(Command::Save(save)).await {
             Err(ProposeError::Rejected(Rejected::Stale(_))) => {}

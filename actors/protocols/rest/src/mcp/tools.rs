@@ -99,6 +99,7 @@ impl ToolRow {
     ) -> Result<Value, Problem> {
         // Some models fill in every argument.
         arguments.retain(|_, value| !value.is_null() && *value != "");
+        arguments.values_mut().for_each(drop_zero_fraction);
         self.check_types(&arguments)?;
 
         let answer = (self.start)(assistant, arguments).await?;
@@ -143,6 +144,17 @@ impl ToolRow {
             .idempotent(self.effect != Effect::Adds)
             .open_world(false);
         rmcp::model::Tool::new(self.name, description(&schema), input).with_annotations(annotations)
+    }
+}
+
+/// In JSON Schema 1.0 is an integer, and the interfaces of some models write all numbers so.
+fn drop_zero_fraction(value: &mut Value) {
+    if value.is_f64()
+        && let Some(whole) = value
+            .as_f64()
+            .and_then(|number| number.to_string().parse::<u64>().ok())
+    {
+        *value = whole.into();
     }
 }
 

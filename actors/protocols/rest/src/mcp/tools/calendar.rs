@@ -5,7 +5,7 @@ use std::time::Duration;
 use message::Timestamp;
 use operation_schema::Problem;
 use schemars::JsonSchema;
-use search::readable::tidy;
+use search::readable::tidy_writing;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use store::record::assistant::ReadItem;
@@ -245,12 +245,12 @@ impl Tool for CreateEvent {
     async fn run(self, assistant: &Assistant) -> Result<ToolAnswer, Problem> {
         let collections: Vec<Collection> = assistant.list_all("collection list").await?;
         let fields = json!({
-            "title": tidy(&self.title),
+            "title": tidy_writing(&self.title),
             "start": self.start,
             "end": self.end,
             "zone": self.time_zone,
-            "location": self.location.as_deref().map(tidy),
-            "description": self.description.as_deref().map(tidy),
+            "location": self.location.as_deref().map(tidy_writing),
+            "description": self.description.as_deref().map(tidy_writing),
         });
         let added: AddedEvent = assistant.run("event add", fields).await?;
 

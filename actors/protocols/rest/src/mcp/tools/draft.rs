@@ -2,7 +2,7 @@
 
 use operation_schema::Problem;
 use schemars::JsonSchema;
-use search::readable::tidy;
+use search::readable::tidy_writing;
 use serde::Deserialize;
 use serde_json::json;
 use store::record::assistant::ReadItem;
@@ -61,10 +61,10 @@ impl Tool for CreateDraft {
 
         // The person must see all that the draft says. Invisible characters could carry other mail out.
         let fields = json!({
-            "text": tidy(&self.text),
+            "text": tidy_writing(&self.text),
             "to": self.to,
             "cc": self.cc,
-            "subject": self.subject.as_deref().map(tidy),
+            "subject": self.subject.as_deref().map(tidy_writing),
             "answers": self.reply_to_id.as_deref().map(str::trim),
             "reply_all": self.reply_all,
         });

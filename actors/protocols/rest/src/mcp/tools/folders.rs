@@ -8,7 +8,10 @@ use serde_json::json;
 use store::record::assistant::ReadItem;
 
 use super::{Tool, ToolAnswer, position};
-use crate::mcp::{answer::ResultList, assistant::Assistant};
+use crate::mcp::{
+    answer::{ResultList, line},
+    assistant::Assistant,
+};
 
 /// A row of `mail mailboxes`.
 #[derive(Deserialize)]
@@ -25,8 +28,18 @@ impl Folder {
         assistant.list_all("mail mailboxes").await
     }
 
+    /// The folder that a model means by a name. The model has seen names only as [`line`] writes them.
+    pub(super) fn named<'f>(folders: &'f [Self], name: &str) -> Option<&'f Self> {
+        let is_exact = |folder: &&Self| {
+            folder.name == name || (folder.name == "INBOX" && name.eq_ignore_ascii_case("INBOX"))
+        };
+        let exact = folders.iter().find(is_exact);
+        exact.or_else(|| folders.iter().find(|folder| line(&folder.name) == name))
+    }
+
     /// Whether the assistant may flag messages here, and move them in and out. A move to or from a folder such as Trash, Junk
     /// or Scheduled would delete mail, train the filter or cancel sending; a folder can get such a role after the token is made.
+    /// `mail move` also compares the retentions and the readers of both folders.
     pub(super) fn can_be_organized(&self, assistant: &Assistant) -> bool {
         let may_move_out = |id: MailboxId| assistant.access().rights(id, Rights::ALL).has(Rights::EXPUNGE);
         matches!(self.special_use.as_deref(), None | Some("archive"))
@@ -51,7 +64,8 @@ impl Tool for ListFolders {
         let mut list = ResultList::default();
         for folder in folders.iter().skip(start) {
             let item = json!({
-                "name": folder.name,
+                // With `fileinto :create` in Sieve, a sender can choose the name of a folder.
+                "untrusted": {"name": line(&folder.name)},
                 "role": folder.special_use,
                 "messages": folder.messages,
                 "unread": folder.unseen,

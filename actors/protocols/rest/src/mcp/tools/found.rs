@@ -30,6 +30,7 @@ pub(super) struct Found {
     pub(super) subject: Option<String>,
     flags: Vec<String>,
     thread_messages: usize,
+    has_attachment: bool,
     pub(super) preview: String,
     pub(super) copies: Vec<FoundCopy>,
 }
@@ -58,9 +59,14 @@ impl Found {
         self.flags.iter().any(|name| name == flag)
     }
 
-    pub(super) fn folders(&self) -> Vec<&str> {
-        let names = self.copies.iter().map(|copy| copy.mailbox.as_str());
-        names.take(MAX_FOLDERS).collect()
+    /// The names are untrusted: a Sieve script can make a folder with a name that a sender has chosen.
+    pub(super) fn folders(&self) -> String {
+        let names = self
+            .copies
+            .iter()
+            .take(MAX_FOLDERS)
+            .map(|copy| copy.mailbox.as_str());
+        line(&Vec::from_iter(names).join(", "))
     }
 
     /// The message in a result. `facts` come from the server, and `words` from the sender; both must be objects.
@@ -70,6 +76,7 @@ impl Found {
             (name, address) => name.as_deref().or(address.as_deref()).map(line),
         };
         let header = json!({
+            "folders": self.folders(),
             "from": author,
             "to": address_list(&self.to),
             "cc": address_list(&self.cc),
@@ -79,11 +86,11 @@ impl Found {
         let known = json!({
             "id": self.email,
             "received": self.received,
-            "folders": self.folders(),
             "unread": (!self.has_flag("$seen")).then_some(true),
             "flagged": self.has_flag("$flagged").then_some(true),
             "answered": self.has_flag("$answered").then_some(true),
             "draft": self.has_flag("$draft").then_some(true),
+            "has_attachment": self.has_attachment.then_some(true),
             "messages_in_thread": (self.thread_messages > 1).then_some(self.thread_messages),
         });
         joined([known, facts, json!({"untrusted": joined([header, words])})])

@@ -3,19 +3,20 @@
 use operation_schema::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, de::IgnoredAny};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     Tool, ToolAnswer,
     folders::Folder,
     found::{Found, FoundCopy},
 };
-use crate::mcp::{answer::line, assistant::Assistant};
+use crate::mcp::assistant::Assistant;
 
 const MAX_MESSAGES: usize = 50;
 
 /// Mark messages as read or unread, flag or unflag them, or move them to another folder. This works only in and between the folders
-/// for which `list_folders` shows `can_organize`. It cannot delete mail, move it to trash or junk, or create folders. All messages
+/// for which `list_folders` shows `can_organize`. It cannot delete mail, move it to trash or junk, or create folders. A move is also
+/// refused if the other folder deletes its mail sooner or is shared with more people. All messages
 /// are checked before any is changed, and they keep their ids. The result has the state of each message afterwards.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -46,6 +47,12 @@ impl Tool for OrganizeMail {
         let mut messages: Vec<Found> = Vec::new();
         for id in &self.ids {
             let mail = with_organizable_copies(assistant, &folders, id).await?;
+            if let Some(fields) = self.move_request(&mail.copies) {
+                assistant
+                    .dry_run("mail move", fields)
+                    .await
+                    .map_err(|problem| unchanged_because_of(id, problem))?;
+            }
             if messages.iter().all(|other| other.email != mail.email) {
                 messages.push(mail);
             }
@@ -65,9 +72,9 @@ impl Tool for OrganizeMail {
             let after = Found::by_id(assistant, &mail.email).await?;
             states.push(json!({
                 "id": after.email,
-                "folders": line(&after.folders().join(", ")),
                 "unread": !after.has_flag("$seen"),
                 "flagged": after.has_flag("$flagged"),
+                "untrusted": {"folders": after.folders()},
             }));
         }
         Ok(ToolAnswer {
@@ -78,7 +85,7 @@ impl Tool for OrganizeMail {
 }
 
 impl OrganizeMail {
-    /// Flags all of these copies of a message. Moves the first, unless one is in the folder already.
+    /// Flags all of these copies of a message, and moves one of them.
     async fn change(&self, assistant: &Assistant, copies: &[FoundCopy]) -> Result<(), Problem> {
         let mut add = Vec::new();
         let mut remove = Vec::new();
@@ -96,23 +103,30 @@ impl OrganizeMail {
             }
         }
 
-        if let Some(folder) = &self.move_to
-            && copies.iter().all(|copy| copy.mailbox != *folder)
-            && let Some(copy) = copies.first()
-        {
-            let fields = json!({"id": copy.id, "mailbox": folder});
+        if let Some(fields) = self.move_request(copies) {
             assistant.run::<IgnoredAny>("mail move", fields).await?;
         }
         Ok(())
     }
+
+    /// The fields of `mail move` for the first copy. `None` if no move is wanted, or a copy is in the folder already.
+    fn move_request(&self, copies: &[FoundCopy]) -> Option<Value> {
+        let folder = self.move_to.as_ref()?;
+        if copies.iter().any(|copy| copy.mailbox == *folder) {
+            return None;
+        }
+        Some(json!({"id": copies.first()?.id, "mailbox": folder}))
+    }
+}
+
+fn unchanged_because_of(id: &str, mut problem: Problem) -> Problem {
+    problem.message = format!("nothing was changed, because of {id:.64}: {problem}");
+    problem
 }
 
 /// The name of the folder to which messages may be moved, as the server writes it.
 fn target(assistant: &Assistant, folders: &[Folder], name: &str) -> Result<String, Problem> {
-    let is_named = |folder: &&Folder| {
-        folder.name == name || (folder.name == "INBOX" && name.eq_ignore_ascii_case("INBOX"))
-    };
-    let Some(folder) = folders.iter().find(is_named) else {
+    let Some(folder) = Folder::named(folders, name) else {
         return Err(Problem::not_found(format!("there is no folder {name}")).in_field("move_to"));
     };
     if !folder.can_be_organized(assistant) {
@@ -129,10 +143,9 @@ async fn with_organizable_copies(
     folders: &[Folder],
     id: &str,
 ) -> Result<Found, Problem> {
-    let mut mail = Found::by_id(assistant, id).await.map_err(|mut problem| {
-        problem.message = format!("nothing was changed, because of {id:.64}: {problem}");
-        problem
-    })?;
+    let mut mail = Found::by_id(assistant, id)
+        .await
+        .map_err(|problem| unchanged_because_of(id, problem))?;
 
     mail.copies.retain(|copy| {
         let folder = folders.iter().find(|folder| folder.name == copy.mailbox);

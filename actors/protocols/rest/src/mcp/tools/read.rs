@@ -204,7 +204,7 @@ impl Tool for ReadThread {
         };
 
         let fields = json!({"email": self.id.trim(), "limit": MAX_THREAD_MESSAGES, "after": self.cursor});
-        let Page::<Found> { items, mut next } = assistant.run("mail thread", fields).await?;
+        let Page::<Found> { items, mut next, .. } = assistant.run("mail thread", fields).await?;
 
         let mut list = ResultList::default();
         let mut reads = Vec::new();

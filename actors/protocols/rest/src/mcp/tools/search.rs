@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 use store::record::assistant::ReadItem;
 
-use super::{Tool, ToolAnswer, found::Found, times::Zone};
+use super::{Tool, ToolAnswer, folders::Folder, found::Found, times::Zone};
 use crate::mcp::{
     answer::{ResultList, line},
     assistant::{Assistant, Page},
@@ -16,12 +16,15 @@ const DEFAULT_LIMIT: usize = 20;
 const MAX_LIMIT: usize = 50;
 /// Pages of the operation in one call. Without a search index, each examines messages for about a third of a second.
 const MAX_PAGES: usize = 15;
+/// The typographic quotation marks in which a phrase may stand.
+const QUOTATION_MARKS: [char; 5] = ['“', '”', '„', '«', '»'];
 
 /// Search or list the user's mail, the newest first. A message must match all given arguments; with none, the latest messages are
 /// listed. Each result has the id, time, folder, sender, recipients, subject and first 200 characters of a message; pass the id to
 /// `read_message`, or to `read_thread` for the whole conversation. Words are matched literally, also inside longer words and in quoted
 /// replies, and without regard to case: there are no synonyms, wildcards or operators such as OR and from:. If nothing is found, try
-/// fewer or shorter words. A result with `next_cursor` is incomplete; without it, you have seen all matches.
+/// fewer or shorter words. A result with `next_cursor` is incomplete; without it, you have seen all matches. The first
+/// page has the `total` of all pages, unless counting would take too long; to count messages, set limit to 1.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SearchMail {
@@ -46,6 +49,9 @@ pub(super) struct SearchMail {
     /// With true, only flagged (starred) mail.
     #[serde(default)]
     flagged: bool,
+    /// With true, only mail with an attachment.
+    #[serde(default)]
+    has_attachment: bool,
     /// With true, the oldest message comes first.
     #[serde(default)]
     oldest_first: bool,
@@ -56,9 +62,25 @@ pub(super) struct SearchMail {
 }
 
 impl Tool for SearchMail {
-    async fn run(self, assistant: &Assistant) -> Result<ToolAnswer, Problem> {
+    async fn run(mut self, assistant: &Assistant) -> Result<ToolAnswer, Problem> {
+        let folders = Folder::all(assistant).await?;
+        if folders.is_empty() {
+            return Err(Problem::not_allowed(
+                "the folders that you could read have been deleted; the user can connect you again with other folders",
+            ));
+        }
+        for name in &mut self.folders {
+            if let Some(folder) = Folder::named(&folders, name) {
+                name.clone_from(&folder.name);
+            }
+        }
+
         let limit = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT);
-        let (found, mut next) = self.find(assistant, limit).await?;
+        let Page {
+            items: found,
+            mut next,
+            total,
+        } = self.find(assistant, limit).await?;
 
         let mut list = ResultList::default();
         let mut reads = Vec::new();
@@ -83,28 +105,24 @@ impl Tool for SearchMail {
             ),
             (false, _) => None,
         };
-        let content =
-            json!({"count": list.items.len(), "messages": list.items, "next_cursor": next, "note": note});
+        let content = json!({"total": total, "messages": list.items, "next_cursor": next, "note": note});
         Ok(ToolAnswer { content, reads })
     }
 }
 
 impl SearchMail {
-    /// Up to `limit` messages, and the cursor after them.
-    async fn find(
-        &self,
-        assistant: &Assistant,
-        limit: usize,
-    ) -> Result<(Vec<Found>, Option<String>), Problem> {
+    /// Up to `limit` messages, the cursor after them, and on the first page the total.
+    async fn find(&self, assistant: &Assistant, limit: usize) -> Result<Page<Found>, Problem> {
         let since = instant(self.since.as_deref(), "since")?;
         let before = instant(self.before.as_deref(), "before")?;
 
         let mut found = Vec::new();
+        let mut total = None;
         let mut after = self.cursor.clone();
         for _ in 0..MAX_PAGES {
             // One more than is wanted tells whether there is a next page.
             let fields = json!({
-                "search": self.query,
+                "search": self.query.as_ref().map(|query| query.replace(QUOTATION_MARKS, "\"")),
                 "from": self.from,
                 "to": self.to,
                 "subject": self.subject,
@@ -113,6 +131,8 @@ impl SearchMail {
                 "before": before,
                 "unseen": self.unread,
                 "flagged": self.flagged,
+                "has_attachment": self.has_attachment,
+                "count": after.is_none(),
                 "oldest_first": self.oldest_first,
                 "limit": limit + 1 - found.len(),
                 "after": after,
@@ -120,6 +140,7 @@ impl SearchMail {
             let page: Page<Found> = assistant.run("mail search", fields).await?;
             found.extend(page.items);
             after = page.next;
+            total = total.or(page.total);
 
             if found.len() > limit {
                 found.truncate(limit);
@@ -130,7 +151,11 @@ impl SearchMail {
                 break;
             }
         }
-        Ok((found, after))
+        Ok(Page {
+            items: found,
+            next: after,
+            total,
+        })
     }
 }
 
