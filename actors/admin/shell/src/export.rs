@@ -33,8 +33,8 @@ static SETTINGS: [Registered; 13] = [
     Registered::of::<calendar_api::DeviceList>(),
 ];
 
-/// The newest messages in trail.json; it says if there are more.
-const MAX_TRAILS: usize = 20_000;
+/// The newest entries in trail.json and in assistant-reads.json; each says if there are more.
+const MAX_ENTRIES: usize = 20_000;
 
 /// The newest refusals in refusals.json; its `next` says if there are more.
 const MAX_REFUSALS: usize = 1_000;
@@ -58,7 +58,7 @@ impl OwnerView {
         }
     }
 
-    async fn documents(&self) -> Result<[(&'static str, Value); 5], Problem> {
+    async fn documents(&self) -> Result<[(&'static str, Value); 6], Problem> {
         let (address, mut settings) = (json!({"address": self.address.to_string()}), Map::new());
         let (tenant, member) = (self.tenant, self.address.clone());
         let lists = self
@@ -78,13 +78,21 @@ impl OwnerView {
             let shown = self.ask(&show, request).await?;
             script.extend(shown.as_object().cloned().unwrap_or_default());
         }
-        let logins = self.ask(&Registered::of::<AccountHistory>(), address).await?;
+        let logins = self
+            .ask(&Registered::of::<AccountHistory>(), address.clone())
+            .await?;
+        let trail = Registered::of::<queue::admin::trail::Find>();
+        let reads = Registered::of::<mail_api::AssistantReadList>();
         let refusals = Registered::of::<refusals::RefusalList>();
         Ok([
             ("settings.json", settings.into()),
             ("scripts.json", scripts),
             ("logins.json", logins),
-            ("trail.json", self.trail().await?),
+            ("trail.json", self.newest(&trail, json!({}), "messages").await?),
+            (
+                "assistant-reads.json",
+                self.newest(&reads, address, "reads").await?,
+            ),
             (
                 "refusals.json",
                 self.ask(&refusals, json!({"limit": MAX_REFUSALS})).await?,
@@ -92,17 +100,22 @@ impl OwnerView {
         ])
     }
 
-    async fn trail(&self) -> Result<Value, Problem> {
-        let (mut messages, mut after) = (Vec::new(), Value::Null);
-        let find = Registered::of::<queue::admin::trail::Find>();
+    /// A document with the first pages of an operation's list under the key `name`.
+    async fn newest(&self, operation: &Registered, request: Value, name: &str) -> Result<Value, Problem> {
+        let mut request = request.as_object().cloned().unwrap_or_default();
+        request.insert("limit".to_owned(), 1000.into());
+
+        let mut entries = Vec::new();
         loop {
-            let page = self.ask(&find, json!({"limit": 1000, "after": after})).await?;
+            let page = self.ask(operation, request.clone().into()).await?;
             let items = page.get("items").and_then(Value::as_array);
-            messages.extend(items.into_iter().flatten().cloned());
-            after = page.get("next").cloned().unwrap_or_default();
-            if after.is_null() || messages.len() >= MAX_TRAILS {
-                return Ok(json!({"complete": after.is_null(), "messages": messages}));
+            entries.extend(items.into_iter().flatten().cloned());
+
+            let after = page.get("next").cloned().unwrap_or_default();
+            if after.is_null() || entries.len() >= MAX_ENTRIES {
+                return Ok(json!({"complete": after.is_null(), name: entries}));
             }
+            request.insert("after".to_owned(), after);
         }
     }
 }
