@@ -141,7 +141,7 @@ def errors_say_what_to_try(server):
         error = assistant.error(tool, **arguments)
         assert expected in error, error
 
-    server.shell("account", "quota", owner.address, "1KiB")
+    server.shell("account", "limit", owner.address, "--size=1KiB")
     assert "quota of the account. Trying again will not help" in assistant.error("create_draft", text="word " * 1000)
 
 
