@@ -229,7 +229,7 @@ def the_owner_is_not_made_to_send(server):
     account = Account(server)
     owner, calendar = account.owner, account.owner.calendar
     scan = f"scan-{account.user}"
-    server.shell("account", "identity", "add", account.user, scan)
+    server.shell("alias", "add", scan, account.user)
     silent, scanner = account.client("--calendars write"), account.client(f"--calendars write --send-from {scan}")
     past = "20010107T090000Z"
 
