@@ -284,7 +284,8 @@ def rest_keeps_to_the_folders(site):
     assert site.api(writer, "GET", f"{MAIL}/messages?mailbox=Private")[0] == 404
     assert site.api(writer, "POST", f"{bill}/move", {"mailbox": "Private"})[0] == 404
     assert site.api(writer, "PATCH", f"{bill}/flags", {"add": ["$seen"]})[0] == 200
-    assert site.api(writer, "PATCH", f"{bill}/flags", {"add": ["$assistant"]})[0] == 403
+    for change in ["add", "remove"]:
+        assert site.api(writer, "PATCH", f"{bill}/flags", {change: ["$assistant"]})[0] == 403
     status, moved = site.api(writer, "POST", f"{bill}/move", {"mailbox": "Archive"})
     assert status < 300 and moved["flags"] == ["$seen"]
     assert site.api(writer, "DELETE", f"{MAIL}/messages/{moved['id']}")[0] == 200

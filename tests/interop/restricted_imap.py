@@ -265,6 +265,39 @@ def deleted_mail_stays_restorable(server):
     assert {it for it in ["Contract", "Lease", "Offer", "Plan", "Autosave"] if it not in deleted()} == {"Autosave"}
 
 
+def a_later_draft_of_the_owner_does_not_replace_what_a_program_deleted(server):
+    account = Account(server)
+    owner, password = account.owner, account.password("--folder Drafts")
+    program, jmap = Session(server, account.user, password), Jmap(server.ports["web"], account.user, password)
+    subjects = ["Contract", "Lease", "Offer"]
+
+    owner(rf"APPEND Drafts (\Draft) {literal(version('Contract', 'Contract'))}")
+    assert jmap.call("Email/set", destroy=jmap.call("Email/query", filter={"subject": "Contract"})["ids"])["destroyed"]
+    for subject in ["Lease", "Offer"]:
+        owner(rf"APPEND Drafts (\Draft) {literal(version(subject, subject))}")
+    program("SELECT Drafts")
+    program(rf"REPLACE * Drafts (\Draft) {literal(version('other', 'Offer'))}")
+    program(r"STORE 1:* +FLAGS (\Deleted)")
+    program("EXPUNGE")
+
+    for subject in subjects:
+        owner(rf"APPEND Drafts (\Draft) {literal(version('other', subject))}")
+    deleted = str(server.shell("mail", "deleted", account.user))
+    assert all(subject in deleted for subject in subjects), deleted
+
+
+def replace_keeps_mail_but_no_earlier_draft(server):
+    account = Account(server)
+    owner = account.owner
+    for folder, subject in [("Bills", "Contract"), ("Drafts", "Autosave")]:
+        owner(f"APPEND {folder} {literal(message(subject))}")
+        owner(f"SELECT {folder}")
+        owner(f"REPLACE * {folder} {literal(message('other'))}")
+
+    deleted = str(server.shell("mail", "deleted", account.user))
+    assert "Contract" in deleted and "Autosave" not in deleted, deleted
+
+
 def the_marks_of_the_app_cannot_be_forged(server):
     account = Account(server)
     password = account.password("--folder Drafts")
@@ -469,6 +502,8 @@ CHECKS = [
     named_folders_can_be_worked_in,
     drafts_can_be_added_but_not_read,
     deleted_mail_stays_restorable,
+    a_later_draft_of_the_owner_does_not_replace_what_a_program_deleted,
+    replace_keeps_mail_but_no_earlier_draft,
     the_marks_of_the_app_cannot_be_forged,
     a_hidden_folder_answers_like_a_missing_one,
     an_empty_inbox_stands_in_for_a_hidden_one,

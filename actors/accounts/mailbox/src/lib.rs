@@ -7,7 +7,7 @@
 //!
 //! These need no actor: [`content`] reads messages, [`emails`] is the index of an account that JMAP uses, [`upload`] receives a
 //! message that is added without a delivery, as by IMAP APPEND, and [`thread`] finds its thread. [`restricted`] has the rules
-//! for such a message from a restricted credential.
+//! for such a message from a restricted credential. [`trash`] knows the names of folders for deleted mail.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -21,6 +21,7 @@ pub mod restricted;
 #[cfg(test)]
 mod tests;
 pub mod thread;
+pub mod trash;
 pub mod upload;
 pub mod views;
 pub mod watchers;

@@ -3,10 +3,12 @@
 //! The app and the server act with the owner's rights on three things that a client writes:
 //!
 //! - The app's header fields in a draft name files to attach and copies to remove. [`FieldRenamer`] spoils their names.
-//! - A later version of a draft makes the server forget the deleted one. [`record`] notes the messages that do not count as one.
-//! - The keyword [`ASSISTANT_KEYWORD`] makes the app name an assistant as the author. A restricted credential cannot set it.
+//! - A later version of a draft makes the server forget the deleted one. [`record`] notes the messages that do not count as one, and
+//!   [`record_deletions`] those that are never forgotten in this way.
+//! - The keyword [`ASSISTANT_KEYWORD`] makes the app name an assistant as the author. A restricted credential can neither set nor
+//!   remove it.
 
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 use message::{
     id::{AccountId, BlobId, TenantId},
@@ -15,11 +17,11 @@ use message::{
 use runtime::node::Node;
 use store::{
     apply::Rejected,
-    command::{Batch, Command, NewMessage, Save},
+    command::{Batch, Command, Expunge, MAX_BATCH, NewMessage, Save},
     engine::StoreError,
     key::{mailbox::MailboxKey, trail::TRACKED},
     propose::ProposeError,
-    read::outbound::saved,
+    read::{self, ReadError, outbound::saved},
     record::trail::Tracked,
     view::View,
 };
@@ -27,7 +29,7 @@ use store::{
 /// The keyword of a draft that an AI assistant has written.
 pub const ASSISTANT_KEYWORD: &str = "$assistant";
 
-/// How long the server remembers that a restricted credential has added a message.
+/// How long the server remembers that a restricted credential has added or deleted a message.
 const RECORD_LIFETIME: Duration = Duration::from_hours(400 * 24);
 
 /// The header fields of ui/mail/compose/marks.ts, in lower case.
@@ -89,6 +91,68 @@ pub fn is_recorded(
 
 fn record_name(account: AccountId, blob: BlobId) -> String {
     format!("{account}/added/{blob}")
+}
+
+/// Notes that a restricted credential deletes these messages. Call it before the deletion, like [`record`].
+///
+/// # Errors
+/// When the messages cannot be read, or the store does not commit the records.
+pub async fn record_deletions(node: &Node, expunge: &Expunge) -> Result<(), ProposeError> {
+    let mailbox = expunge.mailbox;
+    let expunge = expunge.clone();
+    let reading = node.read_for(mailbox.account, move |store| {
+        possible_drafts(&store.snapshot(), &expunge)
+    });
+    let blobs = reading.await.map_err(not_read)?.map_err(not_read)?;
+
+    let record = Tracked {
+        expires: node.clock.timestamp() + RECORD_LIFETIME,
+    };
+    for batch in blobs.chunks(MAX_BATCH) {
+        let mut saves = Vec::new();
+        for blob in batch {
+            let name = deletion_name(mailbox.account, *blob);
+            let save = Save::new(&TRACKED, mailbox.tenant, &name, &record).map_err(Rejected::from)?;
+            saves.push(Command::Save(save));
+        }
+        node.propose(Command::Batch(Batch(saves))).await?;
+    }
+    Ok(())
+}
+
+/// The blobs of the messages that were not delivered. Flags do not matter, because the credential can still change them. Blocks.
+fn possible_drafts(view: &View, expunge: &Expunge) -> Result<Vec<BlobId>, ReadError> {
+    let mut blobs = Vec::new();
+    for uid in &expunge.uids {
+        if let Some(content) = read::mailbox::content(view, expunge.mailbox, *uid)?
+            && content.prefix.is_empty()
+        {
+            blobs.push(content.blob.id);
+        }
+    }
+    Ok(blobs)
+}
+
+fn not_read(error: impl Display) -> ProposeError {
+    tracing::error!(target: "angarium::mailbox", %error, "cannot read the messages that a restricted credential deletes; keeping them");
+    ProposeError::Overloaded
+}
+
+/// Whether a restricted credential has deleted a message with this blob, within the last 400 days. Blocks.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn is_deletion_recorded(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+    blob: BlobId,
+) -> Result<bool, StoreError> {
+    Ok(saved(view, &TRACKED, tenant, &deletion_name(account, blob))?.is_some())
+}
+
+fn deletion_name(account: AccountId, blob: BlobId) -> String {
+    format!("{account}/deleted/{blob}")
 }
 
 /// Replaces the last letter in the names of [`APP_FIELDS`] by `_`, in a message that arrives in pieces.

@@ -4,7 +4,7 @@ use std::{sync::Arc, task::Waker};
 
 use ::mailbox::{
     content::{TenantMessages, unavailable},
-    restricted::{has_assistant_keyword, without_assistant_keyword},
+    restricted::without_assistant_keyword,
     views::{self, OwnView, Subscription, ViewCache},
     watchers::{SessionWatch, Watchers},
 };
@@ -47,6 +47,7 @@ use store::{
 use supervision::boxed;
 
 use crate::{
+    assistant_keyword,
     commits::Commits,
     empty_inbox::{self, is_empty_inbox},
     metadata,
@@ -547,10 +548,15 @@ impl Backend for StoreBackend {
             if key.account == self.user()?.1 && self.access.reads_all_folders() {
                 self.commits.join_thread(key).await;
             }
+
+            let replaced = replaced.transpose()?;
             if !self.access.is_unrestricted() {
                 Box::pin(self.commits.record_restricted(key)).await?;
+                if let Some((from, uid)) = replaced {
+                    Box::pin(self.commits.record_deletions(from, vec![uid])).await?;
+                }
             }
-            self.commits.append(key, count, replaced.transpose()?).await
+            self.commits.append(key, count, replaced, &self.access).await
         })
     }
 
@@ -592,24 +598,30 @@ impl Backend for StoreBackend {
             if is_empty_inbox(mailbox) {
                 return Ok(NumberSet::default());
             }
-            if let FlagChange::Add(flags) | FlagChange::Replace(flags) = &change
-                && !self.access.is_unrestricted()
-                && has_assistant_keyword(flags)
-            {
-                return Err(ImapError::No(
-                    "[NOPERM] a restricted password cannot set the keyword $assistant".into(),
-                ));
-            }
 
-            let change = ChangeFlags {
-                mailbox: self.key(mailbox)?,
-                uids: Vec::new(),
-                change,
-                unchanged_since: unchanged_since.map(ModSeq::new),
+            let key = self.key(mailbox)?;
+            let action = MailAction::of_flags(&change);
+            let steps = if self.access.is_unrestricted() {
+                vec![(uids.clone(), change)]
+            } else {
+                assistant_keyword::keeping(&*self.view(mailbox)?, uids, change)?
             };
+
             let reader = self.own_seen_reader(mailbox);
-            let (key, action) = (change.mailbox, MailAction::of_flags(&change.change));
-            let modified = self.commits.change_flags(change, reader, uids).await?;
+            let mut all_modified = Vec::new();
+            for (part, change) in steps {
+                let change = ChangeFlags {
+                    mailbox: key,
+                    uids: Vec::new(),
+                    change,
+                    unchanged_since: unchanged_since.map(ModSeq::new),
+                };
+                let skipped = self.commits.change_flags(change, reader, &part).await?;
+                all_modified.extend(skipped.iter());
+            }
+            all_modified.sort_unstable();
+            let modified = NumberSet::from_iter(all_modified);
+
             // What others do in a shared mailbox does not train the filter of its owner.
             if let Some(action) = action
                 && key.account == self.user()?.1
@@ -626,7 +638,13 @@ impl Backend for StoreBackend {
             if is_empty_inbox(mailbox) {
                 return Ok(());
             }
-            self.commits.expunge(self.key(mailbox)?, uids, true).await
+
+            let key = self.key(mailbox)?;
+            if !self.access.is_unrestricted() {
+                let deleted = Vec::from_iter(uids.iter().map(Uid::new));
+                Box::pin(self.commits.record_deletions(key, deleted)).await?;
+            }
+            self.commits.expunge(key, uids, true).await
         })
     }
 }

@@ -2,6 +2,7 @@
 
 mod bulk;
 mod quota;
+mod replacing;
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -183,6 +184,17 @@ impl Commits {
         recorded.map_err(not_committed)
     }
 
+    /// Notes that a restricted login deletes these messages. Like [`Self::record_restricted`], it stays out of the journal.
+    pub(crate) async fn record_deletions(&mut self, mailbox: MailboxKey, uids: Vec<Uid>) -> Result<()> {
+        let expunge = Expunge {
+            mailbox,
+            uids,
+            only_deleted: false,
+        };
+        let recorded = restricted::record_deletions(&self.node, &expunge).await;
+        recorded.map_err(not_committed)
+    }
+
     pub(crate) fn discard_uploads(&mut self) {
         (self.upload, self.uploaded) = (None, Vec::new());
     }
@@ -192,6 +204,7 @@ impl Commits {
         mailbox: MailboxKey,
         count: u32,
         replace: Option<(MailboxKey, Uid)>,
+        access: &Access,
     ) -> Result<(u32, u32)> {
         self.finish_upload();
         let messages = std::mem::take(&mut self.uploaded);
@@ -200,11 +213,12 @@ impl Commits {
             return Err(ImapError::Crashed);
         }
         let first_blob = messages.first().map(|message| Arc::clone(&message.blob));
-        let mut import = Command::ImportMessages(ImportMessages {
+        let import = ImportMessages {
             mailbox,
             messages,
             replace,
-        });
+        };
+        let mut import = self.import_command(import, access)?;
         if let Some(blob) = first_blob {
             let node = &self.node;
             node.store
@@ -218,6 +232,26 @@ impl Commits {
         };
         telemetry::IMAP_MESSAGES_APPENDED.count(count.into());
         Ok((first.uid_validity.get(), first.uid.get()))
+    }
+
+    /// The command for APPEND or REPLACE. What a restricted login replaces can always be undeleted.
+    fn import_command(&self, import: ImportMessages, access: &Access) -> Result<Command> {
+        // A turn that is repeated after a crash proposes nothing, and may have removed the message already.
+        let Some((from, uid)) = import.replace.filter(|_| self.lost.is_none()) else {
+            return Ok(Command::ImportMessages(import));
+        };
+
+        let view = self.node.store.snapshot();
+        if store::read::mailbox::message(&view, from, uid)
+            .map_err(unavailable)?
+            .is_none()
+        {
+            return Err(ImapError::Expunged);
+        }
+        if access.is_unrestricted() && replacing::is_final(&view, &import, from, uid).map_err(unavailable)? {
+            return Ok(Command::ImportMessages(import));
+        }
+        Ok(replacing::undoable(import, from, uid))
     }
 
     /// Copies or moves all messages or none.

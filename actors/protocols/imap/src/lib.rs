@@ -6,6 +6,7 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
+mod assistant_keyword;
 mod backend;
 mod commits;
 mod empty_inbox;

@@ -1,6 +1,6 @@
 //! Flags, moves and deletes a message. IMAP sessions learn of it through the change feed.
 
-use mailbox::restricted::has_assistant_keyword;
+use mailbox::restricted::{has_assistant_keyword, record_deletions};
 use message::{
     EmailAddress,
     mailbox::{FlagChange, Flags, Rights, Uid},
@@ -84,10 +84,10 @@ impl Operation for MailFlag {
         let account = MailAccount::find(context, call, &self.address).await?;
         let mut mail = account.message(self.id.0).await?;
         account.require(mail.id.mailbox, FLAGGING)?;
-        if has_assistant_keyword(&add) {
+        if has_assistant_keyword(&add) || has_assistant_keyword(&remove) {
             account
                 .access()
-                .require_unrestricted("setting the keyword $assistant")?;
+                .require_unrestricted("changing the keyword $assistant")?;
         }
 
         if call.is_dry_run {
@@ -195,6 +195,9 @@ impl Operation for MailDelete {
                 uids: vec![Uid::new(mail.id.uid)],
                 only_deleted: false,
             };
+            if !account.access().is_unrestricted() {
+                record_deletions(&account.node, &expunge).await?;
+            }
             context.propose(Command::Expunge(expunge)).await?;
         }
         Ok(ChangedMail::of(&mail, call))

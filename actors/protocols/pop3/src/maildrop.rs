@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use auth::LoginDenial;
 use connection::ConnectionState;
-use mailbox::{Lease, NotOpened};
+use mailbox::{Lease, NotOpened, restricted::record_deletions};
 use message::{AccountId, mailbox::Rights};
 use pop3::{Maildrop, Pop3Login};
 use store::{
@@ -157,12 +157,19 @@ impl Pop3Session {
     async fn expunge(&self, mailbox: MailboxKey, uids: &[u32]) -> Result<bool, ActorError> {
         let node = &self.parts.node;
         let uids = uids.iter().copied().map(Uid::new).collect();
-        let expunge = Command::Expunge(Expunge {
+        let expunge = Expunge {
             mailbox,
             uids,
             only_deleted: false,
-        });
-        let proposal = node.proposal(node.ids.id(), expunge);
+        };
+        if !self.connection.access().is_unrestricted()
+            && let Err(error) = Box::pin(record_deletions(node, &expunge)).await
+        {
+            tracing::warn!(target: "angarium::pop3", connection = %self.connection.id, %error, "cannot remove messages");
+            return Ok(false);
+        }
+
+        let proposal = node.proposal(node.ids.id(), Command::Expunge(expunge));
         let read = node.read_for(mailbox.account, move |store| {
             store.read_ahead(&proposal);
             proposal

@@ -11,7 +11,8 @@
 //! read now, if its successor lacks one of its files, if many drafts were deleted after it, and under a legal hold.
 //!
 //! Anybody can write a Message-ID, and a restricted credential can set `\Draft` and move mail. Neither may make the server forget
-//! a message. So delivered mail is never a version of a draft, and what a restricted credential has added replaces nothing.
+//! a message. So delivered mail is never a version of a draft, what a restricted credential has added replaces nothing, and what
+//! it has deleted is never replaced.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -238,6 +239,10 @@ pub fn replaced_drafts(
         let Some(draft) = versions.get(index).filter(|it| it.id == row.message) else {
             continue;
         };
+
+        if restricted::is_deletion_recorded(view, tenant, account, row.blob)? {
+            continue;
+        }
 
         // The version that outlasts the others is the last one, even if a clock that was set back has given it the lowest id.
         let is_successor = |other: &Version| {

@@ -1,9 +1,11 @@
 //! The store lets copies within an account exceed its quota. IMAP grants that only to a COPY that deletes mail. RFC 9208 §4.3.1
 
-use message::mailbox::{SEPARATOR, SpecialUse, Uid};
+use ::mailbox::trash::has_trash_name;
+use message::mailbox::{SpecialUse, Uid};
 use store::{
     apply::{Rejected, rejected::Noun},
     command::CopyMessages,
+    key::mailbox::MailboxKey,
     read::{
         ReadError,
         directory::{account_state, tenant_state},
@@ -15,26 +17,6 @@ use store::{
     },
     view::View,
 };
-
-/// In lower case. Clients that know no special uses make their own mailbox for deleted mail.
-const TRASH_NAMES: [&str; 16] = [
-    "trash",
-    "deleted",
-    "deleted items",
-    "deleted messages",
-    "bin",
-    "papierkorb",
-    "gelöschte elemente",
-    "gelöschte objekte",
-    "corbeille",
-    "éléments supprimés",
-    "papelera",
-    "elementos eliminados",
-    "cestino",
-    "posta eliminata",
-    "prullenbak",
-    "lixeira",
-];
 
 /// The quota that copies of these messages would exceed for good. Blocks.
 pub(super) fn exceeded(
@@ -70,10 +52,15 @@ pub(super) fn exceeded(
     Ok(None)
 }
 
+/// Whether the quotas of a mailbox's account and tenant allow a further message of this size. Blocks.
+pub(super) fn has_room(view: &View, to: MailboxKey, bytes: u64) -> Result<bool, ReadError> {
+    let added = Usage::of_message(bytes);
+    let account = account_state(view, to.tenant, to.account)?;
+    let tenant = tenant_state(view, to.tenant)?;
+    Ok(account.is_none_or(|it| it.limits.allow(it.usage.plus(added)))
+        && tenant.is_none_or(|it| it.limits.allow(it.usage.plus(added))))
+}
+
 fn is_trash(mailbox: &Mailbox) -> bool {
-    let name = mailbox.name.as_str().to_lowercase();
-    mailbox.special_use == Some(SpecialUse::Trash)
-        || name
-            .split([SEPARATOR, '.'])
-            .any(|level| TRASH_NAMES.contains(&level))
+    mailbox.special_use == Some(SpecialUse::Trash) || has_trash_name(mailbox.name.as_str())
 }

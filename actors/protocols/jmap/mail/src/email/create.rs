@@ -304,7 +304,7 @@ fn plan(
     }
     let (filing, visible) = (EmailFiling::take(call, &mut object)?, account(call)?.mailboxes()?);
     no_other_properties(&object)?;
-    filing.check_added_keywords(call, &Flags::default())?;
+    filing.check_assistant_keyword(call, &Flags::default())?;
     let mailboxes = filing
         .mailboxes
         .iter()

@@ -45,11 +45,13 @@ impl EmailFiling {
         Ok(Self { mailboxes, flags })
     }
 
-    /// Refuses a restricted credential that adds the keyword of an assistant's draft. `before` are the flags so far.
-    pub(super) fn check_added_keywords(&self, call: &JmapCall, before: &Flags) -> jmap::Result<()> {
-        if !call.access().is_unrestricted() && has_assistant_keyword(&self.flags.without(before)) {
+    /// Refuses a restricted credential that adds or removes the keyword of an assistant's draft. `before` are the flags so far.
+    pub(super) fn check_assistant_keyword(&self, call: &JmapCall, before: &Flags) -> jmap::Result<()> {
+        if !call.access().is_unrestricted()
+            && has_assistant_keyword(&self.flags) != has_assistant_keyword(before)
+        {
             return Err(JmapError::forbidden(
-                "a restricted password or token cannot set the keyword $assistant",
+                "a restricted password or token cannot change the keyword $assistant",
             ));
         }
         Ok(())

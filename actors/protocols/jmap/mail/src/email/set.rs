@@ -4,6 +4,7 @@ use futures_util::future::join_all;
 use jmap::{JmapError, MethodArguments, PatchObject, SetCall, no_other_properties};
 use jmap_server::{JmapCall, MAX_ATTEMPTS, Result, explain};
 use mail_api::{EmailAccount, Emails, IndexedEmail};
+use mailbox::restricted::record_deletions;
 use serde_json::Value;
 use store::{
     command::{Batch, Command},
@@ -118,6 +119,10 @@ async fn attempt(call: &JmapCall, changes: Vec<EmailChange>) -> Result<Vec<Attem
     };
     let plans = account.read(plan_all).await?;
 
+    if !call.access().is_unrestricted() {
+        Box::pin(record_planned_deletions(call, &plans)).await?;
+    }
+
     let is_committed = commit_together(call, &plans).await?;
     let commit = async |plan: jmap::Result<(IndexedEmail, Vec<Command>)>| {
         let (before, commands) = plan?;
@@ -132,6 +137,24 @@ async fn attempt(call: &JmapCall, changes: Vec<EmailChange>) -> Result<Vec<Attem
     // All at once, so that the store can sync them together.
     let outcomes = join_all(plans.into_iter().map(&commit)).await;
     Ok(outcomes.into_iter().map(Attempted::from).collect())
+}
+
+/// Notes what a restricted credential deletes, so that it can be undeleted even if it looks like a replaced draft.
+async fn record_planned_deletions(
+    call: &JmapCall,
+    plans: &[jmap::Result<(IndexedEmail, Vec<Command>)>],
+) -> Result<()> {
+    let mut recordings = Vec::new();
+    for command in plans.iter().flatten().flat_map(|(_, commands)| commands) {
+        if let Command::Expunge(expunge) = command {
+            recordings.push(record_deletions(call.admin(), expunge));
+        }
+    }
+
+    for recorded in join_all(recordings).await {
+        recorded?;
+    }
+    Ok(())
 }
 
 /// With `ifInState`, each commit waits for the one before, and a delivery between two would fail the rest. So this tries them as
@@ -193,7 +216,7 @@ fn patched(call: &JmapCall, id: &str, email: &IndexedEmail, patch: PatchObject) 
     patch.apply(&mut after)?;
     let mut after = after.as_object_mut().map(std::mem::take).unwrap_or_default();
     let filing = EmailFiling::take(call, &mut after)?;
-    filing.check_added_keywords(call, &email.flags)?;
+    filing.check_assistant_keyword(call, &email.flags)?;
 
     // Other metadata may be repeated, but not changed. RFC 8620 §5.3
     let mut others = patch.0;

@@ -1,0 +1,43 @@
+//! A restricted login can neither set nor remove the keyword by which the app names an assistant as the author of a draft.
+
+use imap::{ImapError, NumberSet, Result, view::MailboxView};
+use mailbox::restricted::{has_assistant_keyword, without_assistant_keyword};
+use message::mailbox::FlagChange;
+
+/// The changes, each with its UIDs, that have the effect of `change` but leave the keyword where it is.
+pub(crate) fn keeping(
+    view: &MailboxView,
+    uids: &NumberSet,
+    change: FlagChange,
+) -> Result<Vec<(NumberSet, FlagChange)>> {
+    let marked_rows = Vec::from_iter(
+        view.rows(uids)
+            .filter(|row| has_assistant_keyword(&view.flags(row))),
+    );
+    let marked: NumberSet = marked_rows.iter().map(|row| row.uid).collect();
+    let unmarked = uids.without(&marked);
+
+    match change {
+        FlagChange::Add(flags) | FlagChange::Replace(flags)
+            if has_assistant_keyword(&flags) && !unmarked.is_empty() =>
+        {
+            Err(ImapError::No(
+                "[NOPERM] a restricted password cannot set the keyword $assistant".into(),
+            ))
+        }
+        FlagChange::Add(flags) => Ok(vec![(uids.clone(), FlagChange::Add(flags))]),
+        FlagChange::Remove(flags) => Ok(vec![(
+            uids.clone(),
+            FlagChange::Remove(without_assistant_keyword(&flags)),
+        )]),
+        FlagChange::Replace(flags) => {
+            let mut steps = vec![(unmarked, FlagChange::Replace(flags.clone()))];
+            if let Some(row) = marked_rows.first() {
+                let old = view.flags(row);
+                let keyword = old.without(&without_assistant_keyword(&old));
+                steps.push((marked, FlagChange::Replace(flags.with(&keyword))));
+            }
+            Ok(steps)
+        }
+    }
+}
