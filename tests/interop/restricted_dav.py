@@ -245,6 +245,23 @@ def the_owner_is_not_made_to_send(server):
     scanner("PUT", calendar + "new.ics", meeting("new", account.user, STRANGER, start=past), 403)
 
 
+def each_instance_keeps_its_guests(server):
+    account = Account(server)
+    owner, path = account.owner, account.owner.calendar + "daily.ics"
+    silent = account.client("--calendars write")
+    organizer, guest = f"ORGANIZER:mailto:{account.user}", f"ATTENDEE:mailto:{STRANGER}"
+
+    def series(of_series, of_instance):
+        times = ["DTSTAMP:20010101T000000Z", "RECURRENCE-ID:20010108T090000Z", "DTSTART:20010108T090000Z"]
+        instance = ["END:VEVENT", "BEGIN:VEVENT", "UID:daily", *times, organizer, *of_instance]
+        return event("daily", "RRULE:FREQ=DAILY;COUNT=3", organizer, *of_series, *instance, start="20010107T090000Z")
+
+    owner("PUT", path, series([], [guest]), 201)
+    silent("PUT", path, series([guest], [guest]), 403)
+    silent("PUT", path, series([], [guest.replace("ATTENDEE", "ATTENDEE;SCHEDULE-AGENT=NONE")]), 403)
+    silent("PUT", path, series([], [guest, "LOCATION:Yard"]), 204)
+
+
 def python_caldav_works_on_a_new_account(server):
     account = Account(server, is_filled=False)
 
@@ -269,6 +286,7 @@ CHECKS = [
     invitations_count_as_sending,
     answers_count_as_sending,
     the_owner_is_not_made_to_send,
+    each_instance_keeps_its_guests,
     python_caldav_works_on_a_new_account,
 ]
 

@@ -4,7 +4,7 @@
 //! - [`User::commit`] takes only changes of items in collections that are still writable then.
 //! - The mail of a meeting needs the right to send from its author's address. So does a new attendee or organizer.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use calendar::{Component, Property};
@@ -126,7 +126,8 @@ impl User {
     }
 
     /// Treats a new attendee or organizer as sending, also when no mail leaves now: the owner's next change would invite that
-    /// attendee, and the owner's answer would go to that organizer.
+    /// attendee, and the owner's answer would go to that organizer. So is a change of SCHEDULE-AGENT, which turns a person's mail
+    /// on or off.
     pub(crate) async fn check_new_people(&self, target: &WriteTarget, data: &Bytes) -> Result<()> {
         if self.access.is_unrestricted() || target.collection.kind == CollectionKind::Contacts {
             return Ok(());
@@ -144,16 +145,15 @@ impl User {
 
             if let Some(old) = old {
                 let old = Component::parse(&reader.data(&collection, &old)?)?;
-                let is_known = |role| addresses(&new, role).is_subset(&addresses(&old, role));
-                if is_known("ATTENDEE") && is_known("ORGANIZER") {
+                if !has_new_people(&old, &new) {
                     return Ok(());
                 }
             }
 
             if !user.may_send_for(&new, collection.owner()) {
                 return Err(GroupwareError::Forbidden(
-                    "adding an attendee or changing the organizer counts as sending mail, and the password or token may not send \
-                     from the address that the meeting uses",
+                    "adding an attendee, or changing the organizer or SCHEDULE-AGENT, counts as sending mail, and the password or \
+                     token may not send from the address that the meeting uses",
                 ));
             }
             Ok(())
@@ -194,4 +194,50 @@ impl User {
 fn addresses(event: &Component, role: &str) -> BTreeSet<String> {
     let lines = event.entries().flat_map(|entry| entry.all(role));
     lines.filter_map(Property::address).collect()
+}
+
+/// The value and the parameters TZID and RANGE of a RECURRENCE-ID. `None` stands for the series.
+type InstanceId<'e> = Option<(&'e str, Option<&'e str>, Option<&'e str>)>;
+
+/// An ATTENDEE or ORGANIZER, as far as the line decides who gets mail.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Participant {
+    role: &'static str,
+    address: String,
+    /// SCHEDULE-AGENT in upper case. RFC 6638 §7.1
+    agent: String,
+}
+
+/// Whether any instance has a participant that it did not have before. An instance without an entry has those of the series.
+fn has_new_people(old: &Component, new: &Component) -> bool {
+    let before = participants(old);
+    let after = participants(new);
+    let nobody = BTreeSet::new();
+
+    before.keys().chain(after.keys()).any(|instance| {
+        let known = before.get(instance).or_else(|| before.get(&None));
+        let present = after.get(instance).or_else(|| after.get(&None));
+        present.is_some_and(|present| !present.is_subset(known.unwrap_or(&nobody)))
+    })
+}
+
+fn participants(event: &Component) -> BTreeMap<InstanceId<'_>, BTreeSet<Participant>> {
+    let mut instances: BTreeMap<InstanceId<'_>, BTreeSet<Participant>> = BTreeMap::new();
+    for entry in event.entries() {
+        let id = entry
+            .get("RECURRENCE-ID")
+            .map(|it| (it.value(), it.param("TZID"), it.param("RANGE")));
+        let people = instances.entry(id).or_default();
+
+        for role in ["ATTENDEE", "ORGANIZER"] {
+            for line in entry.all(role) {
+                let agent = line
+                    .param("SCHEDULE-AGENT")
+                    .unwrap_or("SERVER")
+                    .to_ascii_uppercase();
+                people.extend(line.address().map(|address| Participant { role, address, agent }));
+            }
+        }
+    }
+    instances
 }
