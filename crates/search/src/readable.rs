@@ -14,6 +14,9 @@ use crate::{
 /// Stands where [`without_quotes`] has left out quoted lines.
 const QUOTE_MARK: &str = "[…]";
 
+/// A line after the text of an HTML document from which hidden words were left out.
+const HIDDEN_MARK: &str = "[Hidden text was left out.]";
+
 /// The parts that make up the text of a message: those that the app shows. Of an alternative these are the HTML parts, if it has
 /// any, so its plain text could say something that no person sees.
 #[must_use]
@@ -53,15 +56,35 @@ pub fn text_of_part(part: &MimePart, encoded: &[u8]) -> String {
 
 fn text_of_unsigned_part(part: &MimePart, encoded: &[u8]) -> String {
     match part.media.as_str() {
-        "text/html" => tidy(&visible_text(&decode::text(part, encoded))),
+        "text/html" => of_html(&decode::text(part, encoded)),
         "text/plain" => of_plain_text(&decode::text(part, encoded)),
         _ => String::new(),
     }
 }
 
+fn of_html(html: &str) -> String {
+    let mut visible = visible_text(html);
+    if visible.lacks_hidden_words {
+        visible.text.extend(["\n\n", HIDDEN_MARK]);
+    }
+    tidy(&visible.text)
+}
+
+/// Removes the lines which say that hidden text was left out, and returns whether there was one. A caller that shows only a
+/// part of the text could otherwise lose them.
+pub fn remove_hidden_marks(text: &mut String) -> bool {
+    if !text.lines().any(|line| line == HIDDEN_MARK) {
+        return false;
+    }
+
+    let others = Vec::from_iter(text.lines().filter(|line| *line != HIDDEN_MARK));
+    *text = tidy_lines(&others.join("\n"));
+    true
+}
+
 fn of_plain_text(text: &str) -> String {
     if is_document(text) {
-        return tidy(&visible_text(text));
+        return of_html(text);
     }
     tidy(text)
 }
@@ -90,7 +113,7 @@ pub fn text_of_file(media_type: &str, charset: Option<&str>, content: &[u8]) -> 
         let decoded = charset.and_then(|name| decode::charset(name.as_bytes(), content));
         let text = decoded.unwrap_or_else(|| String::from_utf8_lossy(content).into_owned());
         if media_type == "text/html" {
-            return tidy(&visible_text(&text));
+            return of_html(&text);
         }
         return of_plain_text(&text);
     }
@@ -294,7 +317,10 @@ mod tests {
             text_of_file("text/plain", Some("iso-8859-1"), b"Gr\xfc\xdfe"),
             "Grüße"
         );
-        assert_eq!(text_of_file("text/html", None, b"<i hidden>No</i>Yes"), "Yes");
+        assert_eq!(
+            text_of_file("text/html", None, b"<i hidden>No</i>Yes"),
+            "Yes\n\n[Hidden text was left out.]"
+        );
         assert_eq!(
             text_of_file("application/octet-stream", None, b"a patch"),
             "a patch"

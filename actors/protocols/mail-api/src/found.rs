@@ -76,7 +76,8 @@ impl FoundMail {
         let fields = mail.content.fields(&source, &[], &FieldSelection::only(FIELDS))?;
         // The beginning of a message does not tell what a person sees: its HTML or a style sheet may come much later.
         let parts = mail.content.parts(&source)?;
-        let (text, _) = plain::text_of(&mut mail.content, &source, &parts)?;
+        let (mut text, _) = plain::text_of(&mut mail.content, &source, &parts)?;
+        readable::remove_hidden_marks(&mut text);
 
         let copies = email.copies.iter().filter_map(|copy| {
             Some(FoundCopy {

@@ -67,6 +67,12 @@ impl Colour {
         parsed.unwrap_or(Self::Unknown)
     }
 
+    /// The value of `color` or `bgcolor` in old HTML, where six digits need no `#`.
+    pub(super) fn of_attribute(value: &str) -> Self {
+        let of_digits = Self::of_digits(value).filter(|_| value.len() == 6);
+        of_digits.unwrap_or_else(|| Self::parse(value))
+    }
+
     /// The colour in a value of `background`, which may have further words, such as `no-repeat`.
     pub(super) fn of_background(value: &str) -> Self {
         if value.contains("url(") || value.contains("gradient(") {

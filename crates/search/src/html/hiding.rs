@@ -9,12 +9,12 @@ use super::{
     colour::Colour,
     css::{decoded_attribute, unescaped, without_comments},
     name,
-    paint::{FontSize, has_hiding_function, is_faint, is_far_away, is_shrunk, is_tiny},
+    paint::{FontSize, has_hiding_function, is_beyond_window, is_faint, is_far_away, is_shrunk, is_tiny},
 };
 
 /// Elements whose content browsers do not display. Most have it only for browsers that lack the element.
-const UNDISPLAYED: [&str; 7] = [
-    "audio", "datalist", "iframe", "noembed", "noframes", "rp", "video",
+const UNDISPLAYED: [&str; 10] = [
+    "audio", "canvas", "datalist", "desc", "metadata", "iframe", "noembed", "noframes", "rp", "video",
 ];
 
 /// The words of the values of `display` that show an element. Browsers ignore a value that they do not know.
@@ -97,16 +97,16 @@ impl Style {
             ("visibility", "hidden" | "collapse") => self.visibility = hides,
             ("visibility", "visible" | "inherit" | "initial" | "unset") => self.visibility = shows,
             ("max-height", _) => self.max_height = Some(Effect::hides_if(is_tiny(value))),
-            ("overflow" | "overflow-y", _) => {
-                self.overflow = Some(Effect::hides_if(matches!(value, "hidden" | "clip")))
-            }
+            ("overflow" | "overflow-y", _) => self.overflow = Some(Effect::hides_if(is_clipping(value))),
+            ("overflow-x", _) if is_clipping(value) => self.overflow = hides,
             ("height", _) => self.height = Some(Effect::hides_if(is_tiny(value))),
             ("width" | "max-width", _) => self.width = Some(Effect::hides_if(is_tiny(value))),
             ("opacity", _) => self.opacity = Some(Effect::hides_if(is_faint(value))),
             ("font-size" | "color", "inherit") => {}
-            ("font-size", _) => self.font_size = Some(FontSize::parse(value)),
+            ("font-size", _) => self.font_size = FontSize::parse(value).or(self.font_size),
             ("font", _) => self.font_size = FontSize::of_font(value).or(self.font_size),
             ("color", _) => self.colour = Some(Colour::parse(value)),
+            ("-webkit-text-fill-color", "transparent") => self.colour = Some(Colour::Transparent),
             ("background" | "background-color" | "background-image", _) => {
                 // A picture lies over the colour, whichever is declared first.
                 let colour = Colour::of_background(value);
@@ -148,6 +148,11 @@ impl Style {
     }
 }
 
+/// Whether a value of `overflow` keeps the content inside of its box.
+fn is_clipping(overflow: &str) -> bool {
+    matches!(overflow, "hidden" | "clip" | "auto" | "scroll")
+}
+
 fn is_known_display(value: &str) -> bool {
     let mut words = value.trim_start_matches('-').split([' ', '-']);
     words.all(|word| DISPLAY_WORDS.split(' ').any(|known| known == word))
@@ -156,6 +161,8 @@ fn is_known_display(value: &str) -> bool {
 fn hides_by_geometry(property: &str, value: &str) -> bool {
     match property {
         "left" | "top" | "margin-left" | "margin-top" | "text-indent" => is_far_away(value),
+        "margin" => value.split_ascii_whitespace().any(is_far_away),
+        "right" | "bottom" => is_beyond_window(value),
         "transform" | "clip" | "clip-path" | "filter" => has_hiding_function(value),
         "scale" => value.split_ascii_whitespace().any(is_shrunk),
         "content-visibility" => value == "hidden",
@@ -220,8 +227,9 @@ impl StyleSheet {
             match attribute {
                 "open" => is_open = true,
                 "popover" => style.display = Some(Effect::Hides),
-                "color" if element == "font" => style.colour = Some(Colour::parse(value)),
-                "bgcolor" => style.background = style.background.or(Some(Colour::parse(value))),
+                "color" if element == "font" => style.colour = Some(Colour::of_attribute(value)),
+                "size" if element == "font" => style.font_size = Some(FontSize::USUAL),
+                "bgcolor" => style.background = style.background.or(Some(Colour::of_attribute(value))),
                 "background" => style.background = Some(Colour::Unknown),
                 _ => {}
             }

@@ -16,6 +16,10 @@ const USUAL_FONT_SIZE: f32 = 16.0;
 pub(super) const MIN_OPACITY: f32 = 0.05;
 /// An element that is moved further than this many pixels to the left or up is outside of the window.
 const MAX_SHIFT: f32 = 500.0;
+/// No window is wider or higher than this many pixels.
+const MAX_WINDOW_SIZE: f32 = 4000.0;
+/// The keywords of `font-size` that set a size have one of these in them.
+const FONT_SIZE_WORDS: [&str; 4] = ["small", "medium", "large", "initial"];
 /// Text cannot be read if it is scaled by less than this factor.
 const MIN_SCALE: f32 = MIN_FONT_SIZE / USUAL_FONT_SIZE;
 
@@ -27,12 +31,20 @@ pub(super) enum FontSize {
 }
 
 impl FontSize {
-    /// A size that is not understood, such as `large`, counts as the usual one.
-    pub(super) fn parse(value: &str) -> Self {
-        match split_length(value) {
-            Some((number, "em")) => Self::Relative(number),
-            Some((number, "%")) => Self::Relative(number / 100.0),
-            _ => Self::Pixels(pixels(value).unwrap_or(USUAL_FONT_SIZE)),
+    pub(super) const USUAL: Self = Self::Pixels(USUAL_FONT_SIZE);
+
+    /// A keyword, such as `large`, or a formula counts as the usual size. `None` for a value that browsers ignore.
+    pub(super) fn parse(value: &str) -> Option<Self> {
+        let calculated = value.strip_prefix("calc(").and_then(|it| it.strip_suffix(')'));
+        let length = calculated.map_or(value, str::trim);
+        let is_keyword = FONT_SIZE_WORDS.iter().any(|word| value.contains(word));
+
+        match split_length(length) {
+            Some((number, "em")) => Some(Self::Relative(number)),
+            Some((number, "%")) => Some(Self::Relative(number / 100.0)),
+            Some(_) => pixels(length).map(Self::Pixels),
+            None if is_keyword || value.contains('(') => Some(Self::USUAL),
+            None => None,
         }
     }
 
@@ -44,7 +56,7 @@ impl FontSize {
         before_line_height
             .split_ascii_whitespace()
             .find(is_size)
-            .map(Self::parse)
+            .and_then(Self::parse)
     }
 }
 
@@ -100,6 +112,11 @@ fn is_narrow(start: &str, end: &str) -> bool {
 /// Whether a value of `left`, `top` or `text-indent` moves text out of the window.
 pub(super) fn is_far_away(offset: &str) -> bool {
     pixels(offset).is_some_and(|pixels| pixels < -MAX_SHIFT)
+}
+
+/// Whether a value of `right` or `bottom` moves text past the opposite edge of the window.
+pub(super) fn is_beyond_window(offset: &str) -> bool {
+    pixels(offset).is_some_and(|pixels| pixels > MAX_WINDOW_SIZE)
 }
 
 /// How the text of an element is painted, with what the element inherits.

@@ -5,8 +5,16 @@ use super::{BLOCKS, HIDDEN, Lines, Piece, VOID, hiding::StyleSheet, is_one_of, n
 /// Open elements that are remembered, as in browsers. The limit keeps the search for the start of an element short.
 const MAX_DEPTH: usize = 512;
 
-/// The visible text in lines. Those of a `blockquote` begin with `> `, as in plain text.
-pub(crate) fn visible_text(html: &str) -> String {
+/// What a person can read of an HTML document.
+pub(crate) struct VisibleText {
+    /// The text in lines. Those of a `blockquote` begin with `> `, as in plain text.
+    pub(crate) text: String,
+    /// Whether letters or digits were left out as hidden. Some of them may be visible in a browser.
+    pub(crate) lacks_hidden_words: bool,
+}
+
+/// Reads a document without the text that its styles hide.
+pub(crate) fn visible_text(html: &str) -> VisibleText {
     // A style sheet also applies to the elements before it.
     let mut sheet = StyleSheet::default();
     read(html, |piece| {
@@ -18,9 +26,12 @@ pub(crate) fn visible_text(html: &str) -> String {
     let mut elements = OpenElements::default();
     let mut lines = Lines::default();
     let mut quotes = 0_usize;
+    let mut lacks_hidden_words = false;
     read(html, |piece| match piece {
         Piece::Tag(tag) => elements.follow(tag, &sheet),
-        Piece::Text(_) if !elements.paint().is_legible() => {}
+        Piece::Text(text) if !elements.paint().is_legible() => {
+            lacks_hidden_words |= text.contains(char::is_alphanumeric);
+        }
         Piece::Text(text) if quotes > 0 && !text.trim().is_empty() => {
             for line in text.split_inclusive('\n') {
                 if lines.text.is_empty() || lines.text.ends_with('\n') {
@@ -40,7 +51,10 @@ pub(crate) fn visible_text(html: &str) -> String {
         _ if elements.paint().is_removed() => {}
         _ => lines.add(&piece),
     });
-    lines.text
+    VisibleText {
+        text: lines.text,
+        lacks_hidden_words,
+    }
 }
 
 /// The names in lower case and the paints of the open elements, the outermost first.
@@ -120,6 +134,9 @@ mod tests {
             "<span style='opacity:0'>Secret</span>Oak",
             "<span style='COLOR: #FEFEFE'>Secret</span>Oak",
             "<font color=white>Secret</font>Oak",
+            "<font color=ffffff>Secret</font>Oak",
+            "<p style='margin:0 0 0 -9999px'>Secret<p>Oak",
+            "<p style='font-size:0;font-size:x'>Secret<p>Oak",
             "<table bgcolor=#123456><tr><td style='color:rgb(18, 52, 86)'>Secret<td>Oak</table>",
             "<span style='color:rgba(0,0,0,0)'>Secret</span>Oak",
             "<div style='position:absolute;left:-9999px'>Secret</div>Oak",
@@ -130,7 +147,7 @@ mod tests {
             "<p style='color:hsl(120 100% 25%);background:green no-repeat'>Secret<p>Oak",
             "<!-- Secret --><title>Secret</title><img alt=Secret>Oak",
         ] {
-            assert_eq!(visible_text(html).trim(), "Oak", "{html}");
+            assert_eq!(visible_text(html).text.trim(), "Oak", "{html}");
         }
     }
 
@@ -138,19 +155,20 @@ mod tests {
     fn the_layouts_of_newsletters_keep_their_text() {
         for html in [
             "<td style='font-size:0px'><div style='font-size:13px'>Oak</div></td>",
+            "<div style='font-size:0'><font size=3>Oak</font></div>",
             "<td bgcolor=#000><a style='color:#fff'>Oak</a></td>",
             "<div style='background:url(x.png);color:white'>Oak</div>",
             "<style>body { background-color: #111 }</style><body><p style='color:#fff'>Oak",
             "<details open><p style='font:700 14px/0 serif;transform:translate(-50%,-50%) scale(.9)'>Oak",
             "<div style='color:#fff'><a href=x>Oak</a></div>",
         ] {
-            assert_eq!(visible_text(html).trim(), "Oak", "{html}");
+            assert_eq!(visible_text(html).text.trim(), "Oak", "{html}");
         }
     }
 
     #[test]
     fn quotes_are_marked_as_in_plain_text() {
         let html = "Yes.<blockquote>Will <b>you</b>\ncome?<br>Ann</blockquote>Bob";
-        assert_eq!(visible_text(html), "Yes.\n> Will you come?\n> Ann\nBob");
+        assert_eq!(visible_text(html).text, "Yes.\n> Will you come?\n> Ann\nBob");
     }
 }

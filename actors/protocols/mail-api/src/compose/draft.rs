@@ -174,7 +174,12 @@ fn drafts_mailbox(account: &MailAccount) -> Result<MailboxId, Problem> {
         Some(granted) => entry.id == granted,
         None => entry.mailbox.special_use == Some(SpecialUse::Drafts),
     });
-    let drafts = drafts.ok_or_else(|| Problem::failed("the mailbox for drafts is missing"))?;
+    let drafts = drafts.ok_or_else(|| match granted {
+        Some(_) => Problem::not_allowed(
+            "the folder that this token may add drafts to has been deleted; make a new token",
+        ),
+        None => Problem::failed("the mailbox for drafts is missing"),
+    })?;
 
     account.require(drafts.id, Rights::INSERT.with(Rights::SEEN).with(Rights::WRITE))?;
     if drafts.mailbox.special_use != Some(SpecialUse::Drafts) {

@@ -1,5 +1,6 @@
 //! The tool `list_folders`.
 
+use mailbox::trash::has_trash_name;
 use message::{MailboxId, mailbox::Rights};
 use operation_schema::Problem;
 use schemars::JsonSchema;
@@ -12,6 +13,9 @@ use crate::mcp::{
     answer::{ResultList, line},
     assistant::Assistant,
 };
+
+/// The folder in which the app keeps the user's templates. It has no special use.
+const TEMPLATES: &str = "Templates";
 
 /// A row of `mail mailboxes`.
 #[derive(Deserialize)]
@@ -39,10 +43,13 @@ impl Folder {
 
     /// Whether the assistant may flag messages here, and move them in and out. A move to or from a folder such as Trash, Junk
     /// or Scheduled would delete mail, train the filter or cancel sending; a folder can get such a role after the token is made.
+    /// Mail clients also empty folders that only have a name such as "Deleted Items", and send what is in Templates.
     /// `mail move` also compares the retentions and the readers of both folders.
     pub(super) fn can_be_organized(&self, assistant: &Assistant) -> bool {
         let may_move_out = |id: MailboxId| assistant.access().rights(id, Rights::ALL).has(Rights::EXPUNGE);
         matches!(self.special_use.as_deref(), None | Some("archive"))
+            && !has_trash_name(&self.name)
+            && !self.name.eq_ignore_ascii_case(TEMPLATES)
             && self.id.parse().is_ok_and(may_move_out)
     }
 }

@@ -130,9 +130,10 @@ fn target(assistant: &Assistant, folders: &[Folder], name: &str) -> Result<Strin
         return Err(Problem::not_found(format!("there is no folder {name}")).in_field("move_to"));
     };
     if !folder.can_be_organized(assistant) {
-        return Err(
-            Problem::not_allowed(format!("an assistant cannot move mail to {name}")).in_field("move_to"),
+        let reason = format!(
+            "an assistant cannot move mail to {name}, which is read-only, has a special purpose, or is in the trash or in junk"
         );
+        return Err(Problem::not_allowed(reason).in_field("move_to"));
     }
     Ok(folder.name.clone())
 }

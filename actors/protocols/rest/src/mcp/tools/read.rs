@@ -2,7 +2,7 @@
 
 use operation_schema::Problem;
 use schemars::JsonSchema;
-use search::readable::without_quotes;
+use search::readable::{remove_hidden_marks, without_quotes};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use store::record::assistant::ReadItem;
@@ -114,7 +114,8 @@ struct Excerpt {
 
 async fn describe(assistant: &Assistant, mail: &Found, excerpt: Excerpt) -> Result<Value, Problem> {
     let mut shown = ShownMail::of(assistant, mail).await?;
-    let whole = std::mem::take(&mut shown.text);
+    let mut whole = std::mem::take(&mut shown.text);
+    let lacks_hidden_text = remove_hidden_marks(&mut whole);
 
     let subject = mail
         .subject
@@ -138,6 +139,7 @@ async fn describe(assistant: &Assistant, mail: &Found, excerpt: Excerpt) -> Resu
     let is_end_missing = shown.truncated && page.next_offset.is_none();
     let facts = json!({
         "quotes_left_out": lacks_quotes.then_some(true),
+        "hidden_text_left_out": lacks_hidden_text.then_some(true),
         "next_offset": page.next_offset,
         "note": is_end_missing.then_some("This message is too large to be read in full. The user can open it in the app."),
     });
@@ -151,7 +153,8 @@ async fn describe(assistant: &Assistant, mail: &Found, excerpt: Excerpt) -> Resu
 
 /// Read one message as plain text, with its sender, recipients and subject, and a list of its attachments for `read_attachment`. It
 /// stays unread for the user. Earlier messages that it quotes are replaced by […] unless you set `include_quoted`. Of HTML mail you
-/// get the visible text, without pictures and the targets of links. A result has at most 16,000 bytes of text; if it has
+/// get the visible text, without pictures and the targets of links. With `hidden_text_left_out`, text that seems hidden is
+/// missing; if the message seems incomplete, ask the user to look at it. A result has at most 16,000 bytes of text; if it has
 /// `next_offset`, call again with that as offset.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

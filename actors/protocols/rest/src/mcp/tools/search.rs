@@ -43,15 +43,12 @@ pub(super) struct SearchMail {
     since: Option<String>,
     /// Only mail received before this day or time. The day itself is not included.
     before: Option<String>,
-    /// With true, only unread mail.
-    #[serde(default)]
-    unread: bool,
-    /// With true, only flagged (starred) mail.
-    #[serde(default)]
-    flagged: bool,
-    /// With true, only mail with an attachment.
-    #[serde(default)]
-    has_attachment: bool,
+    /// With true, only unread mail. False is refused.
+    unread: Option<bool>,
+    /// With true, only flagged (starred) mail. False is refused.
+    flagged: Option<bool>,
+    /// With true, only mail with an attachment. False is refused.
+    has_attachment: Option<bool>,
     /// With true, the oldest message comes first.
     #[serde(default)]
     oldest_first: bool,
@@ -129,9 +126,9 @@ impl SearchMail {
                 "mailboxes": self.folders,
                 "since": since,
                 "before": before,
-                "unseen": self.unread,
-                "flagged": self.flagged,
-                "has_attachment": self.has_attachment,
+                "unseen": is_required(self.unread, "unread")?,
+                "flagged": is_required(self.flagged, "flagged")?,
+                "has_attachment": is_required(self.has_attachment, "has_attachment")?,
                 "count": after.is_none(),
                 "oldest_first": self.oldest_first,
                 "limit": limit + 1 - found.len(),
@@ -163,4 +160,13 @@ impl SearchMail {
 fn instant(word: Option<&str>, argument: &str) -> Result<Option<String>, Problem> {
     let parsed = word.map(|word| Zone::UTC.parse(word, argument)).transpose()?;
     Ok(parsed.map(|time| time.rfc3339()))
+}
+
+/// Whether a filter is on. The operation cannot negate one, and a model would take an ignored `false` for a negation.
+fn is_required(filter: Option<bool>, argument: &str) -> Result<bool, Problem> {
+    if filter == Some(false) {
+        let reason = "false is not supported; leave the argument out, and look at this fact in each result";
+        return Err(Problem::usage(reason).in_field(argument));
+    }
+    Ok(filter.is_some())
 }
