@@ -482,3 +482,17 @@ writingStory('a discarded draft takes its large file with it, unless other mail 
   await mail.click('Edit draft');
   await mail.see('A linked file is no longer in “Sent files”.', mail.form);
 }, { settings: ['smtp.max_message_size=1MiB'] });
+
+writingStory('a stored draft sends no text that the editor does not show', async (mail) => {
+  const body = '<p>Hello.</p><p style="display:none">Undisplayed</p><p style="font-size:0">Tiny</p><p style="opacity:0">Faint</p>';
+  const text = `From: ${USER}\r\nTo: ${BOB}\r\nSubject: Letter\r\nContent-Type: text/html\r\n\r\n${body}\r\n`;
+  await mail.imap(`APPEND Drafts (\\Draft) {${text.length}+}\r\n${text}`);
+  await mail.start('/mail/drafts');
+  await openDraft(mail, 'Letter', 'Hello.');
+  await mail.see('Tiny', mail.editor);
+
+  await mail.click('Send');
+  const [message] = await mail.received('Letter');
+  has(message, 'Hello.', 'Tiny', 'Faint');
+  assert.doesNotMatch(message.replace(/=\r?\n/g, ''), /Undisplayed|font-size|opacity/);
+});

@@ -12,6 +12,7 @@ import { isMask } from '../masks';
 import type { Account } from '../state';
 import type { AnswerMode } from '../write';
 import { type Attachment, blank, EMPTY_LINE, type Fields, QUOTE, RECIPIENTS, withQuoteShown } from './fields';
+import { withoutHiddenText } from './hidden-text';
 import { fromText, isSignature, parse, QUOTE_START, serialize } from './markup';
 import type { Outline } from './marks';
 import { quotable } from './quoting';
@@ -199,8 +200,8 @@ export function fromStored(email: Content, sender: Identity, outline: Outline | 
     subject: email.subject ?? '',
     isPlain: !parts.some(({ type }) => type === 'text/html'),
     wantsReceipt: Boolean(email['header:Disposition-Notification-To:asAddresses']?.length),
-    html: unwrapped(written === undefined ? bodyOf(email) : quotable(written)),
-    quote: quote ? quotable(quote) : '',
+    html: unwrapped(withoutHiddenText(written === undefined ? bodyOf(email) : quotable(written))),
+    quote: quote ? withoutHiddenText(quotable(quote)) : '',
     // The user may have written between its lines.
     isQuoteShown: true,
     attachments: storedAttachments(email, outline),
