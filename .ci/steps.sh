@@ -179,7 +179,7 @@ step_downloads() {
     need_npm npm
     need_npm console
     need_npm firefox
-    need_npm mcp
+    need_npm mcp-clients
     need_npm oidc
     need_page_tools
     need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr thunderbird:thunderbird postgresql pgbouncer libnss-wrapper
@@ -441,7 +441,7 @@ step_restrictions() {
 
 step_assistants() {
     need_python mcp
-    need_npm mcp
+    need_npm mcp-clients
     need_programs
     interop interop/mcp_{tools,clients}.py
 }
