@@ -34,7 +34,7 @@ const RECORD_LIFETIME: Duration = Duration::from_hours(400 * 24);
 
 /// The header fields of ui/mail/compose/marks.ts, in lower case.
 const APP_FIELDS: [&[u8]; 3] = [b"x-draft-files", b"x-draft-links", b"x-draft-version"];
-/// So many bytes of a header line are kept, which is more than any name in [`APP_FIELDS`] has.
+/// Bytes at the start of a header line that are compared with [`APP_FIELDS`]. Each of those names is shorter.
 const COMPARED_BYTES: usize = 16;
 
 fn is_assistant_keyword(keyword: &Keyword) -> bool {

@@ -108,7 +108,7 @@ impl Style {
             ("color", _) => self.colour = Some(Colour::parse(value)),
             ("-webkit-text-fill-color", "transparent") => self.colour = Some(Colour::Transparent),
             ("background" | "background-color" | "background-image", _) => {
-                // A picture lies over the colour, whichever is declared first.
+                // A background image covers the background colour, whichever is declared first.
                 let colour = Colour::of_background(value);
                 if !matches!(colour, Colour::Transparent) && !matches!(self.background, Some(Colour::Unknown))
                 {

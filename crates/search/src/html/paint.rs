@@ -16,7 +16,7 @@ const USUAL_FONT_SIZE: f32 = 16.0;
 pub(super) const MIN_OPACITY: f32 = 0.05;
 /// An element that is moved further than this many pixels to the left or up is outside of the window.
 const MAX_SHIFT: f32 = 500.0;
-/// No window is wider or higher than this many pixels.
+/// The largest width or height, in pixels, that a reader's window is assumed to have.
 const MAX_WINDOW_SIZE: f32 = 4000.0;
 /// The keywords of `font-size` that set a size have one of these in them.
 const FONT_SIZE_WORDS: [&str; 4] = ["small", "medium", "large", "initial"];
