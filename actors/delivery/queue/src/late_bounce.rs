@@ -43,8 +43,9 @@ use crate::{
 /// Chunks that are read of a bounce. Its status and the returned header come first.
 const MAX_CHUNKS: u32 = 2;
 
-/// A bounce can overtake the record of the delivery. It waits for that so often, and so long each time.
-const MAX_WAITS: u32 = 5;
+/// A bounce can arrive before the delivery that it reports on is in the trail. The bounce then waits for that record, in up to
+/// `MAX_WAITS` steps of `WAIT`. On a busy machine, committing the record can take seconds.
+const MAX_WAITS: u32 = 50;
 const WAIT: Duration = Duration::from_millis(100);
 
 /// Whether a message has the envelope of a bounce.
