@@ -29,20 +29,21 @@ use self::login::LoginExchange;
 use self::transaction::{ClientTransaction, EnvelopeCommand};
 use crate::command::Mail;
 
-/// How long the server can take for the greeting, and for the reply to a command. RFC 5321 §4.5.3.2.1 to 3
+/// Timeout for the server's greeting, and for its reply to a command. RFC 5321 §4.5.3.2.1 to §4.5.3.2.3
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5 * 60);
-/// The same for DATA. RFC 5321 §4.5.3.2.4
+/// Timeout for the server's reply to DATA. RFC 5321 §4.5.3.2.4
 const DATA_TIMEOUT: Duration = Duration::from_secs(2 * 60);
-/// How long the server can take to read a piece of the text. RFC 5321 §4.5.3.2.5
+/// Timeout for the server to read one piece of the message text. RFC 5321 §4.5.3.2.5
 const TEXT_TIMEOUT: Duration = Duration::from_secs(3 * 60);
-/// How long the server can take to store the message. With less, messages are sent twice. RFC 5321 §4.5.3.2.6
+/// Timeout for the server's reply to the end of the message. A shorter timeout would cause duplicates, because the client would
+/// retry a message that the server is still storing. RFC 5321 §4.5.3.2.6
 const END_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// How long a transaction can take until the end of its text.
+/// Time limit for a transaction, from its first command to the end of the message text.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2 * 60 * 60);
-/// How long the server can take to answer QUIT.
+/// Timeout for the server's reply to QUIT.
 const QUIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a session needs to know.
+/// The settings of one outgoing SMTP or LMTP session.
 #[derive(Debug, Clone)]
 pub struct ClientSettings {
     /// The name of this host in EHLO.
@@ -51,18 +52,18 @@ pub struct ClientSettings {
     pub is_lmtp: bool,
     /// Whether STARTTLS is used.
     pub start_tls: StartTls,
-    /// How to log in.
+    /// The credentials for AUTH, or `None` to send without logging in.
     pub login: Option<ClientLogin>,
 }
 
 /// Whether STARTTLS is used. RFC 3207
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartTls {
-    /// No. Without TLS even passwords are sent in clear text.
+    /// STARTTLS is never sent. Unless the connection is encrypted from the start, even passwords are sent in clear text.
     Never,
-    /// If the server offers and accepts it. Passwords are sent under TLS only.
+    /// STARTTLS is used if the server offers and accepts it. Passwords are sent only under TLS.
     IfOffered,
-    /// Without it the session fails.
+    /// The session fails if the server does not offer or accept STARTTLS.
     Required,
 }
 
@@ -72,21 +73,21 @@ pub struct SmtpClient {
     /// The channel bindings, if the connection is encrypted.
     tls: Option<Bindings>,
     phase: ClientPhase,
-    /// The greeting that was sent last.
+    /// Which of EHLO, HELO and LHLO was sent last.
     hello: Greeting,
     offered: ServerExtensions,
     login: Option<LoginExchange>,
-    /// The mechanism of the last AUTH.
+    /// The SASL mechanism of the last AUTH command.
     mechanism: Option<&'static str>,
     untried_mechanisms: VecDeque<&'static str>,
-    /// Why EHLO was refused. A server that blocks this one may say so only once, and hang up at HELO.
+    /// The reply that refused EHLO. A server that blocks our host may give its reason only once, and then hang up at HELO.
     ehlo_refusal: Option<ServerReply>,
     transaction: ClientTransaction,
-    /// The transaction of the message that follows.
+    /// The transaction of the next message, whose envelope is pipelined after the text of the current message.
     next: Option<ClientTransaction>,
-    /// The number of the recipient whose reply is awaited.
+    /// Index of the recipient whose reply to RCPT is awaited.
     recipient: usize,
-    /// Whether the server can have an unfinished transaction.
+    /// Whether the server may still have an unfinished transaction, so that RSET must precede the next MAIL.
     needs_reset: bool,
     replies: ReplyReader,
     now: Tick,
@@ -96,7 +97,7 @@ pub struct SmtpClient {
     output: Vec<u8>,
 }
 
-/// What the caller must do.
+/// An event that the caller of [`SmtpClient`] must handle.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientEvent {
     /// Begin the TLS handshake, and then call [`SmtpClient::tls_established`].
@@ -105,9 +106,9 @@ pub enum ClientEvent {
     Ready,
     /// Send the text of the message with [`SmtpClient::text`] and [`SmtpClient::end_text`].
     SendText,
-    /// What happened to the recipients of a message, in the order in which they were given.
+    /// The delivery result for each recipient of a message, in the order in which the recipients were given.
     Finished(Vec<RecipientResult>),
-    /// The session has ended, and in which phase.
+    /// The session has failed in the given phase, with the given error.
     Failed(ClientPhase, ClientError),
 }
 
@@ -120,20 +121,20 @@ pub enum ClientError {
     /// The server does not follow the protocol.
     #[error("unexpected reply: {0}")]
     Unexpected(ServerReply),
-    /// What the server sends is not an SMTP reply.
+    /// The server has sent something that is not an SMTP reply.
     #[error(transparent)]
     Malformed(#[from] ReplyError),
     /// TLS is required, and STARTTLS is not offered.
     #[error("the server does not offer STARTTLS")]
     TlsNotOffered,
-    /// There is no mechanism of AUTH with which the client can log in. All messages must wait.
+    /// The server offers no SASL mechanism that the client can use. All messages must stay in the queue.
     #[error("the server offers no usable mechanism to log in")]
     LoginNotOffered,
-    /// The server refuses the log-in. All messages must wait.
+    /// The server refuses the login. All messages must stay in the queue.
     #[error("the log-in was refused: {0}")]
     LoginRefused(ServerReply),
-    /// The server does not follow the mechanism of AUTH, or could not prove that it knows the password. All messages
-    /// must wait.
+    /// The server violates the SASL mechanism, or could not prove that it knows the password. All messages must stay in the
+    /// queue.
     #[error("the server could not prove its identity in the log-in")]
     LoginUnproven,
     /// The server was too slow.
@@ -144,41 +145,42 @@ pub enum ClientError {
     Disconnected,
 }
 
-/// What a session waits for. Displays as the command, or what comes closest to it.
+/// The step of the SMTP dialogue at which the client is waiting. It is displayed as the pending command, or as a short
+/// description.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientPhase {
-    /// The greeting of the server.
+    /// Waiting for the server's 220 greeting.
     Greeting,
-    /// The reply to EHLO, HELO or LHLO.
+    /// Waiting for the reply to EHLO, HELO or LHLO.
     Hello,
-    /// The reply to STARTTLS.
+    /// Waiting for the reply to STARTTLS.
     StartTls,
-    /// The TLS handshake.
+    /// Waiting for the caller to complete the TLS handshake.
     Handshake,
-    /// A reply in AUTH.
+    /// Waiting for a challenge or the final reply of AUTH.
     Login,
-    /// The next message.
+    /// Waiting for the caller to send a message or to quit.
     Idle,
-    /// The reply to RSET.
+    /// Waiting for the reply to RSET.
     Reset,
-    /// The reply to MAIL.
+    /// Waiting for the reply to MAIL.
     Mail,
-    /// The reply to RCPT.
+    /// Waiting for the reply to RCPT.
     Recipient,
-    /// The reply to DATA.
+    /// Waiting for the reply to DATA.
     Data,
-    /// The text of the message from the caller.
+    /// Waiting for the caller to supply the message text.
     Text,
-    /// The reply to the message.
+    /// Waiting for the reply to the dot that ends the message.
     EndOfText,
-    /// The reply to QUIT.
+    /// Waiting for the reply to QUIT.
     Quit,
-    /// Nothing: the session has ended.
+    /// The session has ended.
     Closed,
 }
 
 impl SmtpClient {
-    /// A session over a new connection. `tls` are its channel bindings, if it is encrypted from the beginning.
+    /// Starts a session on a new connection. `tls` holds the channel bindings if the connection is encrypted from the start.
     pub fn new(settings: ClientSettings, tls: Option<Bindings>, now: Tick) -> Self {
         let mut client = Self {
             settings,
@@ -211,22 +213,24 @@ impl SmtpClient {
             .retain(|known| known.eq_ignore_ascii_case(mechanism));
     }
 
-    /// The mechanism of the last AUTH: after [`ClientEvent::Ready`], the one that has worked.
+    /// The SASL mechanism of the last AUTH command. After [`ClientEvent::Ready`], this is the mechanism that succeeded.
     pub const fn login_mechanism(&self) -> Option<&'static str> {
         self.mechanism
     }
 
-    /// Whether EHLO was refused for the time being, so that [`Self::extensions`] is not all that the server can do.
+    /// Whether the server answered EHLO with a temporary error (4xx), so that [`Self::extensions`] may lack extensions that it
+    /// supports.
     pub fn has_deferred_ehlo(&self) -> bool {
         self.ehlo_refusal.as_ref().is_some_and(|reply| reply.code < 500)
     }
 
-    /// Processes what the server has sent. To prove a password with SCRAM can take half a second of CPU time if the
-    /// server wants the most iterations.
+    /// Processes input from the server. During a SCRAM login this can take half a second of CPU time, if the server asks for the
+    /// highest allowed iteration count.
     pub fn receive(&mut self, input: &[u8], now: Tick) {
         self.now = now;
         let mut rest = input;
-        // What comes before the TLS handshake was not encrypted, and could be from an attacker.
+        // Input between the reply to STARTTLS and the TLS handshake is dropped: it was not encrypted, so an attacker could have
+        // injected it.
         while !rest.is_empty() && !matches!(self.phase, ClientPhase::Handshake | ClientPhase::Closed) {
             match self.replies.receive(rest) {
                 Ok((consumed, reply)) => {
@@ -236,37 +240,37 @@ impl SmtpClient {
                         self.restart_timeout();
                     }
                 }
-                Err(why) => self.fail(why.into()),
+                Err(error) => self.fail(error.into()),
             }
         }
     }
 
-    /// The next event.
+    /// Takes the next event that the caller must handle.
     pub fn poll(&mut self) -> Option<ClientEvent> {
         self.events.pop_front()
     }
 
-    /// What must be sent.
+    /// Takes the bytes that the caller must send to the server.
     pub fn output(&mut self) -> Bytes {
         mem::take(&mut self.output).into()
     }
 
-    /// Whether the connection must be closed after the output.
+    /// Whether the caller must close the connection after sending the remaining output.
     pub fn has_ended(&self) -> bool {
         self.phase == ClientPhase::Closed
     }
 
-    /// What the session waits for.
+    /// The step of the SMTP dialogue at which the client is waiting.
     pub const fn phase(&self) -> ClientPhase {
         self.phase
     }
 
-    /// What the server offers.
+    /// The extensions that the server has listed in its reply to EHLO or LHLO.
     pub const fn extensions(&self) -> &ServerExtensions {
         &self.offered
     }
 
-    /// When [`SmtpClient::timeout`] must be called. Until then the output must be sent, too.
+    /// The time at which the caller must call [`SmtpClient::timeout`]. This deadline also applies to sending the output.
     pub const fn deadline(&self) -> Tick {
         self.deadline
     }
@@ -278,10 +282,11 @@ impl SmtpClient {
         }
     }
 
-    /// The connection was lost, or the caller gives up. If it cannot send, it should first pass on what it can still
-    /// receive: that can be the reason.
+    /// Ends the session because the connection was lost or the caller gives up. After a failed write, the caller should first
+    /// pass any input that is still readable to [`Self::receive`], because that input may hold the server's reason for hanging
+    /// up.
     pub fn disconnected(&mut self) {
-        // An acceptance counts without its line end, too.
+        // Complete a last reply that lacks its line end: if that reply accepts the message, a retry would deliver a duplicate.
         if self.phase == ClientPhase::EndOfText {
             self.receive(b"\n", self.now);
         }
@@ -290,61 +295,63 @@ impl SmtpClient {
         self.fail(refusal.map_or(ClientError::Disconnected, ClientError::Refused));
     }
 
-    /// Continues after the TLS handshake. What the server has said before is forgotten. RFC 3207 §4.2
+    /// Continues after the TLS handshake with a new EHLO, which replaces the extensions that were offered in clear text.
+    /// RFC 3207 §4.2
     pub fn tls_established(&mut self, bindings: Bindings, now: Tick) {
         if self.phase == ClientPhase::Handshake {
             self.now = now;
             self.tls = Some(bindings);
-            self.greet();
+            self.send_hello();
             self.restart_timeout();
         }
     }
 
-    /// Sends a message. In `mail` the size is that of the text, and the other fields say what the message needs, not
-    /// what its client has announced. What the server does not offer is left out, or [`ClientEvent::Finished`] tells
-    /// that it is needed.
+    /// Begins to send a message. In `mail`, the size is the real size of the text, and the other fields say which extensions the
+    /// message needs, whatever its original sender announced. A parameter that the server does not offer is left out. If the
+    /// message cannot do without that parameter, [`ClientEvent::Finished`] reports a failure.
     pub fn send(&mut self, mail: &Mail, recipients: &[(EmailAddress, RecipientOptions)], now: Tick) {
         if self.phase != ClientPhase::Idle {
             let results = vec![Err(DeliveryFailure::Unsent); recipients.len()];
             return self.events.push_back(ClientEvent::Finished(results));
         }
+
         self.now = now;
         self.transaction_end = now + TRANSACTION_TIMEOUT;
-        let (offered, has_tls) = (&self.offered, self.tls.is_some());
+
+        let offered = &self.offered;
+        let has_tls = self.tls.is_some();
         self.transaction = ClientTransaction::new(mail, recipients, offered, has_tls, self.needs_reset);
         self.continue_envelope();
         self.restart_timeout();
     }
 
-    /// Adds to the text of the message, which consists of lines that end in CRLF. Send the output before the next
-    /// piece.
-    pub fn text(&mut self, octets: &[u8], now: Tick) {
+    /// Adds a piece of the message text, whose lines end in CRLF. The caller must send the output before it adds the next piece.
+    pub fn text(&mut self, bytes: &[u8], now: Tick) {
         if self.phase == ClientPhase::Text {
             self.now = now;
-            self.transaction.text.add(octets, &mut self.output);
+            self.transaction.text.add(bytes, &mut self.output);
             self.restart_timeout();
         }
     }
 
-    /// Sends the envelope of the next message together with the end of this text, which saves a round trip. RFC 2920
-    /// §3.1 Its events come after [`ClientEvent::Finished`] of this one, without a call to [`SmtpClient::send`]. Returns
-    /// false if the server does not allow that.
+    /// Pipelines the envelope of the next message after the end of the current text, which saves a round trip (RFC 2920 §3.1).
+    /// The events of the next message follow [`ClientEvent::Finished`] of the current message, without a call to
+    /// [`SmtpClient::send`].
+    ///
+    /// Returns false if the server does not offer PIPELINING, or if no text is being sent.
     pub fn follow(&mut self, mail: &Mail, recipients: &[(EmailAddress, RecipientOptions)]) -> bool {
-        let is_allowed = self.phase == ClientPhase::Text && self.offered.pipelining;
-        if is_allowed {
-            let has_tls = self.tls.is_some();
-            self.next = Some(ClientTransaction::new(
-                mail,
-                recipients,
-                &self.offered,
-                has_tls,
-                false,
-            ));
+        if self.phase != ClientPhase::Text || !self.offered.pipelining {
+            return false;
         }
-        is_allowed
+
+        let has_tls = self.tls.is_some();
+        let needs_reset = false;
+        let next = ClientTransaction::new(mail, recipients, &self.offered, has_tls, needs_reset);
+        self.next = Some(next);
+        true
     }
 
-    /// Ends the text of the message. From now on it may be delivered.
+    /// Ends the message text with the final dot. From now on the server may deliver the message.
     pub fn end_text(&mut self, now: Tick) {
         if self.phase == ClientPhase::Text {
             self.now = now;
@@ -357,13 +364,14 @@ impl SmtpClient {
         }
     }
 
-    /// Ends the session.
+    /// Ends the session: with QUIT if the client is idle, and otherwise as if the connection had been lost.
     pub fn quit(&mut self, now: Tick) {
         if self.phase != ClientPhase::Idle {
             return self.disconnected();
         }
+
         self.now = now;
-        self.command(ClientPhase::Quit, "QUIT");
+        self.send_command(ClientPhase::Quit, "QUIT");
         self.restart_timeout();
     }
 
@@ -373,39 +381,44 @@ impl SmtpClient {
         self.events.push_back(ClientEvent::Ready);
     }
 
-    /// Waits for the reply to the next command of the envelope, or ends the transaction if nobody is left to send it
-    /// to.
+    /// Advances to the next command of the envelope, or finishes the transaction if no recipient is left.
     fn continue_envelope(&mut self) {
         let next = self.transaction.next(self.offered.pipelining, &mut self.output);
         match next {
             Some(EnvelopeCommand(phase, recipient)) => {
                 self.needs_reset = true;
-                (self.phase, self.recipient) = (phase, recipient);
+                self.phase = phase;
+                self.recipient = recipient;
             }
-            None => self.finish(),
+            None => self.finish_transaction(),
         }
     }
 
-    fn finish(&mut self) {
+    /// Reports the results of the current transaction, and continues with the pipelined next transaction, if there is one.
+    fn finish_transaction(&mut self) {
         let results = self.transaction.end(&DeliveryFailure::Unsent);
         self.events.push_back(ClientEvent::Finished(results));
+
         let Some(next) = self.next.take() else {
             return self.become_ready();
         };
+
         self.transaction = next;
         self.transaction_end = self.now + TRANSACTION_TIMEOUT;
         self.continue_envelope();
     }
 
-    fn command(&mut self, phase: ClientPhase, line: &str) {
+    fn send_command(&mut self, phase: ClientPhase, line: &str) {
         self.output.extend_from_slice(line.as_bytes());
         self.output.extend_from_slice(b"\r\n");
         self.phase = phase;
     }
 
-    fn fail(&mut self, why: ClientError) {
+    /// Closes the session, and reports a result for every recipient that has none yet.
+    fn fail(&mut self, error: ClientError) {
         let phase = mem::replace(&mut self.phase, ClientPhase::Closed);
         self.deadline = Tick::MAX;
+
         let undecided = match phase {
             ClientPhase::Quit | ClientPhase::Closed => return,
             ClientPhase::Text => DeliveryFailure::Interrupted,
@@ -416,11 +429,13 @@ impl SmtpClient {
         if !results.is_empty() {
             self.events.push_back(ClientEvent::Finished(results));
         }
+
         if let Some(mut next) = self.next.take() {
             let results = next.end(&DeliveryFailure::Unsent);
             self.events.push_back(ClientEvent::Finished(results));
         }
-        self.events.push_back(ClientEvent::Failed(phase, why));
+
+        self.events.push_back(ClientEvent::Failed(phase, error));
     }
 
     fn restart_timeout(&mut self) {

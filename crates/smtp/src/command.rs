@@ -17,10 +17,10 @@ pub use xclient::Xclient;
 use crate::reply::{SmtpReply, table};
 use crate::settings::SmtpSettings;
 
-/// Octets of a command line, CRLF included, except those of AUTH. All parameters of MAIL together have fewer.
+/// The longest command line in bytes, including CRLF. It has room for all parameters of MAIL together. AUTH has its own limit.
 pub(crate) const MAX_LINE: usize = 2048;
 
-/// Octets of the name in EHLO. RFC 5321 §4.5.3.1.2
+/// The longest host name in EHLO, in bytes. RFC 5321 §4.5.3.1.2
 const MAX_HELLO_NAME: usize = 255;
 
 /// A command with valid arguments.
@@ -56,40 +56,40 @@ pub struct Mail {
     pub reverse_path: ReversePath,
     /// The size of the message as the client estimates it. RFC 1870
     pub declared_size: Option<u64>,
-    /// What kind of octets the client has announced. RFC 6152
+    /// The BODY parameter: whether the message is 7-bit, 8-bit or binary. RFC 6152
     pub body: BodyKind,
-    /// The other parameters.
+    /// The remaining parameters of MAIL, such as SMTPUTF8, RET and REQUIRETLS.
     pub options: MailOptions,
-    /// XVERP.
+    /// The XVERP parameter, which asks for a separate return path for each recipient.
     pub verp: Option<Verp>,
 }
 
 /// The arguments of RCPT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecipientPath {
-    /// The forward-path.
+    /// The recipient's address, which RFC 5321 calls the forward-path.
     pub path: ForwardPath,
     /// What the client wrote between the angle brackets, for delivery reports.
     pub original: Box<str>,
-    /// The parameters.
+    /// The parameters of RCPT: NOTIFY and ORCPT.
     pub options: RecipientOptions,
 }
 
 /// The arguments of BDAT. RFC 3030 §2
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Chunk {
-    pub(crate) octets: u64,
+    pub(crate) size_in_bytes: u64,
     pub(crate) is_last: bool,
 }
 
-/// What the client can use at this point of the session.
+/// The state of the session that decides which commands and parameters are valid.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Syntax<'a> {
     pub(crate) settings: &'a SmtpSettings,
-    /// Whether it has sent EHLO or LHLO: after HELO there are no parameters.
+    /// False if the client has greeted with HELO, which allows no parameters for MAIL and RCPT.
     pub(crate) is_extended: bool,
     pub(crate) has_tls: bool,
-    /// Whether AUTH is offered, or was before the client logged in.
+    /// Whether AUTH is offered, or the client has already logged in.
     pub(crate) has_auth: bool,
     /// Whether MAIL had the parameter SMTPUTF8.
     pub(crate) is_utf8: bool,
@@ -101,27 +101,30 @@ impl<'a> SmtpCommand<'a> {
         if memchr2(b'\r', 0, line).is_some() {
             return Err(table::CONTROL_CHARACTER);
         }
+
         // RFC 5321 §4.1.1: trailing white space is ignored.
         let (verb, mut argument) = split_word(line.trim_ascii_end());
         if !syntax.settings.strict {
             argument = argument.trim_ascii_start();
         }
+
         let without_argument = |command| match argument {
             [] => Ok(command),
             _ => Err(table::BAD_ARGUMENT),
         };
+
         match &*verb.to_ascii_uppercase() {
-            b"EHLO" => hello(argument, Greeting::Ehlo, syntax),
-            b"HELO" => hello(argument, Greeting::Helo, syntax),
-            b"LHLO" => hello(argument, Greeting::Lhlo, syntax),
-            b"MAIL" => mail(argument, syntax).map(Self::Mail),
-            b"RCPT" => recipient(argument, syntax).map(Self::Recipient),
+            b"EHLO" => parse_hello(argument, Greeting::Ehlo, syntax),
+            b"HELO" => parse_hello(argument, Greeting::Helo, syntax),
+            b"LHLO" => parse_hello(argument, Greeting::Lhlo, syntax),
+            b"MAIL" => parse_mail(argument, syntax).map(Self::Mail),
+            b"RCPT" => parse_recipient(argument, syntax).map(Self::Recipient),
             b"DATA" => without_argument(Self::Data),
-            b"BDAT" => chunk(argument).map(Self::Chunk),
+            b"BDAT" => parse_chunk(argument).map(Self::Chunk),
             b"RSET" => without_argument(Self::Reset),
             b"QUIT" => Ok(Self::Quit),
             b"STARTTLS" => without_argument(Self::StartTls),
-            b"VRFY" => verify(argument, syntax),
+            b"VRFY" => parse_verify(argument, syntax),
             b"HELP" => Ok(Self::Help),
             b"NOOP" => Ok(Self::Noop),
             b"AUTH" => match split_word(argument) {
@@ -148,8 +151,9 @@ pub(crate) fn has_verb(line: &[u8], verb: &[u8; 4]) -> bool {
     line.get(..4).is_some_and(|word| word.eq_ignore_ascii_case(verb))
 }
 
-/// Devices send what their owners have typed. Characters with a meaning in header fields or logs become `?`.
-fn hello<'a>(
+/// Parses EHLO, HELO or LHLO. Devices send whatever name their owners have typed, so an irregular name is accepted except in
+/// strict mode. Characters that are special in header fields or logs become `?`.
+fn parse_hello<'a>(
     argument: &'a [u8],
     greeting: Greeting,
     syntax: Syntax<'_>,
@@ -170,21 +174,22 @@ fn hello<'a>(
     Ok(SmtpCommand::Hello { name, greeting })
 }
 
-fn mail(argument: &[u8], syntax: Syntax<'_>) -> Result<Mail, SmtpReply> {
+fn parse_mail(argument: &[u8], syntax: Syntax<'_>) -> Result<Mail, SmtpReply> {
     let settings = syntax.settings;
-    let text = after_keyword(argument, b"FROM:")?;
+    let text = strip_keyword(argument, b"FROM:")?;
 
     let path = read_path(text, settings.sender_domain.as_ref(), syntax, |text| {
         ReversePath::parse_prefix(text, settings.utf8)
     });
-    let path = path.map_err(|why| match why {
+    let path = path.map_err(|error| match error {
         AddressError::NotAscii => table::ADDRESS_NOT_ASCII,
         AddressError::UnacceptableDomain(_) => table::BAD_SENDER_DOMAIN,
         _ => table::BAD_SENDER,
     })?;
-    let mut mail = parameters::of_mail(path.value, path.parameters, syntax)?;
+    let mut mail = parameters::parse_mail_parameters(path.value, path.parameters, syntax)?;
 
-    // RFC 6531 §3.5: SMTPUTF8 comes after the path that needs it.
+    // A non-ASCII address needs the parameter SMTPUTF8. This is checked last, because the parameters follow the address.
+    // RFC 6531 §3.5
     if settings.strict && !mail.options.utf8 && !path.written.is_ascii() {
         return Err(table::ADDRESS_NOT_ASCII);
     }
@@ -192,20 +197,20 @@ fn mail(argument: &[u8], syntax: Syntax<'_>) -> Result<Mail, SmtpReply> {
     Ok(mail)
 }
 
-fn recipient(argument: &[u8], syntax: Syntax<'_>) -> Result<RecipientPath, SmtpReply> {
+fn parse_recipient(argument: &[u8], syntax: Syntax<'_>) -> Result<RecipientPath, SmtpReply> {
     let settings = syntax.settings;
-    let text = after_keyword(argument, b"TO:")?;
+    let text = strip_keyword(argument, b"TO:")?;
 
     let allows_utf8 = syntax.is_utf8 || (settings.utf8 && !settings.strict);
     let path = read_path(text, settings.recipient_domain.as_ref(), syntax, |text| {
         ForwardPath::parse_prefix(text, allows_utf8)
     });
-    let path = path.map_err(|why| match why {
+    let path = path.map_err(|error| match error {
         AddressError::NotAscii => table::ADDRESS_NOT_ASCII,
         AddressError::UnacceptableDomain(_) => table::BAD_RECIPIENT_DOMAIN,
         _ => table::BAD_RECIPIENT,
     })?;
-    let options = parameters::of_recipient(path.parameters, syntax)?;
+    let options = parameters::parse_recipient_parameters(path.parameters, syntax)?;
 
     let original = match &*path.written {
         [b'<', original @ .., b'>'] => std::str::from_utf8(original),
@@ -221,32 +226,33 @@ fn recipient(argument: &[u8], syntax: Syntax<'_>) -> Result<RecipientPath, SmtpR
 /// The path of MAIL or RCPT.
 struct Path<'a, T> {
     value: T,
-    /// With its angle brackets, after any repair.
+    /// The path as the client wrote it, or as it was repaired, including the angle brackets.
     written: Cow<'a, [u8]>,
     parameters: &'a [u8],
 }
 
-/// Parses the path at the beginning of `text`, and repairs it if it is malformed. The error is that of the path as it was written.
+/// Parses the path at the beginning of `text`. Except in strict mode, a malformed path is repaired and parsed again. If no repair
+/// is possible, the error of the first attempt is returned.
 fn read_path<'a, T>(
     text: &'a [u8],
     domain: Option<&DomainName>,
     syntax: Syntax<'_>,
     parse: impl Fn(&[u8]) -> Result<(T, &[u8]), AddressError>,
 ) -> Result<Path<'a, T>, AddressError> {
-    let why = match parse(text) {
+    let error = match parse(text) {
         Ok((value, parameters)) => {
-            let written = before(text, parameters).into();
+            let written = without_suffix(text, parameters).into();
             return Ok(Path {
                 value,
                 written,
                 parameters,
             });
         }
-        Err(why) if syntax.settings.strict => return Err(why),
-        Err(why) => why,
+        Err(error) if syntax.settings.strict => return Err(error),
+        Err(error) => error,
     };
 
-    let (repaired, parameters) = path::repair(text, domain).ok_or(why)?;
+    let (repaired, parameters) = path::repair(text, domain).ok_or(error)?;
     let (value, _) = parse(repaired.as_bytes())?;
     let written = repaired.into_bytes().into();
     Ok(Path {
@@ -256,32 +262,34 @@ fn read_path<'a, T>(
     })
 }
 
-/// The text without its end.
-fn before<'a>(text: &'a [u8], end: &[u8]) -> &'a [u8] {
+fn without_suffix<'a>(text: &'a [u8], end: &[u8]) -> &'a [u8] {
     text.strip_suffix(end).unwrap_or(text)
 }
 
 /// The text after `FROM:` or `TO:`. Many clients insert spaces there, which RFC 5321 §3.3 does not allow.
-fn after_keyword<'a>(argument: &'a [u8], keyword: &[u8]) -> Result<&'a [u8], SmtpReply> {
+fn strip_keyword<'a>(argument: &'a [u8], keyword: &[u8]) -> Result<&'a [u8], SmtpReply> {
     match argument.split_at_checked(keyword.len()) {
         Some((word, text)) if word.eq_ignore_ascii_case(keyword) => Ok(text.trim_ascii_start()),
         _ => Err(table::BAD_ARGUMENT),
     }
 }
 
-pub(crate) fn chunk(argument: &[u8]) -> Result<Chunk, SmtpReply> {
+pub(crate) fn parse_chunk(argument: &[u8]) -> Result<Chunk, SmtpReply> {
     let (size, last) = split_word(argument);
     let is_last = last.eq_ignore_ascii_case(b"LAST");
     if size.is_empty() || !size.iter().all(u8::is_ascii_digit) || !(is_last || last.is_empty()) {
         return Err(table::BAD_ARGUMENT);
     }
-    let octets = std::str::from_utf8(size).ok().and_then(|size| size.parse().ok());
-    let octets = octets.ok_or(table::TOO_LARGE)?;
-    Ok(Chunk { octets, is_last })
+    let size_in_bytes = std::str::from_utf8(size).ok().and_then(|size| size.parse().ok());
+    let size_in_bytes = size_in_bytes.ok_or(table::TOO_LARGE)?;
+    Ok(Chunk {
+        size_in_bytes,
+        is_last,
+    })
 }
 
-/// RFC 6531 §3.7.4.2: a name that is not ASCII needs the parameter SMTPUTF8.
-fn verify<'a>(argument: &[u8], syntax: Syntax<'_>) -> Result<SmtpCommand<'a>, SmtpReply> {
+/// Parses VRFY. A name that is not ASCII needs the parameter SMTPUTF8. RFC 6531 §3.7.4.2
+fn parse_verify<'a>(argument: &[u8], syntax: Syntax<'_>) -> Result<SmtpCommand<'a>, SmtpReply> {
     let last_word = memrchr(b' ', argument).and_then(|at| argument.get(at..));
     let is_utf8 =
         syntax.settings.utf8 && last_word.is_some_and(|word| word.eq_ignore_ascii_case(b" SMTPUTF8"));
@@ -367,7 +375,7 @@ mod tests {
         ] {
             check(line.as_bytes(), expected);
         }
-        // Attack 30.
+        // Attack 30: overlong UTF-8 encodings of CR and LF must not pass as part of an address.
         check(b"MAIL FROM:<u\xc0\x8d\xc0\x8a@x.org> SMTPUTF8", "501 5.1.7");
     }
 

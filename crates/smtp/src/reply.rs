@@ -1,10 +1,10 @@
-//! Replies. None repeats what a client has sent.
+//! The SMTP server's replies. No reply echoes text that the client has sent.
 
 pub mod table;
 
 use std::borrow::Cow;
 
-/// Octets of text in a line: 512 (RFC 5321 §4.5.3.1.5) less the codes and CRLF, rounded down.
+/// The most text in a reply line, in bytes: 512 (RFC 5321 §4.5.3.1.5) minus the codes and CRLF, rounded down.
 const MAX_TEXT: usize = 480;
 
 /// A reply: one or more lines. RFC 5321 §4.2
@@ -15,7 +15,13 @@ impl SmtpReply {
     /// A reply of one line. `codes` are the reply code and the enhanced status code (RFC 3463): `250 2.0.0`. Characters of the
     /// text that are not printable ASCII are replaced by `?`.
     pub fn new(codes: &str, text: &str) -> Self {
-        let printable = |it| if matches!(it, ' '..='~') { it } else { '?' };
+        let printable = |character| {
+            if matches!(character, ' '..='~') {
+                character
+            } else {
+                '?'
+            }
+        };
         let mut line = String::with_capacity(codes.len() + text.len().min(MAX_TEXT) + " \r\n".len());
         line.extend([codes, " "]);
         line.extend(text.chars().take(MAX_TEXT).map(printable));
@@ -28,7 +34,7 @@ impl SmtpReply {
     }
 
     /// The reply to EHLO, which has no enhanced codes. RFC 2034 §4
-    pub(crate) fn extensions(lines: &[String]) -> Self {
+    pub(crate) fn new_ehlo_reply(lines: &[String]) -> Self {
         let mut reply = String::new();
         for (number, line) in lines.iter().enumerate() {
             let separator = if number + 1 == lines.len() { ' ' } else { '-' };

@@ -24,13 +24,14 @@ use crate::command::{self, Chunk, Mail, RecipientPath, Xclient, has_verb};
 use crate::reply::{SmtpReply, table};
 use crate::settings::{Mode, SmtpSettings};
 
-/// How many times [`SmtpSettings::max_recipients`] a client can send that has not noticed the limit: a client that sends all
-/// its commands at once must still reach DATA. RFC 5321 §4.5.3.1.10
-const MAX_EXCESS: usize = 10;
+/// The session is closed once the deferred recipients reach this multiple of [`SmtpSettings::max_recipients`]. The factor is
+/// generous, because a pipelining client sends all its recipients before it sees the first 452, and must still reach DATA.
+/// RFC 5321 §4.5.3.1.10
+const DEFERRED_RECIPIENTS_FACTOR: usize = 10;
 
 /// The server side of one connection.
 ///
-/// `R` is where the mail for a recipient goes.
+/// `R` is the caller's type for the route of an accepted recipient: where its mail goes.
 #[derive(Debug, Clone)]
 pub struct SmtpServer<R> {
     settings: Arc<SmtpSettings>,
@@ -41,17 +42,17 @@ pub struct SmtpServer<R> {
     login: Option<Login>,
     hello: Option<Hello>,
     transaction: Option<MailTransaction<R>>,
-    /// Transactions of this session so far.
+    /// The number of transactions that this session has begun.
     transactions: u32,
     counters: SessionCounters,
     expected: Expected,
     lines: LineReader,
-    /// Whether the client has ended its first EHLO with a bare LF, and so may end all commands that way.
+    /// Whether the client has ended its first EHLO with a bare LF. Such a client may end every command with a bare LF.
     uses_line_feeds: bool,
-    /// Whether the caller has crashed while it processed the next command.
+    /// Whether the caller crashed on the command that is about to be received again. That command is then refused.
     has_crashed: bool,
     /// Whether more input follows the current command.
-    has_more: bool,
+    has_more_input: bool,
     now: Tick,
     deadline: Tick,
     session_end: Tick,
@@ -59,32 +60,33 @@ pub struct SmtpServer<R> {
     output: Vec<u8>,
 }
 
-/// What the client sends next.
+/// The kind of input that the server expects next from the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Expected {
-    /// Nothing: it must wait for the greeting.
+    /// No input: the client must wait for the server's delayed greeting.
     Greeting,
     Command,
-    /// A response of SASL. The exchange is lost if the caller has crashed.
+    /// A response to a SASL challenge. `is_lost` is set if the caller has crashed, and with it lost the state of the exchange.
     SaslResponse {
         is_lost: bool,
     },
-    /// Text after DATA.
+    /// The message text that follows DATA.
     Text,
-    /// The rest of a chunk. The reply is set if there is no transaction.
+    /// The remaining `left` bytes of a BDAT chunk. If BDAT came outside a transaction, `refusal` is the reply to send after the
+    /// chunk.
     Chunk {
         left: u64,
         is_last: bool,
         refusal: Option<SmtpReply>,
     },
     TlsHandshake,
-    /// Nothing: the connection is closed.
+    /// No input: the session has ended.
     End,
 }
 
 /// The state of the protocol when a command arrives. RFC 5321 §4.1.4
 enum Stage {
-    /// Before an EHLO or LHLO that is required.
+    /// The server has greeted, and requires EHLO or LHLO before any transaction.
     Greeted,
     /// Between transactions.
     Ready,
@@ -99,7 +101,7 @@ enum Stage {
 pub struct Hello {
     /// Letters, digits and `-._:[]`, and `?` for any other byte. It can be empty.
     pub name: Arc<str>,
-    /// Which of the three commands it has used.
+    /// Whether the client has used EHLO, HELO or LHLO.
     pub greeting: Greeting,
 }
 
@@ -118,11 +120,11 @@ pub struct MailTransaction<R> {
 pub struct AcceptedRecipient<R> {
     /// The arguments of RCPT.
     pub named: RecipientPath,
-    /// Where its mail goes.
+    /// Where mail for this recipient goes, as the caller has decided at RCPT.
     pub route: R,
 }
 
-/// What a client has done since its last accepted message.
+/// Counts of a client's commands and errors since its last accepted message, for the limits against abuse.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SessionCounters {
     /// Commands refused with 5xx, unknown commands included.
@@ -133,36 +135,37 @@ pub struct SessionCounters {
     pub refused_recipients: u32,
     /// Recipients refused with 4xx.
     pub deferred_recipients: u32,
-    /// Commands, except accepted recipients and large chunks.
+    /// All commands, except RCPT within a transaction and BDAT with a large chunk.
     pub commands: u32,
-    /// Whether it has sent data before the greeting.
+    /// Whether the client has sent data before the server's greeting.
     pub has_talked_early: bool,
-    /// Whether it has used XCLIENT without permission.
+    /// Whether the client has used XCLIENT without permission.
     pub has_forged_xclient: bool,
 }
 
-/// What the caller must decide or do.
+/// An event that the caller of [`SmtpServer`] must handle.
 #[derive(Debug, Clone)]
 pub enum SmtpEvent {
-    /// MAIL. Answer with [`SmtpServer::begin_transaction`] or [`SmtpServer::reply`].
+    /// The client has sent MAIL. Answer with [`SmtpServer::begin_transaction`] or [`SmtpServer::reply`].
     Mail(Mail),
-    /// RCPT. Answer with [`SmtpServer::answer_recipient`].
+    /// The client has sent RCPT. Answer with [`SmtpServer::answer_recipient`].
     Recipient(RecipientPath),
     /// The text of a message follows. Answer with [`SmtpServer::answer_data`].
     BodyBegin,
-    /// The next part of the text.
+    /// The next part of the message text.
     Body(Bytes),
-    /// The text is not needed any more. The reply is what the client is told, 2xx if it has cancelled the message.
+    /// The message was refused or cancelled, so the caller can discard its text. The value is the reply that the client gets,
+    /// which is 2xx if the client itself has cancelled the message.
     BodyAborted(SmtpReply),
     /// The text is complete. Answer with [`SmtpServer::answer_message`], positively only if the message is durable.
     BodyEnd {
         /// The size of the text, in bytes.
         octets: u64,
     },
-    /// The end of a text during which the caller has crashed. Answer with [`SmtpServer::answer_message`], positively only if
-    /// the message had been accepted before the crash.
+    /// The message text is complete, but the caller crashed while it was arriving. Answer with [`SmtpServer::answer_message`],
+    /// positively only if the message had been accepted before the crash.
     BodyLost,
-    /// AUTH. Answer with [`SmtpServer::answer_login`].
+    /// The client has sent AUTH or a SASL response. Answer with [`SmtpServer::answer_login`].
     Login(LoginRequest),
     /// A trusted proxy describes its client. Answer with [`SmtpServer::restart`] or [`SmtpServer::reply`].
     Xclient(Xclient),
@@ -193,7 +196,7 @@ impl<R> SmtpServer<R> {
             lines: LineReader::default(),
             uses_line_feeds: false,
             has_crashed: false,
-            has_more: false,
+            has_more_input: false,
             now,
             deadline: (now + greeting_delay).min(session_end),
             session_end,
@@ -207,7 +210,7 @@ impl<R> SmtpServer<R> {
         server
     }
 
-    /// The same session with a client whose account is known without AUTH.
+    /// Sets the login for a client whose account is known without AUTH.
     pub fn with_login(self, login: Option<Login>) -> Self {
         Self { login, ..self }
     }
@@ -232,7 +235,7 @@ impl<R> SmtpServer<R> {
             Expected::Chunk { .. } => self.receive_chunk(input),
         };
 
-        // The rest of a refused line does not extend the time for the next command.
+        // Reading the rest of an overlong line does not restart the command timeout.
         let is_still_skipping = was_skipping && self.lines.is_skipping();
         if !is_still_skipping {
             self.restart_timeout();
@@ -240,7 +243,7 @@ impl<R> SmtpServer<R> {
         consumed
     }
 
-    /// The next event. All must be handled before the next input.
+    /// Takes the next event. The caller must handle all events before it passes more input.
     pub fn poll(&mut self) -> Option<SmtpEvent> {
         let event = self.events.pop_front();
         if self.events.is_empty() {
@@ -250,7 +253,7 @@ impl<R> SmtpServer<R> {
         event
     }
 
-    /// The replies to be sent.
+    /// Takes the replies that the caller must send to the client.
     pub fn output(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.output)
     }
@@ -266,7 +269,7 @@ impl<R> SmtpServer<R> {
         }
     }
 
-    /// When [`SmtpServer::timeout`] must be called.
+    /// The time at which the caller must call [`SmtpServer::timeout`].
     pub const fn deadline(&self) -> Tick {
         self.deadline
     }
@@ -294,7 +297,7 @@ impl<R> SmtpServer<R> {
         }
     }
 
-    /// Whether the connection must be closed after the output.
+    /// Whether the caller must close the connection after sending the remaining output.
     pub fn has_ended(&self) -> bool {
         self.expected == Expected::End
     }
@@ -304,7 +307,7 @@ impl<R> SmtpServer<R> {
         self.expected == Expected::TlsHandshake
     }
 
-    /// Continues after the TLS handshake. What the client has sent before it is forgotten. RFC 3207 §4.2
+    /// Continues after the TLS handshake, and forgets everything that the client has sent in clear text. RFC 3207 §4.2
     pub fn tls_established(&mut self, security: lines::ClientSecurity, now: Tick) {
         self.now = now;
         self.security = security;
@@ -313,7 +316,7 @@ impl<R> SmtpServer<R> {
         self.restart_timeout();
     }
 
-    /// Begins again for the client of a proxy.
+    /// Restarts the session after XCLIENT, with the settings, address and login of the client behind the proxy.
     pub fn restart(&mut self, settings: Arc<SmtpSettings>, peer: IpAddr, login: Option<Login>) {
         self.settings = settings;
         self.peer = peer;
@@ -323,18 +326,18 @@ impl<R> SmtpServer<R> {
         self.greet();
     }
 
-    /// Continues from this checkpoint after a crash of the caller. If it has crashed in [`SmtpServer::receive`] or in an
-    /// answer, the same input is received again.
+    /// Continues from this checkpoint after a crash of the caller. `is_interrupted` says that the crash happened in
+    /// [`SmtpServer::receive`] or while an event was answered. The caller then passes the same input again.
     ///
-    /// The command during which it crashed is refused. The rest of a message is discarded, and at its end
-    /// [`SmtpEvent::BodyLost`] asks whether it was accepted. A SASL exchange fails.
+    /// The command that caused the crash is refused. The rest of a message is discarded, and at its end [`SmtpEvent::BodyLost`]
+    /// asks the caller whether the message had been accepted. A SASL exchange in progress fails.
     pub fn recover(mut self, is_interrupted: bool) -> Self {
         self.has_crashed = is_interrupted && self.expects_command();
         if let Expected::SaslResponse { is_lost } = &mut self.expected {
             *is_lost = true;
         }
         if let Some(body) = self.body() {
-            body.lose();
+            body.mark_lost();
         }
         self
     }
@@ -371,7 +374,7 @@ impl<R> SmtpServer<R> {
         self.peer
     }
 
-    /// Who has logged in.
+    /// The client's login, if it has one.
     pub const fn login(&self) -> Option<&Login> {
         self.login.as_ref()
     }
@@ -421,8 +424,8 @@ impl<R> SmtpServer<R> {
         }
     }
 
-    /// Counts a command. Returns the last reply of the session if the client has exceeded a limit.
-    fn exceeded_limit(&mut self) -> Option<SmtpReply> {
+    /// Counts a command. If the client has exceeded a limit on errors or commands, returns the 421 reply that ends the session.
+    fn count_command_and_check_limits(&mut self) -> Option<SmtpReply> {
         let counters = &mut self.counters;
         let settings = &self.settings;
 
@@ -432,7 +435,7 @@ impl<R> SmtpServer<R> {
         {
             return Some(table::TOO_MANY_ERRORS);
         }
-        if counters.deferred_recipients as usize / MAX_EXCESS >= settings.max_recipients {
+        if counters.deferred_recipients as usize / DEFERRED_RECIPIENTS_FACTOR >= settings.max_recipients {
             return Some(table::TOO_MANY_DEFERRED);
         }
         if counters.commands >= settings.max_commands_without_mail {
@@ -450,7 +453,7 @@ impl<R> SmtpServer<R> {
             _ => timeouts.command,
         };
 
-        // A message that has begun can be completed after the end of the session.
+        // A message that has begun may be completed even after the session's time limit, so its own deadline applies.
         let body = self
             .transaction()
             .and_then(|transaction| transaction.body.as_ref());
@@ -469,7 +472,7 @@ impl<R> SmtpServer<R> {
     }
 
     fn count_error(&mut self, reply: &SmtpReply) {
-        // All chunks after a refused one are refused: that is one error.
+        // Every chunk after a refused chunk is refused too. Only the first refusal counts as an error.
         if reply.is_permanent() && *reply != table::CHUNK_REFUSED_BEFORE {
             self.counters.errors += 1;
         }

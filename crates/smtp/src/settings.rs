@@ -7,7 +7,7 @@ use message::{DomainName, Timestamp};
 
 use crate::reply::{SmtpReply, table};
 
-/// What a listener is for.
+/// The role of an SMTP listener, which decides its protocol and whether clients must log in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Mode {
     /// Mail from other servers. RFC 5321
@@ -24,58 +24,58 @@ pub enum Mode {
 pub struct SmtpSettings {
     /// The name of this server in its greeting.
     pub hostname: String,
-    /// What the listener is for.
+    /// Whether the listener serves other mail servers, submission or LMTP.
     pub mode: Mode,
-    /// Whether input that the standard forbids is refused, though it has only one meaning.
+    /// Whether to refuse input that violates the standard even if its meaning is clear.
     pub strict: bool,
-    /// The domain of a sender that has none.
+    /// The domain that is appended to a sender address without a domain.
     pub sender_domain: Option<DomainName>,
-    /// The domain of a recipient that has none.
+    /// The domain that is appended to a recipient address without a domain.
     pub recipient_domain: Option<DomainName>,
-    /// Octets of a message, as announced with SIZE. RFC 1870
+    /// The largest accepted message in bytes, as announced with SIZE. RFC 1870
     pub max_message_size: u64,
-    /// Recipients of a message: further ones are refused with 452.
+    /// The most recipients of one message. Further recipients are refused with 452.
     pub max_recipients: usize,
     /// Permanent errors since the last accepted message, after which the session is closed.
     pub max_errors: u32,
     /// Unknown commands since the last accepted message, after which the session is closed.
     pub max_unknown_commands: u32,
-    /// Recipients refused with 5xx since the last accepted message, after which the session is closed. They are no errors,
-    /// because honest mailing lists have outdated addresses.
+    /// The session is closed after this many recipients were refused with 5xx since the last accepted message. These refusals do
+    /// not count towards `max_errors`, because legitimate mailing lists have outdated addresses.
     pub max_refused_recipients: u32,
     /// Commands since the last accepted message, after which the session is closed. Accepted recipients are not counted.
     pub max_commands_without_mail: u32,
-    /// Transactions of a session, as announced with LIMITS. RFC 9422
+    /// The most transactions in one session, as announced with LIMITS. RFC 9422
     pub max_transactions: u32,
-    /// STARTTLS. RFC 3207
+    /// Whether STARTTLS is offered. RFC 3207
     pub starttls: bool,
     /// Whether the client is a trusted proxy that may use XCLIENT.
     pub xclient: bool,
     /// The mechanisms of AUTH. RFC 4954
     pub mechanisms: Mechanisms,
-    /// SMTPUTF8. RFC 6531
+    /// Whether SMTPUTF8 is offered. RFC 6531
     pub utf8: bool,
-    /// BINARYMIME. RFC 3030
+    /// Whether BINARYMIME is offered. RFC 3030
     pub binary_mime: bool,
-    /// DSN. RFC 3461
+    /// Whether DSN (delivery status notifications) is offered. RFC 3461
     pub dsn: bool,
-    /// FUTURERELEASE. RFC 4865
+    /// The limits of FUTURERELEASE (scheduled sending), or `None` if that extension is not offered. RFC 4865
     pub future_release: Option<FutureRelease>,
-    /// REQUIRETLS, offered only with TLS. RFC 8689
+    /// Whether REQUIRETLS is offered on encrypted connections. RFC 8689
     pub require_tls: bool,
     /// The reply to a client that sends before it was greeted: [`table::EARLY_TALKER`] or
     /// [`table::EARLY_TALKER_DEFERRED`].
     pub early_talker: SmtpReply,
-    /// How long the client can take.
+    /// The timeouts for the client's commands, messages and whole session.
     pub timeouts: Timeouts,
 }
 
-/// How long a message can be held.
+/// The limits on how long a client may ask the server to hold a message before delivery. RFC 4865
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FutureRelease {
-    /// The longest HOLDFOR.
+    /// The longest delay that the parameter HOLDFOR may request.
     pub max_interval: Duration,
-    /// The latest HOLDUNTIL.
+    /// The latest time that the parameter HOLDUNTIL may request.
     pub max_until: Timestamp,
 }
 
@@ -109,18 +109,18 @@ impl SmtpSettings {
     }
 }
 
-/// How long a client can take. RFC 5321 §4.5.3.2
+/// The timeouts that the server applies to a client. RFC 5321 §4.5.3.2
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timeouts {
     /// The delay of the greeting, during which the client must not send anything.
     pub greeting: Duration,
-    /// For a complete command line.
+    /// The timeout for a complete command line.
     pub command: Duration,
-    /// For the next octets of a message.
+    /// The timeout for the next bytes of a message.
     pub data_block: Duration,
-    /// For a whole message.
+    /// The time limit for receiving a whole message.
     pub data_total: Duration,
-    /// For the session. A message that has begun can still be completed.
+    /// The time limit for the whole session. A message that has begun may still be completed.
     pub session_total: Duration,
 }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use memchr::memchr2;
 use message::line_ends::regular_beginning;
 
-/// Where in a line the next octet of a message is.
+/// The state of the scanner for the message text: where in a line the next byte is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum LinePosition {
     #[default]
@@ -14,20 +14,20 @@ pub(crate) enum LinePosition {
     AfterCr,
     /// After a dot at the start of a line.
     AfterDot,
-    /// After such a dot and a carriage return.
+    /// After a dot at the start of a line, followed by CR.
     AfterDotCr,
     /// After an LF without a CR.
     AfterBareLf,
-    /// After a dot that follows such an LF.
+    /// After a bare LF, followed by a dot.
     AfterBareLfDot,
 }
 
-/// What was read from the input.
+/// The result of scanning one piece of input for the end of the message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ReadText {
-    /// Without the dots that the client has inserted. RFC 5321 §4.5.2
+    /// The message text, without the dots that the client has added by dot-stuffing. RFC 5321 §4.5.2
     pub(crate) octets: Bytes,
-    /// Octets of the input that belong to the message or to its end.
+    /// The number of input bytes that belong to the message, including its final dot.
     pub(crate) consumed: usize,
     /// Whether a CR or LF was not part of a CRLF.
     pub(crate) has_bare_line_end: bool,
@@ -36,26 +36,33 @@ pub(crate) struct ReadText {
 }
 
 impl LinePosition {
-    /// Reads the text of a message. In the chunks of BDAT dots have no meaning. RFC 3030 §2
+    /// Scans a piece of the message text. With `ends_with_dot`, which is for DATA, it undoes dot-stuffing and stops after
+    /// CRLF.CRLF. In the chunks of BDAT, dots have no meaning. RFC 3030 §2
     pub(crate) fn read(&mut self, input: &Bytes, ends_with_dot: bool) -> ReadText {
-        // The pieces of text before the dots that were removed, and where it continues.
+        // `pieces` collects the text between removed dots, and `start` is the offset at which the current piece begins.
         let mut pieces: Vec<&[u8]> = Vec::new();
         let mut start = 0;
-        let (mut at, mut has_bare_line_end, mut has_ended) = (0, false, false);
+        let mut at = 0;
+        let mut has_bare_line_end = false;
+        let mut has_ended = false;
+
         while !has_ended {
+            // Fast path: skip ordinary lines, and then the bytes up to the next CR or LF.
             if *self == Self::Middle {
                 at += regular_beginning(input.get(at..).unwrap_or_default());
                 let rest = input.get(at..).unwrap_or_default();
                 at += memchr2(b'\r', b'\n', rest).unwrap_or(rest.len());
             }
-            let Some(octet) = input.get(at) else { break };
+            let Some(byte) = input.get(at) else { break };
+
             // A dot alone before a bare line end is text. It was held back, because it could have ended the message.
-            match (*self, octet) {
+            match (*self, byte) {
                 (Self::AfterDot, b'\n') => pieces.push(b"."),
-                (Self::AfterDotCr, _) if *octet != b'\n' => pieces.push(b".\r"),
+                (Self::AfterDotCr, _) if *byte != b'\n' => pieces.push(b".\r"),
                 _ => {}
             }
-            *self = match (*self, octet) {
+
+            *self = match (*self, byte) {
                 (Self::Start, b'.') if ends_with_dot => {
                     pieces.extend(input.get(start..at));
                     start = at + 1;
@@ -70,7 +77,8 @@ impl LinePosition {
                     has_ended = true;
                     Self::Start
                 }
-                // Some clients, such as Python's smtplib, double a dot after a bare LF, and others do not.
+                // Some clients, such as Python's smtplib, double a dot after a bare LF, and others do not. So two dots become
+                // one, while a single dot is kept.
                 (Self::AfterBareLf, b'.') if ends_with_dot => Self::AfterBareLfDot,
                 (Self::AfterBareLfDot, b'.') => {
                     pieces.extend(input.get(start..at));
@@ -95,6 +103,7 @@ impl LinePosition {
             };
             at += 1;
         }
+
         pieces.extend(input.get(start..at).filter(|last| !last.is_empty()));
         let octets = match *pieces {
             // Most texts have no dot to remove but the final one, and are not copied.

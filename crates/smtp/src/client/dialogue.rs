@@ -1,57 +1,62 @@
-//! The table of phases and reply codes: what the client does after each reply.
+//! The SMTP client's state table: for each phase and reply code, what the client does next.
 
 use message::Greeting;
 
 use super::login::{LoginExchange, allows_next_mechanism};
 use super::{
-    ClientError, ClientEvent, ClientPhase, DeliveryFailure, ServerExtensions, ServerReply, SmtpClient,
-    StartTls,
+    ClientError, ClientEvent, ClientPhase, DeliveryFailure, RecipientResult, ServerExtensions, ServerReply,
+    SmtpClient, StartTls,
 };
 
 impl SmtpClient {
+    /// Advances the session by one complete reply. A reply that the table does not expect ends the session.
     pub(super) fn receive_reply(&mut self, reply: ServerReply) {
         use ClientPhase as Phase;
         let is_lmtp = self.settings.is_lmtp;
-        let refused = |phase, reply: &ServerReply| Err(DeliveryFailure::Refused(phase, reply.clone()));
+
         match (self.phase, reply.code) {
             (Phase::Quit, _) => self.phase = Phase::Closed,
-            // This server will not read the rest of the text, or take it for commands.
+            // The server has refused the message early or is closing the connection. The session cannot go on, because the server
+            // would ignore any remaining text, or execute that text as commands.
             (Phase::Text, 400..) | (Phase::EndOfText, 421) => {
-                self.transaction.decide_all(&refused(self.phase, &reply));
+                self.transaction.decide_all(&refused_result(self.phase, &reply));
                 self.fail(ClientError::Refused(reply));
             }
             (_, 421) => self.fail(ClientError::Refused(reply)),
+
             (Phase::Greeting, 200..300) => {
                 self.hello = if is_lmtp { Greeting::Lhlo } else { Greeting::Ehlo };
-                self.greet();
+                self.send_hello();
             }
-            (Phase::Hello, 200..300) => self.greeted(&reply),
-            // RFC 5321 §3.2
+            (Phase::Hello, 200..300) => self.handle_hello_reply(&reply),
+            // Fall back to HELO if the server refuses EHLO. RFC 5321 §3.2
             (Phase::Hello, 400..) if self.hello == Greeting::Ehlo => {
                 self.ehlo_refusal = Some(reply);
                 self.hello = Greeting::Helo;
-                self.greet();
+                self.send_hello();
             }
+
             (Phase::StartTls, 200..300) => {
                 self.phase = Phase::Handshake;
                 self.events.push_back(ClientEvent::StartTls);
             }
             (Phase::StartTls, 400..) if self.settings.start_tls != StartTls::Required => self.log_in(),
             (Phase::Login, 300..400) => match self.login.as_mut().and_then(|login| login.respond(&reply)) {
-                Some(response) => self.command(Phase::Login, &response),
+                Some(response) => self.send_command(Phase::Login, &response),
                 None => self.fail(ClientError::LoginUnproven),
             },
             (Phase::Login, 200..300) => match self.login.take() {
                 Some(login) if login.is_complete() => self.become_ready(),
                 _ => self.fail(ClientError::LoginUnproven),
             },
-            (Phase::Login, 400..) => self.login_refused(reply),
+            (Phase::Login, 400..) => self.handle_login_refusal(reply),
             (Phase::Greeting | Phase::Hello | Phase::StartTls | Phase::Reset, 400..) => {
                 self.quit_with_error(ClientError::Refused(reply));
             }
+
             (Phase::Reset | Phase::Mail, 200..300) => self.continue_envelope(),
             (Phase::Mail | Phase::Data, 400..) => {
-                self.transaction.decide_all(&refused(self.phase, &reply));
+                self.transaction.decide_all(&refused_result(self.phase, &reply));
                 self.continue_envelope();
             }
             (Phase::Recipient, 200..300) => {
@@ -60,57 +65,67 @@ impl SmtpClient {
             }
             (Phase::Recipient, 400..) => {
                 self.transaction
-                    .decide(self.recipient, refused(self.phase, &reply));
+                    .decide(self.recipient, refused_result(self.phase, &reply));
                 self.continue_envelope();
             }
             (Phase::Data, 300..400) if !self.transaction.is_decided() => {
                 self.phase = Phase::Text;
                 self.events.push_back(ClientEvent::SendText);
             }
-            // Nobody is left to send the message to: it ends at once. RFC 2920 §3.1. LMTP has no reply to that.
+            // The server has accepted a pipelined DATA although it refused every recipient, so send an empty message
+            // (RFC 2920 §3.1). An LMTP server would not reply to such a message.
             (Phase::Data, 300..400) if !self.transaction.has_recipients && !is_lmtp => {
-                self.command(Phase::EndOfText, ".");
+                self.send_command(Phase::EndOfText, ".");
             }
-            (Phase::EndOfText, 200..300 | 400..) => {
-                // Some servers keep the transaction open when they refuse its text.
-                self.needs_reset = !reply.is_positive();
-                let result = match reply.is_positive() {
-                    true => Ok(reply),
-                    false => refused(self.phase, &reply),
-                };
-                if is_lmtp {
-                    self.transaction.decide_next(result);
-                } else {
-                    self.transaction.decide_all(&result);
-                }
-                if self.transaction.is_decided() {
-                    self.finish();
-                }
-            }
+            (Phase::EndOfText, 200..300 | 400..) => self.handle_message_reply(reply),
             _ => self.fail(ClientError::Unexpected(reply)),
         }
     }
 
+    /// Records the reply to the end of the message. SMTP has one such reply for all recipients, while LMTP has one for each
+    /// accepted recipient (RFC 2033 §4.2).
+    fn handle_message_reply(&mut self, reply: ServerReply) {
+        // Some servers keep the transaction open after they have refused the message.
+        self.needs_reset = !reply.is_positive();
+
+        let result = if reply.is_positive() {
+            Ok(reply)
+        } else {
+            refused_result(self.phase, &reply)
+        };
+        if self.settings.is_lmtp {
+            self.transaction.decide_next(result);
+        } else {
+            self.transaction.decide_all(&result);
+        }
+
+        if self.transaction.is_decided() {
+            self.finish_transaction();
+        }
+    }
+
     /// Sends EHLO, HELO or LHLO.
-    pub(super) fn greet(&mut self) {
+    pub(super) fn send_hello(&mut self) {
         let verb = match self.hello {
             Greeting::Ehlo => "EHLO",
             Greeting::Helo => "HELO",
             Greeting::Lhlo => "LHLO",
         };
         let line = format!("{verb} {}", self.settings.hostname);
-        self.command(ClientPhase::Hello, &line);
+        self.send_command(ClientPhase::Hello, &line);
     }
 
-    fn greeted(&mut self, reply: &ServerReply) {
+    /// Notes the server's extensions, and continues with STARTTLS or AUTH.
+    fn handle_hello_reply(&mut self, reply: &ServerReply) {
         self.offered = match self.hello {
             Greeting::Ehlo | Greeting::Lhlo => ServerExtensions::parse(reply),
             Greeting::Helo => ServerExtensions::default(),
         };
+
         match self.settings.start_tls {
             _ if self.tls.is_some() => self.log_in(),
             StartTls::IfOffered | StartTls::Required if self.offered.start_tls => {
-                self.command(ClientPhase::StartTls, "STARTTLS");
+                self.send_command(ClientPhase::StartTls, "STARTTLS");
             }
             StartTls::Required => self.quit_with_error(ClientError::TlsNotOffered),
             StartTls::Never | StartTls::IfOffered => self.log_in(),
@@ -125,7 +140,7 @@ impl SmtpClient {
         }
     }
 
-    fn login_refused(&mut self, reply: ServerReply) {
+    fn handle_login_refusal(&mut self, reply: ServerReply) {
         let may_go_on = self
             .mechanism
             .is_some_and(|mechanism| allows_next_mechanism(mechanism, &reply));
@@ -134,20 +149,24 @@ impl SmtpClient {
         }
     }
 
-    /// Sends AUTH. Returns false if no usable mechanism is left.
+    /// Sends AUTH with the next usable SASL mechanism. Returns false if none is left.
     fn try_next_mechanism(&mut self) -> bool {
         let Some(login) = &self.settings.login else {
             return false;
         };
-        let is_private = self.tls.is_some() || self.settings.start_tls == StartTls::Never;
+        let may_send_secret = self.tls.is_some() || self.settings.start_tls == StartTls::Never;
 
         while let Some(mechanism) = self.untried_mechanisms.pop_front() {
-            if let Some((exchange, arguments)) =
-                LoginExchange::begin(mechanism, login, &self.offered, self.tls.as_ref(), is_private)
-            {
+            if let Some((exchange, arguments)) = LoginExchange::begin(
+                mechanism,
+                login,
+                &self.offered,
+                self.tls.as_ref(),
+                may_send_secret,
+            ) {
                 self.mechanism = Some(mechanism);
                 self.login = Some(exchange);
-                self.command(ClientPhase::Login, &format!("AUTH {arguments}"));
+                self.send_command(ClientPhase::Login, &format!("AUTH {arguments}"));
                 return true;
             }
         }
@@ -155,8 +174,12 @@ impl SmtpClient {
     }
 
     /// Ends a session that the client cannot use.
-    fn quit_with_error(&mut self, why: ClientError) {
+    fn quit_with_error(&mut self, error: ClientError) {
         self.output.extend_from_slice(b"QUIT\r\n");
-        self.fail(why);
+        self.fail(error);
     }
+}
+
+fn refused_result(phase: ClientPhase, reply: &ServerReply) -> RecipientResult {
+    Err(DeliveryFailure::Refused(phase, reply.clone()))
 }

@@ -1,24 +1,24 @@
-//! What a server offers in its reply to EHLO or LHLO. RFC 5321 §4.1.1.1
+//! The extensions that a server offers in its reply to EHLO or LHLO. RFC 5321 §4.1.1.1
 
 use super::reply::ServerReply;
 
 /// The extensions of a server. After HELO there are none.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServerExtensions {
-    /// PIPELINING. RFC 2920
+    /// Whether the server offers PIPELINING. RFC 2920
     pub pipelining: bool,
-    /// SIZE: the octets of the largest message, 0 if the server does not say. RFC 1870
+    /// The SIZE extension: the largest accepted message in bytes, or 0 if the server names no limit. RFC 1870
     pub size: Option<u64>,
-    /// 8BITMIME. RFC 6152
+    /// Whether the server offers 8BITMIME. RFC 6152
     pub eight_bit_mime: bool,
-    /// SMTPUTF8. RFC 6531
+    /// Whether the server offers SMTPUTF8. RFC 6531
     pub utf8: bool,
-    /// DSN. Without it the sender of a message with `NOTIFY=SUCCESS` must be told that no report will follow. RFC 3461
-    /// §5.2.2
+    /// Whether the server offers DSN (delivery status notifications). If not, the sender of a message with `NOTIFY=SUCCESS` must
+    /// be told that no delivery report will follow. RFC 3461 §5.2.2
     pub dsn: bool,
-    /// STARTTLS. RFC 3207
+    /// Whether the server offers STARTTLS. RFC 3207
     pub start_tls: bool,
-    /// REQUIRETLS. RFC 8689
+    /// Whether the server offers REQUIRETLS. RFC 8689
     pub require_tls: bool,
     /// The mechanisms of AUTH in upper case. RFC 4954
     pub mechanisms: Vec<String>,

@@ -1,4 +1,4 @@
-//! AUTH, the client's side. RFC 4954
+//! The client's side of SMTP AUTH: chooses a SASL mechanism and answers its challenges. RFC 4954
 
 use std::collections::VecDeque;
 
@@ -14,26 +14,27 @@ const SCRAM: &str = "SCRAM-SHA-256";
 /// The mechanisms in the order in which they are tried.
 pub(super) const MECHANISMS: [&str; 5] = ["XOAUTH2", SCRAM, "PLAIN", "LOGIN", "CRAM-MD5"];
 
-/// Whether the next mechanism is tried after a refusal. Servers offer SCRAM although some of their passwords do not work with it.
-/// Otherwise 535 means a wrong password, and repeating that would lock the account sooner.
+/// Whether the next SASL mechanism is tried after the server has refused the mechanism `refused`. A refusal of SCRAM always
+/// allows that, because servers offer SCRAM even if some of their stored passwords do not work with it. With other mechanisms,
+/// 535 means a wrong password, and further attempts would lock the account sooner.
 ///
-/// This gives an attacker nothing: whoever can make SCRAM fail can also remove it from the offer.
+/// The fallback gives an attacker nothing: whoever can make SCRAM fail can also remove it from the server's offer.
 pub(super) fn allows_next_mechanism(refused: &str, reply: &ServerReply) -> bool {
     refused == SCRAM || (reply.code >= 500 && reply.code != 535)
 }
 
-/// How to log in.
+/// The credentials with which the client logs in to a server.
 #[derive(Debug, Clone)]
 pub struct ClientLogin {
     /// The name of the account.
     pub name: String,
-    /// What proves it.
+    /// The password or access token of the account.
     pub proof: LoginProof,
-    /// Random octets for SCRAM, others for each connection.
+    /// Random bytes for SCRAM. Each connection needs a fresh nonce.
     pub nonce: [u8; NONCE_LENGTH],
 }
 
-/// What proves that the client may use an account.
+/// The secret that proves that the client may use an account.
 #[derive(Debug, Clone)]
 pub enum LoginProof {
     /// A password, for SCRAM-SHA-256, PLAIN, LOGIN and CRAM-MD5.
@@ -42,45 +43,46 @@ pub enum LoginProof {
     Token(Secret),
 }
 
-/// An exchange that has begun.
+/// The state of a SASL exchange that is in progress.
 pub(super) enum LoginExchange {
-    /// The next responses, whatever the challenges are.
+    /// The remaining responses of a mechanism whose responses do not depend on the server's challenges.
     Fixed(VecDeque<Secret>),
     ScramFirst(ScramClient, Secret),
     ScramFinal(ClientProof),
-    /// With the name and the password.
+    /// CRAM-MD5 before the server's challenge, with the account name and the password.
     CramMd5(String, Secret),
     /// The server has proved that it knows the password.
     Proven,
 }
 
 impl LoginExchange {
-    /// Returns the exchange with the arguments of AUTH, or `None` if the mechanism cannot be used.
+    /// Starts an exchange, and returns it with the arguments of the AUTH command. Returns `None` if the mechanism cannot be used.
     ///
-    /// `tls` are the channel bindings, `is_private` is whether the password or token itself may be sent.
+    /// `tls` holds the channel bindings of an encrypted connection. `may_send_secret` says whether the password or token itself
+    /// may be sent.
     pub(super) fn begin(
         mechanism: &str,
         login: &ClientLogin,
         offered: &ServerExtensions,
         tls: Option<&Bindings>,
-        is_private: bool,
+        may_send_secret: bool,
     ) -> Option<(Self, String)> {
         let name = login.name.as_bytes();
         match (mechanism, &login.proof) {
-            (SCRAM, LoginProof::Password(password)) => Self::scram(login, password, offered, tls),
-            _ if !is_private || !offered.has_mechanism(mechanism) => None,
+            (SCRAM, LoginProof::Password(password)) => Self::begin_scram(login, password, offered, tls),
+            _ if !may_send_secret || !offered.has_mechanism(mechanism) => None,
             ("XOAUTH2", LoginProof::Token(token)) => {
                 let initial = [b"user=", name, b"\x01auth=Bearer ", token.expose(), b"\x01\x01"].concat();
-                // The challenge that follows is the description of an error, which wants an empty response.
+                // In XOAUTH2, a challenge only describes an error, and the client must answer it with an empty response.
                 Some((
                     Self::Fixed([Secret::new("")].into()),
-                    arguments(mechanism, &initial),
+                    format_arguments(mechanism, &initial),
                 ))
             }
             ("PLAIN", LoginProof::Password(password)) => {
                 let initial = Secret::new([b"\0", name, b"\0", password.expose()].concat());
-                let arguments = arguments(mechanism, initial.expose());
-                // Some servers ignore an initial response, and ask for it.
+                let arguments = format_arguments(mechanism, initial.expose());
+                // Keep the response, because some servers ignore the initial response and ask for it again.
                 Some((Self::Fixed([initial].into()), arguments))
             }
             ("LOGIN", LoginProof::Password(password)) => Some((
@@ -95,7 +97,8 @@ impl LoginExchange {
         }
     }
 
-    fn scram(
+    /// Starts SCRAM, with channel binding if the connection is encrypted and the server offers SCRAM-SHA-256-PLUS. RFC 5802 §6
+    fn begin_scram(
         login: &ClientLogin,
         password: &Secret,
         offered: &ServerExtensions,
@@ -104,29 +107,31 @@ impl LoginExchange {
         let exporter = tls.and_then(|tls| tls.exporter.as_ref());
         let end_point = tls.and_then(|tls| tls.end_point.as_ref());
         let binding = exporter
-            .map(|octets| ("tls-exporter", octets.expose()))
-            .or(end_point.map(|octets| ("tls-server-end-point", octets.expose())))
+            .map(|bytes| ("tls-exporter", bytes.expose()))
+            .or(end_point.map(|bytes| ("tls-server-end-point", bytes.expose())))
             .filter(|_| offered.has_mechanism("SCRAM-SHA-256-PLUS"));
+
         let has_scram = binding.is_some() || offered.has_mechanism("SCRAM-SHA-256");
-        if has_scram && saslprep::for_scram(password).is_some() {
-            let client = ScramClient::new(&login.name, &Base64::encode_string(&login.nonce), binding);
-            let mechanism = match binding {
-                Some(_) => "SCRAM-SHA-256-PLUS",
-                None => "SCRAM-SHA-256",
-            };
-            let arguments = arguments(mechanism, client.first().as_bytes());
-            return Some((Self::ScramFirst(client, password.clone()), arguments));
+        if !has_scram || saslprep::for_scram(password).is_none() {
+            return None;
         }
 
-        None
+        let client = ScramClient::new(&login.name, &Base64::encode_string(&login.nonce), binding);
+        let mechanism = match binding {
+            Some(_) => "SCRAM-SHA-256-PLUS",
+            None => "SCRAM-SHA-256",
+        };
+        let arguments = format_arguments(mechanism, client.first().as_bytes());
+        Some((Self::ScramFirst(client, password.clone()), arguments))
     }
 
     /// The response to a challenge. `None` if the server does not follow the mechanism, or does not know the password.
     pub(super) fn respond(&mut self, challenge: &ServerReply) -> Option<String> {
-        // A challenge that is not base64 does not matter to PLAIN and LOGIN.
+        // An undecodable challenge is treated as empty, because PLAIN and LOGIN ignore the text of their challenges.
         let challenge = challenge.lines().next().unwrap_or_default();
         let challenge = Base64::decode_vec(challenge).unwrap_or_default();
         let challenge = String::from_utf8(challenge).unwrap_or_default();
+
         let response = match self {
             Self::Fixed(responses) => responses.pop_front()?,
             Self::CramMd5(name, password) => {
@@ -149,12 +154,13 @@ impl LoginExchange {
         Some(Base64::encode_string(response.expose()))
     }
 
-    /// Whether the server may accept the log-in now.
+    /// Whether the exchange has gone far enough for a positive reply to be believed. With SCRAM, the server must first prove that
+    /// it knows the password.
     pub(super) const fn is_complete(&self) -> bool {
         matches!(self, Self::Fixed(_) | Self::Proven)
     }
 }
 
-fn arguments(mechanism: &str, initial: &[u8]) -> String {
+fn format_arguments(mechanism: &str, initial: &[u8]) -> String {
     format!("{mechanism} {}", Base64::encode_string(initial))
 }

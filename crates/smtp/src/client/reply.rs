@@ -1,7 +1,8 @@
 //! Reads replies. The peer can be hostile: their length is limited, and their text is sanitised for logs and bounces.
 //!
-//! Irregular replies are read as Postfix reads them: a bare LF ends a line, a line without a code ends no reply, and the code of the
-//! last line counts. Giving up on an odd acceptance would send the message again at each retry.
+//! Irregular replies are read as Postfix reads them: a bare LF ends a line, a line without a code never ends a reply, and the
+//! code of the last line is the code of the reply. If the client rejected an irregular reply that accepts a message, each retry
+//! would deliver a duplicate.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,13 +11,14 @@ use memchr::memchr;
 use message::{address::is_unfit, dsn::EnhancedCode};
 use thiserror::Error;
 
-/// Bytes that are kept of a line. RFC 5321 §4.5.3.1.5 says 512, but some servers send more.
+/// The longest reply line that is kept, in bytes; the rest of the line is dropped. RFC 5321 §4.5.3.1.5 allows 512, but some
+/// servers send more.
 pub const MAX_LINE: usize = 2048;
 
-/// Octets of a reply.
+/// The largest reply that is read, in bytes, counting all its lines.
 pub const MAX_REPLY: usize = 64 << 10;
 
-/// Octets of text that are kept of a reply. Lines that do not fit are left out.
+/// The most text that is kept of a reply, in bytes. Lines that do not fit are left out.
 pub const MAX_TEXT: usize = 4096;
 
 /// A reply, which is cheap to clone. RFC 5321 §4.2
@@ -24,7 +26,7 @@ pub const MAX_TEXT: usize = 4096;
 pub struct ServerReply {
     /// The reply code, 200 to 599.
     pub code: u16,
-    /// Separated by LF.
+    /// The text of each line without its reply code, joined by LF.
     lines: Arc<str>,
 }
 
@@ -57,7 +59,7 @@ impl ServerReply {
     }
 }
 
-/// The reply on one line.
+/// Displays the reply on one line, with ` / ` between its lines.
 impl fmt::Display for ServerReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.code, self.lines.replace('\n', " / "))
@@ -70,13 +72,13 @@ pub enum ReplyError {
     /// The code is not from 200 to 599, or a web server has answered.
     #[error("malformed reply")]
     Malformed,
-    /// Not returned: the code of the last line counts.
+    /// No longer returned, because the code of the last line is taken as the code of the reply.
     #[error("the lines of a reply have different codes")]
     CodesDiffer,
-    /// Not returned: long lines are cut.
+    /// No longer returned, because long lines are truncated.
     #[error("a line of a reply is longer than {MAX_LINE} octets")]
     LineTooLong,
-    /// A reply has more than [`MAX_REPLY`] octets.
+    /// A reply has more than [`MAX_REPLY`] bytes.
     #[error("a reply is longer than {MAX_REPLY} octets")]
     TooLong,
 }
@@ -84,24 +86,25 @@ pub enum ReplyError {
 /// Reads replies from input that arrives in pieces.
 #[derive(Debug, Clone, Default)]
 pub struct ReplyReader {
-    /// An incomplete line.
+    /// The start of a line whose line end has not arrived yet.
     line: Vec<u8>,
     /// The code and the lines of an incomplete reply.
-    begun: Option<(u16, String)>,
-    octets: usize,
+    partial_reply: Option<(u16, String)>,
+    /// Bytes that were read of the current reply, for the limit [`MAX_REPLY`].
+    bytes_read: usize,
 }
 
 impl ReplyReader {
-    /// Reads up to the end of one reply. Returns the number of consumed octets, which are all if the reply is
-    /// incomplete.
+    /// Reads up to the end of one reply. Returns the number of consumed bytes, and the reply if it is complete. An incomplete
+    /// reply consumes all of the input.
     pub fn receive(&mut self, input: &[u8]) -> Result<(usize, Option<ServerReply>), ReplyError> {
         let mut rest = input;
         loop {
             let end = memchr(b'\n', rest);
             let (piece, behind) = rest.split_at(end.map_or(rest.len(), |end| end + 1));
             rest = behind;
-            self.octets += piece.len();
-            if self.octets > MAX_REPLY {
+            self.bytes_read += piece.len();
+            if self.bytes_read > MAX_REPLY {
                 return Err(ReplyError::TooLong);
             }
 
@@ -111,22 +114,23 @@ impl ReplyReader {
                 return Ok((input.len(), None));
             }
 
-            // Between replies the reader keeps no memory.
+            // Taking the buffer frees it, so that an idle connection holds no memory.
             let line = std::mem::take(&mut self.line);
             let line = line.strip_suffix(b"\n").unwrap_or(&line);
-            if let Some(reply) = self.add(line.strip_suffix(b"\r").unwrap_or(line))? {
+            if let Some(reply) = self.add_line(line.strip_suffix(b"\r").unwrap_or(line))? {
                 return Ok((input.len() - rest.len(), Some(reply)));
             }
         }
     }
 
-    fn add(&mut self, line: &[u8]) -> Result<Option<ServerReply>, ReplyError> {
-        let last_code = self.begun.as_ref().map(|(code, _)| *code);
+    /// Adds a line without its line end, and returns the reply if this was its last line. RFC 5321 §4.2.1
+    fn add_line(&mut self, line: &[u8]) -> Result<Option<ServerReply>, ReplyError> {
+        let last_code = self.partial_reply.as_ref().map(|(code, _)| *code);
         let (code, is_last, text) = match (split_code(line), last_code) {
             (Some((code, [b'-', text @ ..])), _) => (code, false, text),
             (Some((code, text @ [] | [b' ' | b'\t', text @ ..])), _) => (code, true, text),
             (Some((code, text @ [b'A'..=b'Z' | b'a'..=b'z', ..])), None) => (code, true, text),
-            // A refusal is worth reading whole.
+            // Keep a line without a code if it is inside a refusal, because it may explain the refusal.
             (_, Some(code @ 400..)) if !line.trim_ascii().is_empty() => (code, false, line.trim_ascii()),
             (_, None) if line.starts_with(b"HTTP/1.") => return Err(ReplyError::Malformed),
             _ => return Ok(None),
@@ -138,17 +142,19 @@ impl ReplyReader {
         let text = String::from_utf8_lossy(text)
             .replace('\t', " ")
             .replace(is_unfit, "?");
-        let lines = match self.begun.take() {
+        let lines = match self.partial_reply.take() {
             Some((_, lines)) if lines.len() + text.len() >= MAX_TEXT => lines,
             Some((_, lines)) => lines + "\n" + &text,
             None if text.len() > MAX_TEXT => String::new(),
             None => text,
         };
+
         if !is_last {
-            self.begun = Some((code, lines));
+            self.partial_reply = Some((code, lines));
             return Ok(None);
         }
-        self.octets = 0;
+
+        self.bytes_read = 0;
         Ok(Some(ServerReply {
             code,
             lines: lines.into(),
@@ -170,10 +176,12 @@ mod tests {
     use super::*;
 
     fn read(input: &[u8]) -> (Vec<ServerReply>, Result<usize, ReplyError>) {
-        let (mut reader, mut replies, mut at) = (ReplyReader::default(), Vec::new(), 0);
+        let mut reader = ReplyReader::default();
+        let mut replies = Vec::new();
+        let mut at = 0;
         loop {
             match reader.receive(&input[at..]) {
-                Err(why) => return (replies, Err(why)),
+                Err(error) => return (replies, Err(error)),
                 Ok((consumed, reply)) => {
                     at += consumed;
                     match reply {
@@ -208,7 +216,7 @@ mod tests {
         ] {
             let (replies, rest) = read(input.as_bytes());
             let mut shown: Vec<String> = replies.iter().map(ToString::to_string).collect();
-            shown.extend(rest.err().map(|why| why.to_string()));
+            shown.extend(rest.err().map(|error| error.to_string()));
             assert_eq!(shown.join("; "), expected, "{input:?}");
         }
     }

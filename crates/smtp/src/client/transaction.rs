@@ -12,15 +12,15 @@ use super::extensions::ServerExtensions;
 use super::reply::ServerReply;
 use crate::command::Mail;
 
-/// Commands that are sent before their replies are read. With more, both ends could wait for each other to read.
-/// RFC 2920 §3.1
+/// The most commands that are sent before their replies are read. With more, client and server could deadlock, each waiting for
+/// the other to read. RFC 2920 §3.1
 const MAX_PIPELINED: usize = 100;
 
-/// Why a message did not reach a recipient, or perhaps did not.
+/// Why a message was not delivered to a recipient, or why its delivery is uncertain.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DeliveryFailure {
-    /// The server has refused this command, for good if the code is 5xx. At MAIL, DATA and the text it concerns the
-    /// message.
+    /// The server has refused the command of this phase, permanently if the code is 5xx. A refusal of MAIL, DATA or the text
+    /// applies to the whole message, not just to one recipient.
     #[error("{0} was refused: {1}")]
     Refused(ClientPhase, ServerReply),
     /// An address or the header is internationalised, and SMTPUTF8 is not offered. Nothing was sent. RFC 6531 §3.2
@@ -32,17 +32,17 @@ pub enum DeliveryFailure {
     /// REQUIRETLS is not offered, or there is no TLS. Nothing was sent. RFC 8689 §4.2.1
     #[error("the server does not support REQUIRETLS")]
     RequireTlsNotOffered,
-    /// The message has more octets than this, which the server accepts. Nothing was sent. RFC 1870 §6.1
+    /// The message exceeds the server's size limit, which is given here in bytes. Nothing was sent. RFC 1870 §6.1
     #[error("the server accepts messages of at most {0} octets")]
     TooLarge(u64),
-    /// The session ended before the text was sent. That is no failure of the message: if the connection had carried
-    /// another one before, try at once over a new one.
+    /// The session ended before the text was sent, so the message is not at fault. If the connection was being reused, retry at
+    /// once on a new connection.
     #[error("the session ended before the message was sent")]
     Unsent,
-    /// The session ended in the text of the message, which was not delivered. The text can be the cause.
+    /// The session ended while the text was being sent, so the message was not delivered. Its content may be the cause.
     #[error("the session ended while the message was sent")]
     Interrupted,
-    /// The session ended between the end of the message and the reply to it: it may have been delivered.
+    /// The session ended after the final dot but before the server's reply, so the message may have been delivered.
     #[error("the session ended before the message was confirmed; it may have been delivered")]
     Unconfirmed,
 }
@@ -50,25 +50,26 @@ pub enum DeliveryFailure {
 /// What happened to a recipient: the reply that accepts the message, or why there is none.
 pub type RecipientResult = Result<ServerReply, DeliveryFailure>;
 
-/// The current transaction. There is none without results.
+/// One mail transaction of the client. An empty `results` means that no transaction is in progress.
 #[derive(Default)]
 pub(super) struct ClientTransaction {
-    /// For each recipient; `None` while it is undecided.
+    /// The result for each recipient, or `None` while that recipient is undecided.
     results: Vec<Option<RecipientResult>>,
     unsent: VecDeque<(EnvelopeCommand, String)>,
-    /// Commands that were sent, except the current one.
+    /// Pipelined commands whose replies are outstanding, except the command whose reply comes next.
     awaited: VecDeque<EnvelopeCommand>,
     /// Whether the server has accepted any recipient.
     pub(super) has_recipients: bool,
     pub(super) text: TextEncoder,
 }
 
-/// A command of the envelope, with the number of its recipient.
+/// A command of the envelope: the phase that awaits its reply, and for RCPT the index of the recipient.
 #[derive(Clone, Copy)]
 pub(super) struct EnvelopeCommand(pub(super) ClientPhase, pub(super) usize);
 
 impl ClientTransaction {
-    /// `has_tls` is whether the connection is encrypted, `needs_reset` whether RSET comes first.
+    /// Prepares the commands from MAIL to DATA, preceded by RSET if `needs_reset`. A recipient fails at once, without a RCPT, if
+    /// the message needs an extension that the server lacks. `has_tls` says whether the connection is encrypted.
     pub(super) fn new(
         mail: &Mail,
         recipients: &[(EmailAddress, RecipientOptions)],
@@ -78,10 +79,16 @@ impl ClientTransaction {
     ) -> Self {
         let results: Vec<_> = recipients
             .iter()
-            .map(|(address, _)| check(mail, address, offered, has_tls).err().map(Err))
+            .map(|(address, _)| {
+                check_server_support(mail, address, offered, has_tls)
+                    .err()
+                    .map(Err)
+            })
             .collect();
+
         let is_utf8 = needs_utf8(mail) || recipients.iter().any(|(address, _)| address.needs_utf8());
         let is_utf8 = is_utf8 && offered.utf8;
+
         let mut unsent = VecDeque::new();
         let mut add = |phase, recipient, line| unsent.push_back((EnvelopeCommand(phase, recipient), line));
         if needs_reset {
@@ -95,6 +102,7 @@ impl ClientTransaction {
             }
         }
         add(ClientPhase::Data, 0, "DATA\r\n".to_owned());
+
         Self {
             results,
             unsent,
@@ -102,14 +110,14 @@ impl ClientTransaction {
         }
     }
 
-    /// The next command whose reply is awaited. Sends more when all that were sent are answered. `None` if there is
-    /// nothing to send, or nobody to send it to.
+    /// Returns the command whose reply comes next, and first sends more commands if all earlier ones are answered. Returns `None`
+    /// if no command or no recipient is left.
     pub(super) fn next(&mut self, is_pipelined: bool, output: &mut Vec<u8>) -> Option<EnvelopeCommand> {
         self.send(is_pipelined, output);
         self.awaited.pop_front()
     }
 
-    /// Adds commands to the output, unless replies are awaited.
+    /// Adds the next command to the output, or the next batch if `is_pipelined`. Does nothing while replies are outstanding.
     pub(super) fn send(&mut self, is_pipelined: bool, output: &mut Vec<u8>) {
         if self.awaited.is_empty() && !self.is_decided() {
             let count = if is_pipelined { MAX_PIPELINED } else { 1 };
@@ -120,37 +128,37 @@ impl ClientTransaction {
         }
     }
 
-    /// Whether nothing more can happen to any recipient.
+    /// Whether every recipient has its final result.
     pub(super) fn is_decided(&self) -> bool {
         self.results.iter().all(Option::is_some)
     }
 
-    /// Decides about one recipient, unless that was done before.
+    /// Sets the result of one recipient, unless it already has a result.
     pub(super) fn decide(&mut self, recipient: usize, result: RecipientResult) {
         if let Some(undecided @ None) = self.results.get_mut(recipient) {
             *undecided = Some(result);
         }
     }
 
-    /// Decides about the first undecided recipient. RFC 2033 §4.2
+    /// Sets the result of the first undecided recipient, since LMTP replies in the order of the recipients. RFC 2033 §4.2
     pub(super) fn decide_next(&mut self, result: RecipientResult) {
         if let Some(undecided) = self.results.iter_mut().find(|result| result.is_none()) {
             *undecided = Some(result);
         }
     }
 
-    /// Decides about all undecided recipients.
+    /// Sets the result of all recipients that have none yet.
     pub(super) fn decide_all(&mut self, result: &RecipientResult) {
         for undecided in self.results.iter_mut().filter(|result| result.is_none()) {
             *undecided = Some(result.clone());
         }
     }
 
-    /// Ends the transaction. `rest` is what happened to undecided recipients.
-    pub(super) fn end(&mut self, rest: &DeliveryFailure) -> Vec<RecipientResult> {
+    /// Ends the transaction and returns the result of each recipient. Undecided recipients fail with `undecided_failure`.
+    pub(super) fn end(&mut self, undecided_failure: &DeliveryFailure) -> Vec<RecipientResult> {
         let results = std::mem::take(self).results.into_iter();
         results
-            .map(|result| result.unwrap_or_else(|| Err(rest.clone())))
+            .map(|result| result.unwrap_or_else(|| Err(undecided_failure.clone())))
             .collect()
     }
 }
@@ -160,27 +168,30 @@ fn needs_utf8(mail: &Mail) -> bool {
     mail.options.utf8 || has_utf8_path
 }
 
-/// Whether the server can take the message for this recipient.
-fn check(
+/// Checks that the server's size limit and extensions allow this message to this recipient.
+fn check_server_support(
     mail: &Mail,
     recipient: &EmailAddress,
     offered: &ServerExtensions,
     has_tls: bool,
 ) -> Result<(), DeliveryFailure> {
     let size = mail.declared_size.unwrap_or(0);
-    match offered.size {
-        Some(limit @ 1..) if size > limit => Err(DeliveryFailure::TooLarge(limit)),
-        _ if mail.options.require_tls && !(has_tls && offered.require_tls) => {
-            Err(DeliveryFailure::RequireTlsNotOffered)
-        }
-        _ if (needs_utf8(mail) || recipient.needs_utf8()) && !offered.utf8 => {
-            Err(DeliveryFailure::Utf8NotOffered)
-        }
-        _ => match mail.body {
-            BodyKind::SevenBit => Ok(()),
-            BodyKind::EightBitMime if offered.eight_bit_mime => Ok(()),
-            BodyKind::EightBitMime | BodyKind::BinaryMime => Err(DeliveryFailure::EightBitNotOffered),
-        },
+    if let Some(limit @ 1..) = offered.size
+        && size > limit
+    {
+        return Err(DeliveryFailure::TooLarge(limit));
+    }
+    if mail.options.require_tls && !(has_tls && offered.require_tls) {
+        return Err(DeliveryFailure::RequireTlsNotOffered);
+    }
+    if (needs_utf8(mail) || recipient.needs_utf8()) && !offered.utf8 {
+        return Err(DeliveryFailure::Utf8NotOffered);
+    }
+
+    match mail.body {
+        BodyKind::SevenBit => Ok(()),
+        BodyKind::EightBitMime if offered.eight_bit_mime => Ok(()),
+        BodyKind::EightBitMime | BodyKind::BinaryMime => Err(DeliveryFailure::EightBitNotOffered),
     }
 }
 
@@ -195,10 +206,12 @@ fn mail_line(mail: &Mail, offered: &ServerExtensions, is_utf8: bool) -> String {
         ret: mail.options.ret.filter(|_| offered.dsn),
         envelope_id: mail.options.envelope_id.clone().filter(|_| offered.dsn),
         require_tls: mail.options.require_tls,
-        // This server has held the message, and does not vouch for the submitter.
+        // AUTH= is not passed on, since we do not vouch for the submitter. Nor is HOLDFOR or HOLDUNTIL, since our queue has
+        // already held the message.
         submitter: None,
         hold: None,
     };
+
     let size = size.map(|size| format!(" SIZE={size}")).unwrap_or_default();
     let line = format!("MAIL FROM:{}{size}{body} {options}", mail.reverse_path);
     format!("{}\r\n", line.trim_end())
@@ -216,7 +229,7 @@ fn recipient_line(
             if character.is_ascii() || is_utf8 {
                 line.push(character);
             } else {
-                // Only the original recipient can have such characters. RFC 6533 §3
+                // Without SMTPUTF8, escape non-ASCII characters. Only ORCPT can contain them. RFC 6533 §3
                 line.push_str(&format!("\\x{{{:X}}}", u32::from(character)));
             }
         }
@@ -224,10 +237,10 @@ fn recipient_line(
     line + "\r\n"
 }
 
-/// Encodes the text of a message for DATA, in lines that every server takes. RFC 5321 §4.5.2, §4.5.3.1.6
+/// Encodes the message text for DATA: doubles leading dots, and breaks overlong lines. RFC 5321 §4.5.2, §4.5.3.1.6
 pub(super) struct TextEncoder {
     breaker: LineBreaker,
-    /// The last two octets of the text, at first a line end.
+    /// The last two bytes that were written. They begin as CRLF, because the text begins at the start of a line.
     last: [u8; 2],
 }
 
@@ -245,15 +258,16 @@ impl TextEncoder {
     pub(super) fn add(&mut self, text: &[u8], output: &mut Vec<u8>) {
         let mut lines = Vec::with_capacity(text.len());
         self.breaker.feed(text, &mut lines);
-        self.stuff(&lines, output);
+        self.write_dot_stuffed(&lines, output);
     }
 
-    /// A dot is doubled after a bare LF, too: a server that takes that for a line end must not find the end of the message there
-    /// (CVE-2023-51764).
-    fn stuff(&mut self, text: &[u8], output: &mut Vec<u8>) {
+    /// Writes text, and doubles each dot at the start of a line. A dot after a bare LF is doubled too, so that a server which
+    /// accepts LF as a line end cannot mistake the dot for the end of the message (SMTP smuggling, CVE-2023-51764).
+    fn write_dot_stuffed(&mut self, text: &[u8], output: &mut Vec<u8>) {
         if self.last.ends_with(b"\n") && text.starts_with(b".") {
             output.push(b'.');
         }
+
         let mut rest = text;
         while let Some(end) = memmem::find(rest, b"\n.") {
             let (line, behind) = rest.split_at(end + 1);
@@ -262,16 +276,17 @@ impl TextEncoder {
             rest = behind;
         }
         output.extend_from_slice(rest);
-        for octet in text.iter().skip(text.len().saturating_sub(2)) {
-            self.last = [self.last[1], *octet];
+
+        for byte in text.iter().skip(text.len().saturating_sub(2)) {
+            self.last = [self.last[1], *byte];
         }
     }
 
-    /// Ends the text, with a line end if it has none.
+    /// Writes the final dot, preceded by CRLF if the text does not end with one.
     pub(super) fn end(&mut self, output: &mut Vec<u8>) {
         let mut last_line = Vec::new();
         self.breaker.finish(&mut last_line);
-        self.stuff(&last_line, output);
+        self.write_dot_stuffed(&last_line, output);
 
         if self.last != *b"\r\n" {
             output.extend_from_slice(b"\r\n");

@@ -1,5 +1,5 @@
-//! The parameters of MAIL and RCPT. Each is allowed once, and only if its extension is offered, except that those which cannot
-//! change a delivery are ignored where they are wrong.
+//! Parses the parameters of MAIL and RCPT. Each parameter is allowed once, and only if its extension is offered. Except in strict
+//! mode, an invalid parameter is ignored if it cannot affect the delivery.
 
 use std::time::Duration;
 
@@ -10,38 +10,50 @@ use super::{Mail, Syntax};
 use crate::reply::{SmtpReply, table};
 use crate::settings::{Mode, SmtpSettings};
 
-pub(super) fn of_mail(reverse_path: ReversePath, text: &[u8], syntax: Syntax<'_>) -> Result<Mail, SmtpReply> {
+pub(super) fn parse_mail_parameters(
+    reverse_path: ReversePath,
+    text: &[u8],
+    syntax: Syntax<'_>,
+) -> Result<Mail, SmtpReply> {
     let settings = syntax.settings;
-    let (mut size, mut body, mut verp, mut options) = (None, None, None, MailOptions::default());
-    for (keyword, value) in split(text, syntax)? {
+    let mut size = None;
+    let mut body = None;
+    let mut verp = None;
+    let mut options = MailOptions::default();
+
+    for (keyword, value) in split_parameters(text, syntax)? {
         match (&*keyword, value) {
-            (b"SIZE", Some(value)) => once(&mut size, parse_size(value))?,
-            (b"BODY", Some(value)) => once(&mut body, Ok(parse_body(value, settings)?))?,
-            (b"SMTPUTF8", None) if settings.utf8 => flag(&mut options.utf8)?,
+            (b"SIZE", Some(value)) => set_once(&mut size, parse_size(value))?,
+            (b"BODY", Some(value)) => set_once(&mut body, Ok(parse_body(value, settings)?))?,
+            (b"SMTPUTF8", None) if settings.utf8 => set_flag_once(&mut options.utf8)?,
             (b"AUTH", Some(value)) if syntax.has_auth => {
-                once(&mut options.submitter, Submitter::parse(value, settings.utf8))?;
+                set_once(&mut options.submitter, Submitter::parse(value, settings.utf8))?;
             }
-            (b"RET", Some(value)) if settings.dsn => once(&mut options.ret, Return::parse(value))?,
+            (b"RET", Some(value)) if settings.dsn => set_once(&mut options.ret, Return::parse(value))?,
             (b"ENVID", Some(value)) if settings.dsn => {
-                once(&mut options.envelope_id, EnvelopeId::parse(value))?;
+                set_once(&mut options.envelope_id, EnvelopeId::parse(value))?;
             }
             (b"HOLDFOR", Some(value)) if settings.future_release.is_some() => {
-                once(&mut options.hold, Hold::parse_for(value))?;
+                set_once(&mut options.hold, Hold::parse_for(value))?;
             }
             (b"HOLDUNTIL", Some(value)) if settings.future_release.is_some() => {
-                once(&mut options.hold, Hold::parse_until(value))?;
+                set_once(&mut options.hold, Hold::parse_until(value))?;
             }
             (b"REQUIRETLS", None) if settings.require_tls && syntax.has_tls => {
-                flag(&mut options.require_tls)?;
+                set_flag_once(&mut options.require_tls)?;
             }
-            (b"XVERP", value) if settings.mode == Mode::Submission => once(&mut verp, Verp::parse(value))?,
+            (b"XVERP", value) if settings.mode == Mode::Submission => {
+                set_once(&mut verp, Verp::parse(value))?
+            }
             _ => return Err(table::UNKNOWN_PARAMETER),
         }
     }
+
     let needs_utf8 = matches!(&options.submitter, Some(Submitter::Address(address)) if address.needs_utf8());
-    if needs_utf8 && !options.utf8 || options.hold.is_some_and(|hold| !is_allowed(hold, settings)) {
+    if needs_utf8 && !options.utf8 || options.hold.is_some_and(|hold| !is_hold_allowed(hold, settings)) {
         return Err(table::BAD_ARGUMENT);
     }
+
     Ok(Mail {
         reverse_path,
         // Clients that do not know the size send 0.
@@ -52,16 +64,19 @@ pub(super) fn of_mail(reverse_path: ReversePath, text: &[u8], syntax: Syntax<'_>
     })
 }
 
-pub(super) fn of_recipient(text: &[u8], syntax: Syntax<'_>) -> Result<RecipientOptions, SmtpReply> {
+pub(super) fn parse_recipient_parameters(
+    text: &[u8],
+    syntax: Syntax<'_>,
+) -> Result<RecipientOptions, SmtpReply> {
     let mut options = RecipientOptions::default();
-    for (keyword, value) in split(text, syntax)? {
+    for (keyword, value) in split_parameters(text, syntax)? {
         match (&*keyword, value) {
             (b"NOTIFY", Some(value)) if syntax.settings.dsn => {
-                once(&mut options.notify, Notify::parse(value))?
+                set_once(&mut options.notify, Notify::parse(value))?
             }
             // RFC 6533 §3: ORCPT can be UTF-8 after SMTPUTF8.
             (b"ORCPT", Some(value)) if syntax.settings.dsn && (syntax.is_utf8 || value.is_ascii()) => {
-                once(&mut options.original, OriginalRecipient::parse(value))?;
+                set_once(&mut options.original, OriginalRecipient::parse(value))?;
             }
             _ => return Err(table::UNKNOWN_PARAMETER),
         }
@@ -72,7 +87,7 @@ pub(super) fn of_recipient(text: &[u8], syntax: Syntax<'_>) -> Result<RecipientO
 /// A keyword in upper case, and its value.
 type KeywordValue<'a> = (Vec<u8>, Option<&'a [u8]>);
 
-fn split<'a>(text: &'a [u8], syntax: Syntax<'_>) -> Result<Vec<KeywordValue<'a>>, SmtpReply> {
+fn split_parameters<'a>(text: &'a [u8], syntax: Syntax<'_>) -> Result<Vec<KeywordValue<'a>>, SmtpReply> {
     let is_space = |byte: &u8| matches!(byte, b' ' | b'\t');
     if text.first().is_some_and(|first| !is_space(first)) {
         return Err(table::BAD_ARGUMENT);
@@ -94,8 +109,8 @@ fn split<'a>(text: &'a [u8], syntax: Syntax<'_>) -> Result<Vec<KeywordValue<'a>>
     Ok(parameters)
 }
 
-/// Whether a parameter is left out instead of being refused. Unknown ones never are: they could demand something, as REQUIRETLS
-/// does.
+/// Whether a parameter is ignored instead of being refused. An unknown parameter is never ignored, because it could state a
+/// requirement, as REQUIRETLS does.
 fn is_ignored(parameter: &KeywordValue<'_>, earlier: &[KeywordValue<'_>], syntax: Syntax<'_>) -> bool {
     if earlier.contains(parameter) {
         return true;
@@ -106,12 +121,13 @@ fn is_ignored(parameter: &KeywordValue<'_>, earlier: &[KeywordValue<'_>], syntax
     let is_injection =
         xtext::decode(value).is_some_and(|text| text.iter().any(|byte| b"\r\n".contains(byte)));
     let has_dsn = syntax.settings.dsn;
+
     match keyword.as_slice() {
         _ if is_injection => false,
         b"SIZE" => earlier.iter().any(|(other, _)| other == keyword),
         b"AUTH" => !syntax.has_auth || Submitter::parse(value, false).is_err(),
         b"RET" | b"NOTIFY" => !has_dsn,
-        // Reports only repeat these. Many clients do not encode a `+` or `=` in them.
+        // ENVID and ORCPT are only echoed in delivery reports, and many clients fail to encode `+` or `=` in their values.
         b"ENVID" => !has_dsn || EnvelopeId::parse(value).is_err(),
         b"ORCPT" => {
             !has_dsn || !(syntax.is_utf8 || value.is_ascii()) || OriginalRecipient::parse(value).is_err()
@@ -120,7 +136,7 @@ fn is_ignored(parameter: &KeywordValue<'_>, earlier: &[KeywordValue<'_>], syntax
     }
 }
 
-fn once<T>(slot: &mut Option<T>, value: Result<T, ParameterError>) -> Result<(), SmtpReply> {
+fn set_once<T>(slot: &mut Option<T>, value: Result<T, ParameterError>) -> Result<(), SmtpReply> {
     let value = value.map_err(|_| table::BAD_ARGUMENT)?;
     match slot.replace(value) {
         None => Ok(()),
@@ -128,14 +144,14 @@ fn once<T>(slot: &mut Option<T>, value: Result<T, ParameterError>) -> Result<(),
     }
 }
 
-fn flag(flag: &mut bool) -> Result<(), SmtpReply> {
+fn set_flag_once(flag: &mut bool) -> Result<(), SmtpReply> {
     if std::mem::replace(flag, true) {
         return Err(table::BAD_ARGUMENT);
     }
     Ok(())
 }
 
-/// RFC 1870 §4: up to 20 digits, which can exceed 64 bits.
+/// Parses the value of SIZE. It may have 20 digits, which can exceed 64 bits; such a value becomes `u64::MAX`. RFC 1870 §4
 fn parse_size(value: &[u8]) -> Result<u64, ParameterError> {
     if !(1..=20).contains(&value.len()) || !value.iter().all(u8::is_ascii_digit) {
         return Err(ParameterError);
@@ -153,8 +169,8 @@ fn parse_body(value: &[u8], settings: &SmtpSettings) -> Result<BodyKind, SmtpRep
     }
 }
 
-/// RFC 4865 §4: a message is not held longer than was offered.
-fn is_allowed(hold: Hold, settings: &SmtpSettings) -> bool {
+/// Whether HOLDFOR or HOLDUNTIL is within the limit that FUTURERELEASE has announced. RFC 4865 §4
+fn is_hold_allowed(hold: Hold, settings: &SmtpSettings) -> bool {
     settings.future_release.as_ref().is_some_and(|limits| match hold {
         Hold::For(seconds) => Duration::from_secs(seconds.into()) <= limits.max_interval,
         Hold::Until(seconds) => Timestamp::from_secs(seconds) <= limits.max_until,

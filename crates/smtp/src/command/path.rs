@@ -3,27 +3,29 @@
 use message::submission::authors;
 use message::{DomainName, EmailAddress, LocalPart};
 
-/// A path in the form of RFC 5321, and the parameters behind it. `None` if the text has no single meaning.
+/// Returns the path in the form of RFC 5321, and the parameters that follow it. Returns `None` if the text is ambiguous or
+/// invalid.
 ///
-/// The angle brackets may be missing or doubled, a name may stand before the address, a dot or comment behind it, and an address without a
-/// domain gets `domain`.
+/// The angle brackets may be missing or doubled. A display name may precede the address, and a dot or a comment may follow it. An
+/// address without a domain gets `domain`.
 pub(super) fn repair<'a>(text: &'a [u8], domain: Option<&DomainName>) -> Option<(String, &'a [u8])> {
     let (path, parameters) = text.split_at(path_length(text)?);
     let path = std::str::from_utf8(path).ok()?;
 
     let address = match without_brackets(path) {
         "" => return Some(("<>".to_owned(), parameters)),
-        named if named.contains('<') => only_address(path)?,
+        named if named.contains('<') => parse_named_address(path)?,
         name if !name.contains('@') => {
             let local = LocalPart::parse_utf8(name).ok()?;
             EmailAddress::new(local, domain?.clone().into()).ok()?
         }
-        address => unquoted_address(address)?,
+        address => parse_unquoted_address(address)?,
     };
     Some((format!("<{address}>"), parameters))
 }
 
-/// Up to the bracket that closes the first one, or without brackets up to the first space.
+/// The length of the path at the start of `text`: up to its closing angle bracket, or up to the first space if it has no
+/// brackets.
 fn path_length(text: &[u8]) -> Option<usize> {
     let mut depth = 0_usize;
     let mut first_space = None;
@@ -39,12 +41,16 @@ fn path_length(text: &[u8]) -> Option<usize> {
             b'>' if depth == 1 => return Some(at + 1),
             b'>' => depth = depth.checked_sub(1)?,
             b' ' | b'\t' if depth == 0 => first_space = first_space.or(Some(at)),
-            // A parameter, whose value can have brackets.
+            // A parameter begins here. Stop, because angle brackets in its value do not belong to the path.
             b'=' if depth == 0 && first_space.is_some() => break,
             _ => {}
         }
     }
-    (depth == 0 && !text.is_empty()).then(|| first_space.unwrap_or(text.len()))
+
+    if depth != 0 || text.is_empty() {
+        return None;
+    }
+    Some(first_space.unwrap_or(text.len()))
 }
 
 fn without_brackets(mut path: &str) -> &str {
@@ -54,17 +60,17 @@ fn without_brackets(mut path: &str) -> &str {
     path
 }
 
-/// `Name <address>`, as in From.
-fn only_address(path: &str) -> Option<EmailAddress> {
+/// Parses `Name <address>`, as in a From field. There must be exactly one address.
+fn parse_named_address(path: &str) -> Option<EmailAddress> {
     let [address] = authors::read(without_brackets(path).as_bytes())?
         .try_into()
         .ok()?;
     Some(address)
 }
 
-/// An address whose local part may lack its quotes.
-fn unquoted_address(address: &str) -> Option<EmailAddress> {
-    // A comment, as in `root@nas.(none)` of a host without a domain name.
+/// Parses an address, and adds quotes around its local part if they are needed but missing.
+fn parse_unquoted_address(address: &str) -> Option<EmailAddress> {
+    // Remove a trailing comment. A host without a domain name sends `root@nas.(none)`, for example.
     let comment = address.strip_suffix(')').and_then(|rest| rest.rsplit_once('('));
     let address = comment.map_or(address, |(address, _)| address.trim_ascii_end());
     let address = address.strip_suffix('.').unwrap_or(address);
@@ -72,7 +78,8 @@ fn unquoted_address(address: &str) -> Option<EmailAddress> {
         return Some(address);
     }
 
-    // With these it could be several addresses, or a route through this server to another.
+    // Do not quote a local part with special characters: the text could be a list of addresses, or a source route to another
+    // server.
     let (local, domain) = address.split_once('@')?;
     if local.is_empty() || local.contains(['"', ',', ';', ':', '(', '>']) {
         return None;

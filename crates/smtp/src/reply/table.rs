@@ -22,9 +22,9 @@ replies! {
     SENDER_OK "250 2.1.0 Sender ok";
     RECIPIENT_OK "250 2.1.5 Recipient ok";
     ACCEPTED "250 2.0.0 Message accepted";
-    // To BDAT without LAST: nothing is durable yet. RFC 3030 §2
+    // The reply to BDAT without LAST. It does not promise that the chunk is durable. RFC 3030 §2
     CHUNK_TAKEN "250 2.0.0 Chunk received";
-    // The same for every address, so that VRFY lists no users. RFC 5321 §7.3
+    // VRFY gets this reply for every address, so that it cannot be used to discover users. RFC 5321 §7.3
     CANNOT_VERIFY "252 2.0.0 Cannot verify, but will take mail for local users";
     HELP "214 2.0.0 EHLO HELO MAIL RCPT DATA BDAT RSET NOOP VRFY HELP QUIT: see RFC 5321";
     BYE "221 2.0.0 Bye";
@@ -34,7 +34,7 @@ replies! {
     // Syntax and order of commands.
 
     UNKNOWN_COMMAND "500 5.5.2 Command not recognized";
-    // X.5.6, "line too long", is for lines of AUTH only. RFC 4954 §6
+    // The enhanced code X.5.6, "line too long", is not used here, because it is reserved for AUTH. RFC 4954 §6
     LINE_TOO_LONG "500 5.5.2 Line too long";
     BARE_LINE_FEED "500 5.5.2 Lines end in CR LF";
     CONTROL_CHARACTER "501 5.5.2 Control character in command";
@@ -52,11 +52,11 @@ replies! {
     MAIL_FIRST "503 5.5.1 MAIL first";
     MAIL_GIVEN "503 5.5.1 MAIL was given already";
     NO_RECIPIENTS "554 5.5.1 No valid recipients";
-    // RFC 2033 §4.2
+    // LMTP requires 503 for DATA without an accepted recipient. RFC 2033 §4.2
     NO_RECIPIENTS_LMTP "503 5.5.1 No valid recipients";
     CHUNKS_BEGUN "503 5.5.1 A message in chunks has begun: BDAT or RSET";
     CHUNK_REFUSED_BEFORE "503 5.5.1 A chunk of this message was refused: RSET";
-    // RFC 3030 §3
+    // A message with BODY=BINARYMIME cannot be sent with DATA. RFC 3030 §3
     BDAT_NEEDED "503 5.5.1 BINARYMIME needs BDAT";
     TLS_ALREADY "503 5.5.1 TLS is established already";
 
@@ -107,7 +107,7 @@ replies! {
     STORE_FULL "452 4.3.1 Not enough space, try again later";
     OVERLOADED "451 4.3.2 Too busy, try again later";
 
-    // The connection is closed.
+    // Replies after which the server closes the connection.
 
     SHUTTING_DOWN "421 4.3.2 Shutting down";
     UNCONFIRMED "421 4.3.0 Cannot confirm that the message was stored, closing connection";
@@ -116,19 +116,20 @@ replies! {
     LOGIN_ENDED "421 4.7.0 Your log-in has ended";
     BANNED "421 4.7.0 Your address is refused at present";
     EARLY_TALKER "554 5.5.1 Data sent before the greeting";
-    // For mail servers that are merely too fast.
+    // The temporary form of `EARLY_TALKER`, so that a real mail server that merely talks too early will retry.
     EARLY_TALKER_DEFERRED "421 4.7.0 Data sent before the greeting";
     TOO_MANY_ERRORS "421 4.7.0 Too many errors";
     TOO_MANY_DEFERRED "421 4.5.3 Too many recipients";
     TOO_MANY_COMMANDS "421 4.7.0 Too many commands without a message";
     ENDLESS_LINE "421 4.7.0 Line does not end";
-    // The text would be executed as commands. RFC 5321 §4.1.1.4
+    // The session must end after a refused DATA whose text is already on its way: the text would be executed as commands.
+    // RFC 5321 §4.1.1.4
     UNSYNCHRONIZED "421 4.7.0 Message text was sent before 354";
-    // To BDAT without a valid length: the chunk would be executed as commands.
+    // The session must end after BDAT without a valid length: the chunk would be executed as commands.
     UNCOUNTED "421 4.7.0 Cannot tell the end of this chunk";
     TOO_MANY_TRANSACTIONS "421 4.7.0 Too many messages in one session";
     UNTRUSTED "421 4.7.0 Closing connection";
-    // To HTTP and PROXY.
+    // The reply to an HTTP request or a PROXY protocol header.
     NOT_SMTP "421 4.7.0 This is SMTP";
 }
 

@@ -1,4 +1,5 @@
-//! The table of commands and stages, and the commands about the session itself: EHLO, STARTTLS and XCLIENT.
+//! Reads command lines, and dispatches each command by the stage of the session. Also handles the commands that concern the
+//! session itself: EHLO, STARTTLS and XCLIENT.
 
 use bytes::Bytes;
 use message::Greeting;
@@ -10,26 +11,31 @@ use crate::reply::{SmtpReply, table};
 use crate::settings::Mode;
 
 impl<R> SmtpServer<R> {
+    /// Reads one line, which is a command or a SASL response, and returns the number of consumed bytes.
     pub(super) fn receive_line(&mut self, input: &Bytes) -> usize {
         let is_response = self.is_authenticating();
         let is_auth = is_response || has_verb(input, b"AUTH");
+
         let (mut line, consumed) = self.lines.read(input, self.line_limit(input));
         if line == Some(CommandLine::BareLineFeed) && self.allows_line_feed(input) {
             self.lines = LineReader::default();
             self.uses_line_feeds = true;
             line = input.get(..consumed - 1).map(CommandLine::Complete);
         }
-        self.has_more = consumed < input.len();
+
+        self.has_more_input = consumed < input.len();
         match line {
             None => {}
             Some(CommandLine::Complete(line)) if is_response => self.receive_response(line),
             Some(CommandLine::Complete(line)) => self.receive_command(line),
             Some(CommandLine::Endless) => self.close(table::ENDLESS_LINE),
-            Some(_) if !is_response && has_verb(input, b"BDAT") => self.refuse_uncounted(table::BAD_ARGUMENT),
+            Some(_) if !is_response && has_verb(input, b"BDAT") => {
+                self.refuse_chunk_and_close(table::BAD_ARGUMENT)
+            }
             Some(refused) => {
                 self.expected = Expected::Command;
                 self.has_crashed = false;
-                match self.exceeded_limit() {
+                match self.count_command_and_check_limits() {
                     Some(reply) => self.close(reply),
                     None if refused == CommandLine::BareLineFeed => self.refuse(table::BARE_LINE_FEED),
                     None if is_auth => self.refuse(table::AUTH_LINE_TOO_LONG),
@@ -37,6 +43,7 @@ impl<R> SmtpServer<R> {
                 }
             }
         }
+
         // Input after QUIT is ignored. Input between STARTTLS and the handshake could come from an attacker.
         if self.has_ended() || self.awaits_tls() {
             return input.len();
@@ -44,8 +51,9 @@ impl<R> SmtpServer<R> {
         consumed
     }
 
-    /// A script that greets with a bare LF knows no other line end. From a client that has used CRLF, an LF can only come from an
-    /// address that it passes on, and what follows must not become a command.
+    /// Whether a bare LF may end this command. A script that ends its first EHLO with a bare LF uses no other line end. If a
+    /// client has used CRLF, however, an LF can only come from an address that the client passes on, and accepting it would allow
+    /// command injection.
     fn allows_line_feed(&self, input: &[u8]) -> bool {
         let is_first = self.hello.is_none() && self.transactions == 0;
         let is_hello = [b"EHLO", b"HELO", b"LHLO"]
@@ -55,25 +63,30 @@ impl<R> SmtpServer<R> {
     }
 
     fn receive_command(&mut self, line: &[u8]) {
-        // This also takes the second CR of a client that writes CRLF in the text mode of Windows.
+        // Trimming also removes the extra CR of a client that writes CRLF to a stream in Windows text mode.
         let line = if self.settings.strict {
             line
         } else {
             line.trim_ascii()
         };
-        if let Some(reply) = self.exceeded_limit() {
+
+        if let Some(reply) = self.count_command_and_check_limits() {
             return self.close(reply);
         }
+
+        // After a crash of the caller, the command that caused the crash arrives again, and is refused.
         if std::mem::take(&mut self.has_crashed) && !line.eq_ignore_ascii_case(b"QUIT") {
-            // Parsing the line can be what has crashed. The length of a chunk is needed, though.
+            // Do not parse the line, because the parser may be what crashed. BDAT is the exception: its length is needed to skip
+            // the chunk.
             if !has_verb(line, b"BDAT") {
                 self.refuse(table::LOCAL_ERROR);
-                return self.check_synchronized(line);
+                return self.close_if_text_follows_refused_data(line);
             }
             if self.body().is_none() {
                 self.refuse_chunks(table::LOCAL_ERROR);
             }
         }
+
         let syntax = Syntax {
             settings: &self.settings,
             is_extended: self
@@ -85,19 +98,20 @@ impl<R> SmtpServer<R> {
                 || self.settings.mechanisms.offered(self.security).next().is_some(),
             is_utf8: self.is_utf8(),
         };
+
         match SmtpCommand::parse(line, syntax) {
             Ok(command) => self.execute(command),
-            Err(reply) if has_verb(line, b"BDAT") => self.refuse_uncounted(reply),
+            Err(reply) if has_verb(line, b"BDAT") => self.refuse_chunk_and_close(reply),
             Err(reply) => self.refuse(reply),
         }
-        self.check_synchronized(line);
+        self.close_if_text_follows_refused_data(line);
     }
 
-    /// Closes the session if a client that must wait for the reply to DATA has already sent its message, and DATA was refused:
-    /// the message would be executed as commands. RFC 5321 §4.1.1.4
-    fn check_synchronized(&mut self, line: &[u8]) {
+    /// Closes the session if DATA was refused but the client has already sent its message, without waiting for 354. That message
+    /// would otherwise be executed as commands. RFC 5321 §4.1.1.4
+    fn close_if_text_follows_refused_data(&mut self, line: &[u8]) {
         let is_accepted = matches!(self.events.back(), Some(SmtpEvent::BodyBegin));
-        if self.has_more && has_verb(line, b"DATA") && !is_accepted && !self.has_ended() {
+        if self.has_more_input && has_verb(line, b"DATA") && !is_accepted && !self.has_ended() {
             self.close(table::UNSYNCHRONIZED);
         }
     }
@@ -112,6 +126,7 @@ impl<R> SmtpServer<R> {
         }
     }
 
+    /// Executes a command if the stage of the session allows it, and refuses it otherwise. RFC 5321 §4.1.4
     fn execute(&mut self, command: SmtpCommand<'_>) {
         match (self.stage(), command) {
             (_, SmtpCommand::Hello { name, greeting }) => self.answer_hello(&name, greeting),
@@ -124,7 +139,7 @@ impl<R> SmtpServer<R> {
             }
             (_, SmtpCommand::Quit) => self.close(table::BYE),
             (_, SmtpCommand::OtherProtocol) => self.close(table::NOT_SMTP),
-            (_, SmtpCommand::Xclient(argument)) => self.xclient(argument),
+            (_, SmtpCommand::Xclient(argument)) => self.handle_xclient(argument),
             (stage, SmtpCommand::Chunk(chunk)) => self.begin_chunk(chunk, &stage),
             (Stage::Greeted, _) => self.refuse(table::HELLO_FIRST),
             (Stage::Chunks, SmtpCommand::Mail(_)) => self.refuse(table::MAIL_GIVEN),
@@ -132,15 +147,15 @@ impl<R> SmtpServer<R> {
             (_, SmtpCommand::StartTls) => self.start_tls(),
             (Stage::Ready, SmtpCommand::Auth { mechanism, initial }) => self.authenticate(mechanism, initial),
             (Stage::Envelope, SmtpCommand::Auth { .. }) => self.refuse(table::AUTH_IN_TRANSACTION),
-            (Stage::Ready, SmtpCommand::Mail(mail)) => self.mail(mail),
+            (Stage::Ready, SmtpCommand::Mail(mail)) => self.handle_mail(mail),
             (Stage::Envelope, SmtpCommand::Mail(_)) => self.refuse(table::MAIL_GIVEN),
             (Stage::Ready, SmtpCommand::Recipient(_) | SmtpCommand::Data) => self.refuse(table::MAIL_FIRST),
-            (Stage::Envelope, SmtpCommand::Recipient(named)) => self.recipient(named),
-            (Stage::Envelope, SmtpCommand::Data) => self.data(),
+            (Stage::Envelope, SmtpCommand::Recipient(named)) => self.handle_recipient(named),
+            (Stage::Envelope, SmtpCommand::Data) => self.handle_data(),
         }
     }
 
-    /// RFC 5321 §4.3.1
+    /// Sends the 220 greeting. RFC 5321 §4.3.1
     pub(super) fn greet(&mut self) {
         let protocol = if self.settings.mode == Mode::Lmtp {
             "LMTP"
@@ -162,8 +177,9 @@ impl<R> SmtpServer<R> {
                 return self.refuse(table::LHLO_FIRST);
             }
             Greeting::Helo => self.send(&SmtpReply::new("250", &self.settings.hostname)),
-            Greeting::Ehlo | Greeting::Lhlo => self.send(&SmtpReply::extensions(&self.extensions())),
+            Greeting::Ehlo | Greeting::Lhlo => self.send(&SmtpReply::new_ehlo_reply(&self.extensions())),
         }
+
         self.end_transaction();
         self.hello = Some(Hello {
             name: name.into(),
@@ -171,17 +187,20 @@ impl<R> SmtpServer<R> {
         });
     }
 
+    /// The lines of the reply to EHLO: the host name, and then each extension that this client may use.
     fn extensions(&self) -> Vec<String> {
         let settings = &self.settings;
         let mechanisms = settings.mechanisms.names(self.security);
         let future_release = settings.future_release.as_ref().map(|limits| {
-            let (interval, until) = (limits.max_interval.as_secs(), limits.max_until.rfc3339());
+            let interval = limits.max_interval.as_secs();
+            let until = limits.max_until.rfc3339();
             format!("FUTURERELEASE {interval} {until}")
         });
         let limits = format!(
             "LIMITS MAILMAX={} RCPTMAX={}",
             settings.max_transactions, settings.max_recipients
         );
+
         let offered = |is_offered: bool, line: &str| is_offered.then(|| line.to_owned());
         let lines = [
             Some(settings.hostname.clone()),
@@ -204,12 +223,12 @@ impl<R> SmtpServer<R> {
         lines.into_iter().flatten().collect()
     }
 
-    /// XCLIENT is allowed once: after it the proxy may pass on what its client sends.
+    /// XCLIENT is allowed only once in a session, because afterwards the proxy may pass on commands of its untrusted client.
     fn allows_xclient(&self) -> bool {
         self.settings.xclient && !self.is_proxied
     }
 
-    fn xclient(&mut self, argument: &[u8]) {
+    fn handle_xclient(&mut self, argument: &[u8]) {
         if !self.allows_xclient() {
             self.counters.has_forged_xclient = true;
             self.refuse(table::XCLIENT_DENIED);

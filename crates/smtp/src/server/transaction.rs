@@ -1,7 +1,7 @@
 //! Transactions: MAIL, RCPT, and the text of a message after DATA (RFC 5321 §4.1.1.4) or in the chunks of BDAT (RFC 3030).
 //!
-//! The octets of a chunk follow its command even if that is refused. So a refused chunk is discarded, and the reply is sent
-//! after it. All chunks after a refused one are refused, too: otherwise an incomplete message would be accepted.
+//! The bytes of a chunk follow BDAT even if the command is refused. So a refused chunk is read and discarded, and the reply is
+//! sent afterwards. All later chunks are refused too, because otherwise an incomplete message would be accepted.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -17,44 +17,63 @@ use super::{
 use crate::reply::{SmtpReply, table};
 use crate::text::LinePosition;
 
-/// Octets of the longest chunk that is read in order to be discarded. After a longer one the connection is closed.
+/// The largest BDAT chunk that is read, in bytes, even if only to be discarded. A larger chunk closes the connection.
 const MAX_CHUNK: u64 = 4 << 30;
 
-/// Octets of a chunk that is not counted as a command without mail.
+/// A BDAT chunk of at least this many bytes does not count towards `max_commands_without_mail`.
 const LARGE_CHUNK: u64 = 1 << 10;
 
-/// The text of a message.
+/// The progress of a message text that is being received.
 #[derive(Debug, Clone)]
 pub(super) struct MessageBody {
     position: LinePosition,
     line_ends: LineEnds,
     octets: u64,
-    /// When the text must be complete.
+    /// The time by which the client must have sent the whole text.
     pub(super) deadline: Tick,
     state: BodyState,
 }
 
-/// What happens to a text.
+/// Whether the incoming message text is stored or discarded.
 #[derive(Debug, Clone)]
 pub(super) enum BodyState {
-    /// The caller writes it.
+    /// The caller is storing the text under this id.
     Open(MessageId),
-    /// It is discarded, and answered with this reply.
+    /// The text is discarded, and the client gets this reply.
     Refused(SmtpReply),
     /// The caller has crashed. The text is discarded, and at its end the caller is asked whether it had been accepted.
     Lost(MessageId),
 }
 
+impl BodyState {
+    /// The reply to a chunk that is not the last. The reason for a refusal is given only once, and later chunks get a general reply.
+    fn take_chunk_reply(&mut self) -> SmtpReply {
+        match self {
+            Self::Open(_) => table::CHUNK_TAKEN,
+            Self::Lost(_) => table::LOCAL_ERROR,
+            Self::Refused(reply) => {
+                let later_reply = if reply.is_permanent() {
+                    table::CHUNK_REFUSED_BEFORE
+                } else {
+                    table::LOCAL_ERROR
+                };
+                std::mem::replace(reply, later_reply)
+            }
+        }
+    }
+}
+
 impl MessageBody {
-    /// The next bytes of a text that consists of lines, with CRLF as their only line end.
-    fn repair(&mut self, text: Bytes) -> Bytes {
+    /// Converts bare CR and bare LF in the next piece of the text to CRLF.
+    fn repair_line_ends(&mut self, text: Bytes) -> Bytes {
         match self.line_ends.repair(&text) {
             Cow::Borrowed(_) => text,
             Cow::Owned(repaired) => repaired.into(),
         }
     }
 
-    /// What ends the last line. A stored message consists of lines: DATA ends with a dot on a line of its own.
+    /// The bytes that must be appended so that the text ends in CRLF. Chunks may stop in the middle of a line, but a stored
+    /// message must consist of whole lines, because it may be relayed with DATA.
     fn last_line_end(&mut self) -> Bytes {
         let mut end = Vec::new();
         self.line_ends.finish(&mut end);
@@ -64,8 +83,8 @@ impl MessageBody {
         end.into()
     }
 
-    /// Called when the caller has crashed.
-    pub(super) fn lose(&mut self) {
+    /// Notes that the caller has crashed, and so has lost the text received so far.
+    pub(super) fn mark_lost(&mut self) {
         if let BodyState::Open(id) = self.state {
             self.state = BodyState::Lost(id);
         }
@@ -133,7 +152,7 @@ impl<R> SmtpServer<R> {
             }
             (Err(reply), _) => {
                 self.send(&reply);
-                if self.has_more {
+                if self.has_more_input {
                     self.close(table::UNSYNCHRONIZED);
                 }
             }
@@ -147,19 +166,24 @@ impl<R> SmtpServer<R> {
         if reply.closes() {
             return self.close(reply);
         }
+
         if reply.is_positive() {
             self.counters = super::SessionCounters::default();
         }
+
         // RFC 2033 §4.2: LMTP has a reply for each recipient.
         let replies = match transaction {
             Some(transaction) if self.settings.mode == Mode::Lmtp => transaction.recipients.len().max(1),
             _ => 1,
         };
-        (0..replies).for_each(|_| self.send(&reply));
+
+        for _ in 0..replies {
+            self.send(&reply);
+        }
         self.restart_timeout();
     }
 
-    pub(super) fn mail(&mut self, mail: Mail) {
+    pub(super) fn handle_mail(&mut self, mail: Mail) {
         if self.settings.mode == Mode::Submission && self.login.is_none() {
             self.refuse(table::AUTH_REQUIRED);
         } else if self.transactions >= self.settings.max_transactions {
@@ -174,8 +198,8 @@ impl<R> SmtpServer<R> {
         }
     }
 
-    pub(super) fn recipient(&mut self, named: RecipientPath) {
-        // Recipients have limits of their own.
+    pub(super) fn handle_recipient(&mut self, named: RecipientPath) {
+        // RCPT does not count towards the limit on commands, because recipients have their own limits.
         self.counters.commands = self.counters.commands.saturating_sub(1);
         if self.has_recipients(self.settings.max_recipients) {
             self.counters.deferred_recipients += 1;
@@ -185,9 +209,9 @@ impl<R> SmtpServer<R> {
         }
     }
 
-    pub(super) fn data(&mut self) {
+    pub(super) fn handle_data(&mut self) {
         if !self.has_recipients(1) {
-            self.refuse(self.no_recipients());
+            self.refuse(self.no_recipients_reply());
         } else if self.is_binary() {
             self.refuse(table::BDAT_NEEDED);
         } else {
@@ -195,14 +219,16 @@ impl<R> SmtpServer<R> {
         }
     }
 
+    /// Handles BDAT: prepares to read the chunk, and decides whether its bytes are stored or discarded. RFC 3030 §2
     pub(super) fn begin_chunk(&mut self, chunk: Chunk, stage: &Stage) {
         let Chunk { octets, is_last } = chunk;
         if octets > MAX_CHUNK {
-            return self.refuse_uncounted(table::TOO_LARGE);
+            return self.refuse_chunk_and_close(table::TOO_LARGE);
         }
         if octets >= LARGE_CHUNK {
             self.counters.commands = self.counters.commands.saturating_sub(1);
         }
+
         let refusal = match stage {
             Stage::Greeted => Some(table::HELLO_FIRST),
             Stage::Ready => Some(table::MAIL_FIRST),
@@ -214,6 +240,7 @@ impl<R> SmtpServer<R> {
             is_last,
             refusal,
         };
+
         if has_transaction {
             let total = octets + self.body().map_or(0, |body| body.octets);
             // A CR at the end of a chunk is held back, and not counted yet.
@@ -221,7 +248,7 @@ impl<R> SmtpServer<R> {
                 .body()
                 .is_some_and(|body| body.position == LinePosition::AfterCr);
             if !self.has_recipients(1) {
-                self.refuse_chunks(self.no_recipients());
+                self.refuse_chunks(self.no_recipients_reply());
             } else if total > self.size_limit() {
                 self.refuse_chunks(table::TOO_LARGE);
             } else if total == 0 && is_last && !has_held_text {
@@ -230,13 +257,14 @@ impl<R> SmtpServer<R> {
                 return self.events.push_back(SmtpEvent::BodyBegin);
             }
         }
+
         self.continue_chunk(Bytes::new());
     }
 
     pub(super) fn receive_text(&mut self, input: &Bytes) -> usize {
         let Some(body) = self.body() else { return 0 };
         let text = body.position.read(input, true);
-        let lines = body.repair(text.octets);
+        let lines = body.repair_line_ends(text.octets);
         self.add_text(lines, text.has_bare_line_end);
         if text.has_ended {
             self.end_text();
@@ -253,7 +281,7 @@ impl<R> SmtpServer<R> {
         length
     }
 
-    /// Adds octets to a chunk, and sends the reply if it is complete.
+    /// Adds bytes to the current BDAT chunk, and replies once the chunk is complete.
     fn continue_chunk(&mut self, octets: Bytes) {
         let Expected::Chunk {
             left,
@@ -264,12 +292,15 @@ impl<R> SmtpServer<R> {
             return;
         };
         *left = left.saturating_sub(octets.len() as u64);
-        let (is_complete, is_last, refusal) = (*left == 0, *is_last, refusal.clone());
+        let is_complete = *left == 0;
+        let is_last = *is_last;
+        let refusal = refusal.clone();
+
         if self.is_binary() {
             self.add_text(octets, false);
         } else if let Some(body) = self.body() {
             let mut has_bare_line_end = body.position.read(&octets, false).has_bare_line_end;
-            let mut lines = body.repair(octets);
+            let mut lines = body.repair_line_ends(octets);
             if is_complete && is_last {
                 has_bare_line_end |= body.position == LinePosition::AfterCr;
                 let end = body.last_line_end();
@@ -279,24 +310,16 @@ impl<R> SmtpServer<R> {
             }
             self.add_text(lines, has_bare_line_end);
         }
+
         if !is_complete {
             return;
         }
+
         self.expected = Expected::Command;
         match (refusal, self.body()) {
             (Some(reply), _) => self.refuse(reply),
             (None, Some(body)) if !is_last => {
-                let reply = match &mut body.state {
-                    BodyState::Open(_) => table::CHUNK_TAKEN,
-                    BodyState::Lost(_) => table::LOCAL_ERROR,
-                    BodyState::Refused(reply) => {
-                        let next = match reply.is_permanent() {
-                            true => table::CHUNK_REFUSED_BEFORE,
-                            false => table::LOCAL_ERROR,
-                        };
-                        std::mem::replace(reply, next)
-                    }
-                };
+                let reply = body.state.take_chunk_reply();
                 self.refuse(reply);
             }
             (None, _) => self.end_text(),
@@ -309,6 +332,7 @@ impl<R> SmtpServer<R> {
         let is_malformed = has_bare_line_end && self.settings.strict;
         let Some(body) = self.body() else { return };
         body.octets += octets.len() as u64;
+
         if is_malformed {
             self.abort_body(table::BARE_LINE_END);
         } else if body.octets > limit {
@@ -337,7 +361,8 @@ impl<R> SmtpServer<R> {
     pub(super) fn abort_body(&mut self, reply: SmtpReply) {
         let Some(body) = self.body() else { return };
         match &body.state {
-            // The reply does not depend on how the text was cut into packets.
+            // The first refusal stays, except that BARE_LINE_END replaces TOO_LARGE. So the reply does not depend on how the text
+            // was split into packets.
             BodyState::Refused(before) if *before != table::TOO_LARGE || reply != table::BARE_LINE_END => {}
             BodyState::Refused(_) | BodyState::Lost(_) => body.state = BodyState::Refused(reply),
             BodyState::Open(_) => {
@@ -356,8 +381,8 @@ impl<R> SmtpServer<R> {
         }
     }
 
-    /// Refuses a chunk whose length is unknown or excessive.
-    pub(super) fn refuse_uncounted(&mut self, reply: SmtpReply) {
+    /// Refuses a BDAT whose length is unknown or excessive, and closes the session because the chunk cannot be skipped.
+    pub(super) fn refuse_chunk_and_close(&mut self, reply: SmtpReply) {
         self.refuse(reply);
         self.close(table::UNCOUNTED);
     }
@@ -386,7 +411,7 @@ impl<R> SmtpServer<R> {
 
     fn is_binary(&self) -> bool {
         self.transaction()
-            .is_some_and(|it| it.mail.body == BodyKind::BinaryMime)
+            .is_some_and(|transaction| transaction.mail.body == BodyKind::BinaryMime)
     }
 
     fn has_recipients(&self, count: usize) -> bool {
@@ -394,15 +419,16 @@ impl<R> SmtpServer<R> {
             .is_some_and(|transaction| transaction.recipients.len() >= count)
     }
 
-    fn no_recipients(&self) -> SmtpReply {
+    fn no_recipients_reply(&self) -> SmtpReply {
         match self.settings.mode {
             Mode::Lmtp => table::NO_RECIPIENTS_LMTP,
             Mode::Relay | Mode::Submission => table::NO_RECIPIENTS,
         }
     }
 
-    /// Many clients declare too little, because they count LF for CRLF or add header fields later. RFC 1870 §6.3 allows more
-    /// than was declared; in strict mode more than twice as much is an error.
+    /// The largest accepted size of the current message, in bytes. Many clients declare too small a SIZE, because they count CRLF
+    /// as one byte or add header fields later, and RFC 1870 §6.3 allows a server to accept more. Strict mode refuses more than
+    /// about twice the declared size.
     fn size_limit(&self) -> u64 {
         let declared = self
             .transaction()

@@ -30,11 +30,12 @@ fn syntax(settings: &SmtpSettings) -> Syntax<'_> {
 
 /// Parses the parameters of MAIL and prints them again.
 fn mail(text: &str, syntax: Syntax<'_>) -> Result<String, SmtpReply> {
-    of_mail(ReversePath::Null, text.as_bytes(), syntax).map(|parameters| parameters.options.to_string())
+    parse_mail_parameters(ReversePath::Null, text.as_bytes(), syntax)
+        .map(|parameters| parameters.options.to_string())
 }
 
 fn rcpt(text: &str, syntax: Syntax<'_>) -> Result<String, SmtpReply> {
-    of_recipient(text.as_bytes(), syntax).map(|options| options.to_string())
+    parse_recipient_parameters(text.as_bytes(), syntax).map(|options| options.to_string())
 }
 
 #[test]
@@ -240,23 +241,23 @@ proptest! {
         let text: String = words.iter().map(|word| format!(" {word}")).collect();
         let settings = everything();
         let syntax = syntax(&settings);
-        if let Ok(parameters) = of_mail(ReversePath::Null, text.as_bytes(), syntax) {
+        if let Ok(parameters) = parse_mail_parameters(ReversePath::Null, text.as_bytes(), syntax) {
             let printed = parameters.options.to_string();
             prop_assert!(printed.bytes().all(|octet| matches!(octet, b' '..=b'~')), "{}", printed);
-            let again = of_mail(ReversePath::Null, format!(" {printed}").as_bytes(), syntax);
+            let again = parse_mail_parameters(ReversePath::Null, format!(" {printed}").as_bytes(), syntax);
             prop_assert_eq!(again.map(|again| again.options), Ok(parameters.options));
         }
-        if let Ok(options) = of_recipient(text.as_bytes(), syntax) {
+        if let Ok(options) = parse_recipient_parameters(text.as_bytes(), syntax) {
             let printed = options.to_string();
             prop_assert!(printed.bytes().all(|octet| matches!(octet, b' '..=b'~')), "{}", printed);
-            prop_assert_eq!(of_recipient(format!(" {printed}").as_bytes(), syntax), Ok(options));
+            prop_assert_eq!(parse_recipient_parameters(format!(" {printed}").as_bytes(), syntax), Ok(options));
         }
     }
 
     #[test]
     fn no_input_panics(text: Vec<u8>) {
         let settings = everything();
-        let _ = of_mail(ReversePath::Null, &text, syntax(&settings));
-        let _ = of_recipient(&text, Syntax { is_utf8: true, ..syntax(&settings) });
+        let _ = parse_mail_parameters(ReversePath::Null, &text, syntax(&settings));
+        let _ = parse_recipient_parameters(&text, Syntax { is_utf8: true, ..syntax(&settings) });
     }
 }
