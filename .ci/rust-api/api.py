@@ -1,6 +1,7 @@
 """What code outside of the workspace can rely on in a revision, and what of that a later revision breaks.
 
-Every signature must stay. A list that such code has to give in full, like the fields of a literal, must not grow either.
+An item with `#[doc(hidden)]`, and everything in such a module, is internal and left out, unless promised.txt lists it.
+Every other signature must stay. A list that such code has to give in full, like the fields of a literal, must not grow either.
 """
 
 import json
@@ -14,6 +15,9 @@ from rustdoc import Json
 Name = tuple[str, str]
 
 VALUE_KINDS = {"function", "constant", "static"}
+
+# How rustdoc writes the attribute that marks an item as internal.
+HIDDEN = {"other": "#[doc(hidden)]"}
 
 
 def kind_and_body(item: Json) -> tuple[str, Any]:
@@ -42,20 +46,23 @@ def named_items(value: Any) -> Iterator[int]:
 class Api:
     """The merged description of a revision."""
 
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, listed: set[str]) -> None:
         merged = json.loads(file.read_bytes())
         self.items: dict[int, Json] = {int(number): item for number, item in merged["index"].items()}
         self.summaries: dict[int, Json] = {int(number): summary for number, summary in merged["paths"].items()}
         self.crates = {name for name, _ in self.exports(merged["root"])}
         # Short paths first: findings use the first path of an item.
-        self.public = dict(sorted(self.walk(merged["root"], ""), key=lambda entry: (entry[0][0].count(":"), entry[0])))
+        exported = dict(sorted(self.walk(merged["root"], ""), key=lambda entry: (entry[0][0].count(":"), entry[0])))
+        self.listed = listed
+        self.public = self.without_internal(exported)
+        internal = set(exported.values()) - set(self.public.values())
 
-        # An implementation can be in another crate than the types that it names. Those for private items promise nothing.
+        # An implementation can be in another crate than the types that it names. Those for private or internal items promise nothing.
         self.impls: dict[int, list[Json]] = {}
         for item in self.items.values():
             if impl := item["inner"].get("impl"):
                 ours = [number for number in named_items([impl["for"], impl["trait"]]) if number in self.items]
-                if all(self.items[number]["visibility"] == "public" for number in ours):
+                if all(self.items[number]["visibility"] == "public" and number not in internal for number in ours):
                     for number in ours if impl["trait"] else ours[:1]:
                         self.impls.setdefault(self.unalias(number), []).append(impl)
 
@@ -67,6 +74,24 @@ class Api:
         for (path, _), number in reversed(self.public.items()):
             if number in self.items:
                 self.labels[number] = path
+
+    def is_internal(self, number: int, path: str) -> bool:
+        return HIDDEN in self.items.get(number, {}).get("attrs", []) and path not in self.listed
+
+    def without_internal(self, exported: dict[Name, int]) -> dict[Name, int]:
+        """The promised paths. In `exported`, a module must come before its contents."""
+        promised: dict[Name, int] = {}
+        for (path, namespace), number in exported.items():
+            module = path.rpartition("::")[0]
+            if (not module or (module, "type") in promised) and not self.is_internal(number, path):
+                promised[path, namespace] = number
+        return promised
+
+    def methods(self, number: int, path: str) -> set[str]:
+        """The names of the promised methods and constants of a type, without those of its traits."""
+        members = [member for impl in self.impls.get(number, []) if not impl["trait"] for member in impl["items"]]
+        names = {member: self.items[member]["name"] for member in members if self.items[member]["visibility"] == "public"}
+        return {name for member, name in names.items() if not self.is_internal(member, f"{path}::{name}")}
 
     def exports(self, module: int) -> dict[Name, int]:
         exported: dict[Name, int] = {}
@@ -230,6 +255,8 @@ class Promises:
 
         for number in impl["items"]:
             member = self.api.items[number]
+            if not impl["trait"] and self.api.is_internal(number, f"{path}::{member['name']}"):
+                continue
             if member["visibility"] == "public" or "assoc_type" in member["inner"]:
                 self.add_item(number, f"{path}::{member['name']}", parameters)
             if member["visibility"] == "public" and has_type_parameters(impl):
@@ -276,6 +303,28 @@ def differences(old: Promises, new: Promises) -> Iterator[tuple[str, str]]:
     for path, members in old.lists.items():
         for member in new.lists.get(path, set()) - members:
             yield f"added: {member}", ""
+
+
+def unlisted_additions(old: Api, new: Api) -> Iterator[str]:
+    """The paths of new items and methods that are neither marked as internal nor listed as promised."""
+    paths: dict[int, list[Name]] = {}
+    for name, number in new.public.items():
+        if number in new.items:
+            paths.setdefault(number, []).append(name)
+
+    for number, names in paths.items():
+        # The aliases in compat/ give an item further paths. The report uses one in the crate that defines the item.
+        crate = new.summaries[number]["path"][0]
+        spellings = sorted((path for path, _ in names), key=lambda path: path.split("::")[0] != crate)
+
+        additions = [""]
+        if released := next((name for name in names if name in old.public), None):
+            methods = new.methods(number, released[0]) - old.methods(old.public[released], released[0])
+            additions = [f"::{method}" for method in methods]
+
+        for addition in additions:
+            if not any(path + addition in new.listed for path in spellings):
+                yield spellings[0] + addition
 
 
 def compare(old: Api, new: Api) -> dict[str, str]:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the working tree keeps the public Rust items of a release. See compat/README.md."""
+"""Checks that the working tree keeps the Rust items of a release, and marks new items as internal. See compat/README.md."""
 
 import argparse
 import fcntl
@@ -15,13 +15,14 @@ import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
-from api import Api, compare
+from api import Api, compare, unlisted_additions
 from merge import merge
 from rustdoc import describe
 
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parent.parent
 KNOWN_BREAKS = HERE / "known-breaks.toml"
+PROMISED = HERE / "promised.txt"
 
 
 def git(*arguments: str) -> bytes:
@@ -79,18 +80,24 @@ def check(commit: str, known: set[str], is_newest: bool, cache: Path) -> bool:
     current = cache / "current.json"
     write_description(REPOSITORY, cache, current)
 
-    old = Api(release)
-    new = Api(current)
+    listed = {line for line in PROMISED.read_text().splitlines() if line and not line.startswith("#")}
+    old = Api(release, listed)
+    new = Api(current, listed)
     breaks = compare(old, new)
 
+    # Only the newest release can tell which items are new.
+    unmarked = []
     if is_newest:
+        unmarked = sorted(unlisted_additions(old, new))
         for line in sorted(advice(old, new)):
             print(f"NOTE {line}")
+    for path in unmarked:
+        print(f"UNMARKED {path} is new: mark it #[doc(hidden)], or list it in {PROMISED.name}")
     for line in sorted(breaks.keys() - known):
         print(f"BROKEN {line}{breaks[line]}")
     for line in sorted(known - breaks.keys()):
         print(f"STALE in {KNOWN_BREAKS.name}: {line}")
-    if breaks.keys() != known:
+    if unmarked or breaks.keys() != known:
         print(f"The check against {commit[:8]} has failed. compat/README.md says what to do.")
         return False
 

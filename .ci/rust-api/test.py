@@ -37,7 +37,18 @@ CASES = [
     ("pub fn aliased(_: Option<u8>) {}", "type Maybe<T> = Option<T>; pub fn aliased(_: Maybe<u8>) {}", []),
     ("pub struct Q { pub a: u8 }", "pub struct R { pub a: u8 } pub type Q = R;", []),
     ("", "pub enum Fresh { A }", []),
+    ("pub struct S;", "pub struct S; impl S { pub fn fresh() {} #[doc(hidden)] pub fn marked() {} }", []),
+    ("", "#[doc(hidden)] pub fn marked() {} #[doc(hidden)] pub mod marked { pub fn inside() {} }", []),
+    ("pub fn withdrawn() {}", "#[doc(hidden)] pub fn withdrawn() {}", ["lost: old::withdrawn"]),
+    # What a release has marked as internal may go.
+    ("#[doc(hidden)] pub mod internal { pub fn inside() {} }", "", []),
+    ("pub struct U; impl U { #[doc(hidden)] pub fn a() {} }", "pub struct U;", []),
+    ("pub struct V; #[doc(hidden)] pub struct W; impl From<W> for V { fn from(_: W) -> V { V } }", "pub struct V;", []),
 ]
+
+# What promised.txt lists from the start, and the new items of the working tree that are not marked as internal.
+PROMISED = ["old::Hidden"]
+ADDITIONS = ["new", "new::Fresh", "new::S::fresh"]
 
 
 def write_crate(repository: Path, name: str, code: str, dependencies: str = "") -> None:
@@ -59,6 +70,10 @@ def release(repository: Path) -> str:
     return subprocess.check_output([*git, "rev-parse", "HEAD"], text=True).strip()
 
 
+def promise(repository: Path, paths: list[str]) -> None:
+    (repository / ".ci/rust-api/promised.txt").write_text("\n".join(["# A comment", *paths]))
+
+
 def expect(repository: Path, commit: str, known: list[str], status: int, *texts: str) -> None:
     (repository / ".ci/rust-api/known-breaks.toml").write_text(f"{commit} = {known}")
     result = subprocess.run([repository / ".ci/rust-api/check.py", commit, repository.parent / "cache"], capture_output=True, text=True)
@@ -71,6 +86,7 @@ def expect(repository: Path, commit: str, known: list[str], status: int, *texts:
 
 def test(repository: Path) -> None:
     commit = release(repository)
+    promise(repository, PROMISED)
     expect(repository, commit, [], 0, "are kept")
     expect(repository, commit, ["lost: old::gone"], 1, "STALE")
 
@@ -78,6 +94,8 @@ def test(repository: Path) -> None:
     write_crate(repository, "old", "pub use new::*;", 'new.path = "../new"')
     breaks = [finding for _, _, findings in CASES for finding in findings]
     expect(repository, commit, [], 1, *(f"BROKEN {finding}" for finding in breaks))
+    expect(repository, commit, breaks, 1, *(f"UNMARKED {path} is new" for path in ADDITIONS))
+    promise(repository, PROMISED + ADDITIONS)
     expect(repository, commit, breaks, 0, "NOTE new::Fresh is pub", "NOTE new::Fresh can never grow")
 
     for code in ("not Rust", "pub use std::fs::*;"):
