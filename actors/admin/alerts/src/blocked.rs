@@ -59,7 +59,10 @@ fn add_listings(report: &mut DailyReport, config: &Config, checks: &RoutineCheck
         let zone = config.dns_lists.get(name).and_then(|list| list.zone.as_ref());
         let blocker = zone.and_then(|zone| Blocker::named_in(zone.as_str()));
         let what = format!("The address {address} of this server is on the block list {name}");
-        let why = format!("Servers that use this list refuse its mail. {}", advice(blocker));
+        let why = format!(
+            "Servers that use this list refuse mail from this address. {}",
+            advice(blocker)
+        );
         let problem = AttentionKind::Blocked.problem(what, &why, "check routine");
         report.found.add(problem.about(&format!("{name}/{address}")));
     }
@@ -85,6 +88,6 @@ fn add_listings(report: &mut DailyReport, config: &Config, checks: &RoutineCheck
 fn advice(blocker: Option<&Blocker>) -> String {
     match blocker {
         Some(blocker) => format!("Ask at {} for delisting.", blocker.page),
-        None => "Ask its operator for delisting.".to_owned(),
+        None => "Ask the operator of the list for delisting.".to_owned(),
     }
 }

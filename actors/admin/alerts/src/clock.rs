@@ -16,13 +16,14 @@ pub(crate) fn add_to(report: &mut DailyReport, clock: Clock) {
     };
 
     // An alert has room for 240 bytes of this text.
-    let mut why = "Scheduled mail, bounces and deletions wait until they are due by both times.".to_owned();
+    let mut why =
+        "Scheduled mail, bounces and deletions wait until due by the old and the new time.".to_owned();
     if doubt.lacks_downtime && doubt.is_ahead() {
         why.push_str(" The machine may have been off for that long.");
     }
     why.push_str(" Correct the clock, or run `clock accept` if it is right.");
     if let Some(rest) = doubt.believed_in() {
-        why.push_str(&format!(" Otherwise it is believed in {}.", duration(rest)));
+        why.push_str(&format!(" Otherwise it is accepted in {}.", duration(rest)));
     }
 
     let what = format!("The system's clock is {}", doubt.describe_difference());

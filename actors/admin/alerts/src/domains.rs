@@ -89,7 +89,10 @@ fn dns_problem(domain: &DomainName, rows: &[CheckedRecord]) -> Option<Box<Attent
     let what = format!("{domain} fails {}", counted(failed.len(), "check", "checks"));
     let why = format!(
         "For {} ({} of {}), {}.",
-        first.check, first.record.kind, first.record.name, first.reason
+        first.check,
+        first.record.kind,
+        first.record.name,
+        first.reason.trim_end_matches('.')
     );
     Some(Box::new(
         attention(domain, what, &why).error_if(critical.is_some()),

@@ -66,13 +66,16 @@ fn problem_of(edge: &EdgeRow, connected: usize, has_cover: bool) -> Option<Atten
         }
         EdgeState::Expired => {
             let what = format!("The edge {name} has not joined");
-            let why = "Its token has expired. Add it again, or remove it.";
+            let why = "Its token has expired. Add the edge again, or remove it.";
             let problem = AttentionKind::Edge.problem(what, why, &format!("edge add {name}"));
             Some(problem.shown_by("edge list").error_if(connected == 0))
         }
         EdgeState::Invited if connected == 0 => {
             let what = format!("The edge {name} has not joined yet");
-            Some(problem(what, "Mail to other servers waits. Run edge join there."))
+            Some(problem(
+                what,
+                "Mail to other servers waits. Run `edge join` on the edge.",
+            ))
         }
         _ => None,
     }

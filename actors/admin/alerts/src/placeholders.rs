@@ -161,7 +161,7 @@ pub(crate) fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result
         };
         let problem = AttentionKind::Password.problem(
             format!("{address} has a placeholder as its password"),
-            "An import has probably set it, and anybody can guess it.",
+            "An import has probably set this password, and anybody can guess it.",
             &format!("account secure {}", argument(address)),
         );
 

@@ -16,7 +16,7 @@ pub(crate) fn problem(messages: usize) -> Attention {
     let waiting = counted(messages, "message waits", "messages wait");
     AttentionKind::RootMail.problem(
         format!("{waiting} for root, and nobody is named to get such mail"),
-        "Name somebody with this command or in server.root_mail. The next attempt then delivers the mail (at once: `queue retry --why no-such-address`).",
+        "Set a recipient for the mail of root with this command or in server.root_mail. The next attempt then delivers the mail (at once: `queue retry --why no-such-address`).",
         NAME_AN_OPERATOR,
     )
 }

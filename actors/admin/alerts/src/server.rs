@@ -129,7 +129,11 @@ fn add_disk(report: &mut DailyReport, context: &AdminContext) {
         let what = "Damaged records were found in the store".to_owned();
         report.found.add(
             AttentionKind::Store
-                .problem(what, "Lists leave them out. The log names them.", "check store")
+                .problem(
+                    what,
+                    "Listings skip the damaged records. The log names each of them.",
+                    "check store",
+                )
                 .error_if(true),
         );
     }
@@ -272,7 +276,9 @@ async fn add_certificates(report: &mut DailyReport, context: &AdminContext) -> R
                 "certificate list".to_owned(),
             ),
             "acme" | "acme-rsa" => (
-                row.error.as_deref().unwrap_or("It has not been renewed yet."),
+                row.error
+                    .as_deref()
+                    .unwrap_or("The certificate has not been renewed yet."),
                 format!("certificate renew {}", quoted(&row.name)),
             ),
             _ => (
@@ -296,7 +302,7 @@ async fn add_certificates(report: &mut DailyReport, context: &AdminContext) -> R
         let problem = AttentionKind::Certificate.problem(
             "The changed certificate files are not in use".to_owned(),
             &format!(
-                "Reason: {reason}. The old certificates stay in use, but the next start has only the files."
+                "Reason: {reason}. The old certificates stay in use, but after a restart only the changed files are available."
             ),
             "reload --plan",
         );
@@ -323,7 +329,7 @@ fn add_secrets(report: &mut DailyReport, context: &AdminContext) {
         let Some(error) = row.error else { continue };
         let effect = match row.read {
             Some(_) => "The last value stays in use until the server is restarted.",
-            None => "What needs it waits.",
+            None => "The feature that needs this secret is paused until the secret can be read.",
         };
         let problem = AttentionKind::Secret.problem(
             format!("The secret of {} cannot be read", row.setting),
@@ -339,7 +345,7 @@ fn add_secrets(report: &mut DailyReport, context: &AdminContext) {
 async fn add_dns_providers(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
     for (domain, error) in zones::failures(context).await? {
         let problem = AttentionKind::DnsProvider.problem(
-            format!("The DNS records of {domain} cannot be kept right"),
+            format!("The DNS records of {domain} cannot be updated at the DNS provider"),
             &format!("Reason: {error}"),
             &format!("domain publish {domain}"),
         );
@@ -356,9 +362,9 @@ fn add_dns_lists(report: &mut DailyReport, context: &AdminContext) -> Result<(),
             continue;
         };
         let effect = if fault.disables(list) {
-            "It is not used. Check its zone and its terms; many lists refuse public DNS servers."
+            "The list is not used. Check its zone and its terms of use; many lists refuse public DNS servers."
         } else {
-            "It may be out of service. If it has another test entry, name that in test_entry."
+            "The list may be out of service. If the list has another test entry, set test_entry to that entry."
         };
         let problem =
             AttentionKind::DnsList.problem(format!("The DNS list {name} {fault}"), effect, "check routine");
@@ -379,7 +385,7 @@ async fn add_scanners(report: &mut DailyReport, context: &AdminContext) -> Resul
             OnScanFailure::Defer => "is refused, and its senders try again later",
             OnScanFailure::Accept => "is accepted with a mark",
         };
-        let why = format!("Mail that it does not check {effect}. Reason: {failure}");
+        let why = format!("Mail that the scanner cannot check {effect}. Reason: {failure}");
         let problem = AttentionKind::Scanner.problem(
             format!("The scanner {name} has failed"),
             &why,

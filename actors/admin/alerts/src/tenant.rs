@@ -104,7 +104,7 @@ pub(crate) fn report(context: &AdminContext, scopes: Scopes) -> Result<DailyRepo
     }
     if view.is_partial() {
         report.unchecked.extend(KINDS_OF_TENANTS);
-        let result = "those of an unavailable shard are not checked or counted".to_owned();
+        let result = "tenants on an unavailable shard are not checked or counted".to_owned();
         report.check("Tenants", result, None, &[]);
         report.add_gap("Tenants", "A shard is unavailable: see `shard list`.");
     }
@@ -186,7 +186,7 @@ fn add_pending_domains(
     name: &str,
 ) -> Result<(), Problem> {
     for (domain, _) in all_saved(view, &PENDING_DOMAINS, tenant, None, MAX_PENDING)?.rows {
-        let why = "It gets no mail until its TXT record is published and verified.";
+        let why = "The domain gets no mail until its TXT record is published and verified.";
         let command = format!("domain verify {domain} --tenant {}", quoted(name));
         found.add(
             AttentionKind::PendingDomain

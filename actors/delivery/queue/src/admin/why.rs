@@ -22,7 +22,7 @@ use store::{
 };
 
 use super::{other_nodes::local_state, queue_state::QueueState, selection::QueuedMessage};
-use crate::{forwarded::is_forwarded, schedule::is_held_back, time::QueueTime};
+use crate::{forwarded::is_forwarded, schedule::is_scheduled_by_sender, time::QueueTime};
 
 /// What is known about a pending recipient.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +41,7 @@ struct Pending<'p> {
 
 /// Why a recipient waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Why {
+pub(super) struct WaitExplanation {
     /// The reason.
     pub(super) reason: String,
     /// Since when.
@@ -57,10 +57,15 @@ pub(super) struct Why {
 }
 
 /// Why each pending recipient of a message waits.
-pub(super) async fn explain_all(context: &AdminContext, queued: &QueuedMessage) -> Result<Vec<Why>, Problem> {
-    let (tenant, recipients) = (queued.tenant, queued.recipients.clone());
+pub(super) async fn explain_all(
+    context: &AdminContext,
+    queued: &QueuedMessage,
+) -> Result<Vec<WaitExplanation>, Problem> {
+    let tenant = queued.tenant;
+    let recipients = queued.recipients.clone();
     let read = context.read(move |store| {
-        let (view, mut deleted) = (store.snapshot(), Vec::new());
+        let view = store.snapshot();
+        let mut deleted = Vec::new();
         for (number, recipient) in recipients {
             if let Route::Local(id) = recipient.route
                 && directory::account(&view, tenant, id)?.is_none()
@@ -71,10 +76,13 @@ pub(super) async fn explain_all(context: &AdminContext, queued: &QueuedMessage) 
         Ok::<_, ReadError>((directory::tenant(&view, tenant)?, deleted))
     });
     let (record, deleted) = read.await?;
+
     let forwarded = forwarded_recipients(context, queued).await?;
     let name = record.map_or_else(|| tenant.get().to_string(), |record| record.name);
     let branch = format!("/tenants/{name}");
-    let (mut queues, mut explained) = (HashMap::new(), Vec::new());
+
+    let mut queues = HashMap::new();
+    let mut explained = Vec::new();
     for (number, recipient) in &queued.recipients {
         let domain = recipient.route.remote_domain();
         let queue = match queues.entry(domain) {
@@ -85,7 +93,7 @@ pub(super) async fn explain_all(context: &AdminContext, queued: &QueuedMessage) 
                 (Ok(running), Some(domain)) => QueueState::remote(&running, &branch, queued.id, domain).await,
             }),
         };
-        explained.push(why(&Pending {
+        explained.push(explain_wait(&Pending {
             id: queued.id,
             message: &queued.message,
             recipient,
@@ -103,7 +111,7 @@ pub(super) async fn explain_all(context: &AdminContext, queued: &QueuedMessage) 
 /// The time by which a recipient falls due.
 fn deciding_time(message: &SpoolMessage, recipient: &SpoolRecipient, time: QueueTime) -> Timestamp {
     match message.options.hold {
-        Some(hold) if recipient.awaits_release() || is_held_back(message, recipient) => {
+        Some(hold) if recipient.awaits_release() || is_scheduled_by_sender(message, recipient) => {
             time.for_hold(hold, message.arrived)
         }
         _ => time.system(),
@@ -121,7 +129,8 @@ async fn forwarded_recipients(
     }
 
     let directory = snapshot_so_far(context).await?;
-    let (tenant, id) = (queued.tenant, queued.id);
+    let tenant = queued.tenant;
+    let id = queued.id;
     let message = queued.message.clone();
     let mut recipients = queued.recipients.clone();
 
@@ -134,22 +143,24 @@ async fn forwarded_recipients(
 }
 
 /// Explains why a recipient waits.
-fn why(pending: &Pending<'_>) -> Why {
+fn explain_wait(pending: &Pending<'_>) -> WaitExplanation {
     let Pending { id, recipient, .. } = *pending;
     // Only mail expires or can be returned.
     let is_mail = !matches!(recipient.route, Route::Webhook(_) | Route::Archive(_));
     match &recipient.state {
         RecipientState::Held { since, why } => {
-            let (setting, remedy) = match pending.is_account_deleted {
-                true => (None, "the account was deleted"),
-                false => remedy_for(why, pending.is_forwarded),
+            let (setting, remedy) = if pending.is_account_deleted {
+                (None, "the account was deleted")
+            } else {
+                remedy_for(why, pending.is_forwarded)
             };
             let is_quarantined = recipient.is_quarantined();
-            let bounce = match is_mail && !is_quarantined {
-                true => &format!("queue bounce {id} returns it, "),
-                false => "",
+            let bounce = if is_mail && !is_quarantined {
+                format!("queue bounce {id} returns it, ")
+            } else {
+                String::new()
             };
-            Why {
+            WaitExplanation {
                 reason: match why.kind {
                     ReasonKind::Operator => why.text.clone(),
                     ReasonKind::Quarantined => format!("in quarantine: {why}"),
@@ -168,24 +179,24 @@ fn why(pending: &Pending<'_>) -> Why {
         RecipientState::Due(due) => {
             let begun = pending.message.first_due();
             let due = if recipient.awaits_release() { &begun } else { due };
-            Why {
+            WaitExplanation {
                 expires: is_mail.then(|| {
                     QueueTime::certain(pending.now).expiry(pending.message, recipient, pending.config)
                 }),
-                ..with_queue_state(why_due(pending, *due), pending, *due)
+                ..with_queue_state(explain_due(pending, *due), pending, *due)
             }
         }
     }
 }
 
 /// Explains why a recipient waits that is not held, from its records.
-fn why_due(pending: &Pending<'_>, due: Timestamp) -> Why {
+fn explain_due(pending: &Pending<'_>, due: Timestamp) -> WaitExplanation {
     let Pending {
         id, recipient, now, ..
     } = *pending;
     let arrived = pending.message.arrived;
     let last = recipient.last.as_ref();
-    let wait = |reason: String, since, setting, advice: String| Why {
+    let wait = |reason: String, since, setting, advice: String| WaitExplanation {
         reason,
         since,
         next: Some(due.max(now)),
@@ -204,10 +215,11 @@ fn why_due(pending: &Pending<'_>, due: Timestamp) -> Why {
             format!("{remedy}; {exemption}queue retry {which} tries now"),
         )
     };
+
     if let Some(pause) = pending.pause {
         let domain = recipient.route.remote_domain().map_or("", DomainName::as_str);
         let (setting, advice) = failed(&pause.why, &format_args!("--domain {domain}"));
-        Why {
+        WaitExplanation {
             next: Some(pause.until),
             ..wait(
                 format!("no mail server for {domain} takes mail now: {}", pause.why),
@@ -269,38 +281,46 @@ fn tls_exemption(pending: &Pending<'_>, reason: &Reason) -> Option<String> {
 }
 
 /// Corrects an explanation by what the queue is doing.
-fn with_queue_state(mut why: Why, pending: &Pending<'_>, due: Timestamp) -> Why {
+fn with_queue_state(
+    mut explanation: WaitExplanation,
+    pending: &Pending<'_>,
+    due: Timestamp,
+) -> WaitExplanation {
     let Pending { recipient, now, .. } = *pending;
     match pending.queue {
         QueueState::Stopped { reason, advice } => {
-            why.reason = match due > now || pending.pause.is_some() {
-                true => format!("{reason}; before: {}", why.reason),
-                false => reason.clone(),
+            explanation.reason = if due > now || pending.pause.is_some() {
+                format!("{reason}; before: {}", explanation.reason)
+            } else {
+                reason.clone()
             };
-            (why.next, why.setting, why.advice) = (None, None, advice.clone());
+            explanation.next = None;
+            explanation.setting = None;
+            explanation.advice = advice.clone();
         }
         QueueState::Delivering { actor, time } if due <= now => {
-            why.reason = format!("being delivered by {actor}");
-            why.since = time.map_or(due, |time| now - time);
-            (why.next, why.setting) = (Some(now), None);
-            why.advice = format!("none needed; actor restart {actor}, if it does not finish");
+            explanation.reason = format!("being delivered by {actor}");
+            explanation.since = time.map_or(due, |time| now - time);
+            explanation.next = Some(now);
+            explanation.setting = None;
+            explanation.advice = format!("none needed; actor restart {actor}, if it does not finish");
         }
         QueueState::Running {
             is_busy: true,
             waiting,
         } if due <= now && pending.pause.is_none() => {
-            why.reason = format!("all deliveries are busy, and {waiting} recipients wait");
+            explanation.reason = format!("all deliveries are busy, and {waiting} recipients wait");
             let limit = match recipient.route.remote_domain() {
-                _ if matches!(recipient.route, Route::Webhook(_)) => return why,
+                _ if matches!(recipient.route, Route::Webhook(_)) => return explanation,
                 Some(_) => "outbound.connections",
                 None => "queue.workers",
             };
-            why.setting = Some(limit);
-            why.advice = format!("none needed; a higher {limit} delivers more at the same time");
+            explanation.setting = Some(limit);
+            explanation.advice = format!("none needed; a higher {limit} delivers more at the same time");
         }
         QueueState::Delivering { .. } | QueueState::Running { .. } => {}
     }
-    why
+    explanation
 }
 
 /// Like [`remedy`], for the reasons that have no kind of their own.

@@ -145,11 +145,11 @@ pub(super) fn judge_silence(host: &str, to: SocketAddr, error: &io::Error) -> Ve
             try_elsewhere(to)
         )),
         Path::Private => Verdict::not_checked(format!(
-            "{what}, which is usual behind NAT: see that the address is yours, and {}",
+            "{what}, which is usual behind NAT: check that this is your public address, and {}",
             try_elsewhere(to)
         )),
         Path::Public(own) => Verdict::fails(format!(
-            "{what}, and this machine has the address {own}: correct or delete that record, unless its server is only down"
+            "{what}, and this machine has the address {own}: correct or delete the DNS record of {host} with the unreachable address, unless that server is only down for a while"
         )),
     }
 }

@@ -113,7 +113,7 @@ impl Checker<'_> {
         }
         if !set.others.is_empty() {
             verdicts.push(Verdict::not_checked(format!(
-                "this server does not order the certificate of {}: see yourself that the CAA records allow its authority",
+                "this server does not order the certificate of {}: check by hand that the CAA records allow its certificate authority",
                 set.others.join(", ")
             )));
         }

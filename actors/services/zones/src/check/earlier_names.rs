@@ -30,8 +30,10 @@ impl DomainTest<'_> {
         }
 
         let next_step = match names.new_target("MX", &row.record.value) {
-            Some(new) => format!("this record waits for the address and the certificate of {new}"),
-            None => "add this record beside it".to_owned(),
+            Some(new) => {
+                format!("change the MX record once {new} has its address record and its certificate")
+            }
+            None => "add this MX record beside the old one".to_owned(),
         };
         row.result = CheckResult::NotChecked;
         row.reason = format!(

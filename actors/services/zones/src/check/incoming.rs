@@ -181,7 +181,7 @@ impl DomainTest<'_> {
         // The test has seen only the key that most senders get, not the RSA key or one that is to come.
         if verdict.result == CheckResult::Works && record.state_code == DnsState::Missing {
             return Verdict::not_checked(
-                "DANE works by another record, but this key has none: publish this record, too",
+                "DANE works through another TLSA record, but this key has no TLSA record: publish this record, too",
             );
         }
         verdict
@@ -289,7 +289,7 @@ impl DomainTest<'_> {
             Some(Ok(())) => return unproven(&format!("{host} answers this machine"), to),
             Some(Err(_)) | None => {
                 return Verdict::not_checked(format!(
-                    "the server at {address} has answered only once, so it is unknown whether it is this one: try again"
+                    "the server at {address} has answered only once, so it could not be identified as this server: try again"
                 ));
             }
         }
@@ -370,7 +370,9 @@ impl DomainTest<'_> {
             addresses.extend(answer.map_err(Verdict::not_checked)?.records);
         }
         if addresses.is_empty() {
-            return Err(Verdict::fails(format!("{host} has no address: publish it")));
+            return Err(Verdict::fails(format!(
+                "{host} has no address: publish its A or AAAA record"
+            )));
         }
 
         addresses.sort_unstable();
@@ -411,6 +413,6 @@ fn leads_elsewhere(host: &DomainName, addresses: &[IpAddr]) -> Option<Verdict> {
         .into_iter()
         .find(|own| net::is_public(*own) && own.is_ipv4() == foreign.is_ipv4())?;
     Some(Verdict::not_checked(format!(
-        "{host} has the address {foreign}, but this machine has {own}: correct it, unless it is forwarded here"
+        "{host} has the address {foreign}, but this machine has {own}: correct the address record, unless {foreign} is forwarded to this machine"
     )))
 }

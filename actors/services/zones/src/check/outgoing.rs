@@ -49,7 +49,7 @@ impl DomainTest<'_> {
 
     pub(super) async fn outgoing(&self) -> Verdict {
         if !self.checker.tries_routes {
-            return Verdict::not_checked("only the operator of the server can try that");
+            return Verdict::not_checked("only the operator of the server can test outgoing connections");
         }
 
         let mut tried = self.checker.routes.lock().await;

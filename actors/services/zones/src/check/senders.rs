@@ -117,18 +117,18 @@ impl DomainTest<'_> {
                 }
                 _ if !seen.contains(address) => {
                     return Verdict::fails(format!(
-                        "the record does not allow {address}, which is published for {0}: add a:{0}",
+                        "the record does not allow {address}, which is the address of {0} in DNS: add a:{0} to the SPF record",
                         source.name
                     ));
                 }
                 _ => {
                     let way_out = if address.is_ipv6() {
-                        "; or send only over IPv4, with that address alone in outbound.sources"
+                        "; or send only over IPv4, by listing only your IPv4 address in outbound.sources"
                     } else {
                         ""
                     };
                     return Verdict::fails(format!(
-                        "mail leaves from {address}, which the record does not allow: {0} must have that address, and the record a:{0}{way_out}",
+                        "mail leaves from {address}, which the record does not allow: publish {address} as an A or AAAA record of {0}, and put a:{0} into the SPF record{way_out}",
                         source.name
                     ));
                 }
@@ -138,10 +138,10 @@ impl DomainTest<'_> {
         let shown = Vec::from_iter(addresses.iter().map(ToString::to_string)).join(", ");
         if is_hidden {
             return Verdict::not_checked(format!(
-                "it allows {shown}, but whether mail leaves from there cannot be seen here: see the DMARC reports (`dmarc reports`)"
+                "the record allows {shown}, but this machine cannot see from which public address its mail leaves: see the DMARC reports (`dmarc reports`)"
             ));
         }
-        Verdict::works(format!("it allows {shown}, from which mail leaves"))
+        Verdict::works(format!("the record allows {shown}, from which mail leaves"))
     }
 
     /// Large providers send from other addresses than those at which they take mail.
@@ -157,7 +157,9 @@ impl DomainTest<'_> {
             allows_all &= self.evaluate(name, *address).await.outcome == AuthResult::Pass;
         }
         if allows_all {
-            return Verdict::works(format!("it allows the addresses of the smart host {host}"));
+            return Verdict::works(format!(
+                "the record allows the addresses of the smart host {host}"
+            ));
         }
 
         let names_others = ["include:", "redirect=", "exists:", "ip4:", "ip6:"]

@@ -100,14 +100,14 @@ impl DomainTest<'_> {
         });
         if own.as_ref() != Ok(&policy) {
             return Verdict::fails(format!(
-                "mta-sts.{} has another policy than this server: let that name lead here",
+                "mta-sts.{} has another policy than this server: point that name to this server in DNS",
                 self.name()
             ));
         }
 
         let mode = discovery::mta_sts_mode(self.config, self.enforcement);
         let mut verdicts = vec![Verdict::works(format!(
-            "this machine can fetch the policy, and it is met; its mode is {mode}"
+            "this machine can fetch the policy, and the mail servers comply with it; its mode is {mode}"
         ))];
         if policy.mode != StsMode::None {
             verdicts.extend(
@@ -162,7 +162,7 @@ impl DomainTest<'_> {
         if self.config.web.proxies.is_empty() {
             "see certificate list"
         } else {
-            "compare the proxy with what proxy config prints"
+            "compare the configuration of the reverse proxy with the output of `proxy config`"
         }
     }
 }
