@@ -1,6 +1,5 @@
-//! The client of the administration socket. It connects again for each request.
-//!
-//! So a shell that is left open uses nothing in the server, and survives its restart.
+//! The client of the administration socket. Commands open a new connection for each request, so an interactive shell that is left open
+//! uses no resources in the server, and survives a restart of the server.
 
 use std::{
     io::{self, BufRead as _, BufReader, Write as _},
@@ -21,16 +20,16 @@ pub struct Client(BufReader<UnixStream>);
 
 /// Why there is no connection.
 pub enum Unreachable {
-    /// No server uses the data directory.
+    /// No server is running on the data directory.
     NotRunning,
     /// This user may not open the socket.
     NotAllowed,
-    /// Anything else.
+    /// The connection failed with another I/O error.
     Failed(io::Error),
 }
 
 impl Unreachable {
-    /// The error for the user.
+    /// The error message for the user, with its exit code. `data` is the data directory.
     pub fn problem(&self, data: &Path) -> Problem {
         let data = data.display();
         match self {
@@ -58,15 +57,15 @@ impl Client {
         Ok(Self(BufReader::new(stream)))
     }
 
-    /// Limits the time that it waits for an answer.
+    /// Sets the read timeout for the server's answers.
     pub fn limit(&self, time: Duration) {
         drop(self.0.get_ref().set_read_timeout(Some(time)));
     }
 
-    /// Sends a request, passes on the parts of the answer, and returns its end.
+    /// Sends a request, calls `show` for each partial result and progress report, and returns the final result.
     ///
     /// # Errors
-    /// When `show` fails.
+    /// Fails only if `show` fails. A lost connection is reported in the returned [`End`].
     pub fn ask(
         &mut self,
         request: &Request,
@@ -76,10 +75,11 @@ impl Client {
         self.answer(show)
     }
 
-    /// The same for a request with input, which `start` begins to write in a thread of its own.
+    /// Like [`Self::ask`], for a request that is followed by a stream of input. `start` gets a clone of the socket, and must write the
+    /// input from another thread.
     ///
     /// # Errors
-    /// When `start` or `show` fails.
+    /// Fails if the socket cannot be cloned, or if `start` or `show` fails.
     pub fn ask_with_input(
         mut self,
         request: &Request,
@@ -92,7 +92,8 @@ impl Client {
     }
 
     fn send(&mut self, request: &Request) {
-        // If the server closes the connection at once, it may have sent an error before.
+        // A write error is ignored: the server may have sent an error message before it closed the connection, and `answer` reads that
+        // message.
         drop(self.0.get_mut().write_all(to_line(request).as_bytes()));
     }
 

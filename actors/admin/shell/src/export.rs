@@ -1,5 +1,5 @@
-//! Exports all data of an account. Settings, log-ins and trails are the answers of the operations that show them, so they have the
-//! same form and no secrets.
+//! Exports all data of an account as a ZIP file. The settings, logins and message trails in the file are the answers of the operations
+//! that show them, so they have the same JSON format and contain no secrets.
 
 use directory::{
     accounts::{AccountShow, FoundAccount, find},
@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// The operations whose answers are in settings.json.
+/// The operations whose answers are collected in settings.json.
 static SETTINGS: [Registered; 13] = [
     Registered::of::<AccountShow>(),
     Registered::of::<tenancy::organisation::profile::ProfileShow>(),
@@ -33,13 +33,14 @@ static SETTINGS: [Registered; 13] = [
     Registered::of::<calendar_api::DeviceList>(),
 ];
 
-/// The newest entries in trail.json and in assistant-reads.json; each says if there are more.
+/// The maximum number of entries in trail.json and in assistant-reads.json. The field `complete` of each file is false if older
+/// entries were left out.
 const MAX_ENTRIES: usize = 20_000;
 
-/// The newest refusals in refusals.json; its `next` says if there are more.
+/// The maximum number of entries in refusals.json. The field `next` of the file is set if older refusals were left out.
 const MAX_REFUSALS: usize = 1_000;
 
-/// Runs operations with the view of an account's owner.
+/// Runs operations with the permissions of the account's owner, so that an export has no data of other accounts.
 struct OwnerView {
     context: AdminContext,
     call: Call,
@@ -52,7 +53,7 @@ impl OwnerView {
         let request = request.as_object().cloned().unwrap_or_default();
         match operation.start(&self.context, &self.call, &request)?.await {
             Ok((_, answer)) => Ok(serde_json::from_str(answer.get())?),
-            // The tier of the tenant lacks the feature.
+            // The tenant's tier does not include this feature, so the export notes the omission instead of failing.
             Err(why) if matches!(why.kind, ProblemKind::NotAllowed) => Ok(json!({"omitted": why.message})),
             Err(why) => Err(why),
         }
@@ -100,7 +101,8 @@ impl OwnerView {
         ])
     }
 
-    /// A document with the first pages of an operation's list under the key `name`.
+    /// Pages through the list that `operation` returns, up to [`MAX_ENTRIES`], and puts the entries into a JSON object under the key
+    /// `name`.
     async fn newest(&self, operation: &Registered, request: Value, name: &str) -> Result<Value, Problem> {
         let mut request = request.as_object().cloned().unwrap_or_default();
         request.insert("limit".to_owned(), 1000.into());

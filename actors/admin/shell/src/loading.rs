@@ -1,4 +1,4 @@
-//! Lets commands wait for a directory that is loading, so that a script can run right after a start.
+//! Makes commands wait while the directory of accounts is loading, so that a script can run right after the server starts.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use runtime::admin::AdminContext;
 
 const WAIT_LIMIT: Duration = Duration::from_secs(600);
 
-/// The first words of the commands that are about the server itself. Administrators need them to watch a start.
+/// The first words of the commands that do not wait for the directory. They concern the server itself, and administrators need them to
+/// watch a slow start.
 const WITHOUT_ACCOUNTS: [&str; 25] = [
     "actor",
     "audit",
@@ -41,7 +42,7 @@ pub(crate) async fn wait_for_directory(context: &AdminContext, operation: &str) 
     let subject = operation.split(' ').next().unwrap_or_default();
     if !WITHOUT_ACCOUNTS.contains(&subject)
         && let Ok(directory) = context.service::<Directory>()
-        // Nothing loads while the database is down, and commands such as `today` must say so at once.
+        // The directory cannot load while the database is down, and commands such as `today` must report the outage without waiting.
         && context.store.outage().is_none()
     {
         directory.wait_for(context.store.tenant(), WAIT_LIMIT).await?;

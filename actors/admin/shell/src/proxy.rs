@@ -1,4 +1,4 @@
-//! `proxy config`: what a reverse proxy needs to stand before the web listener.
+//! `proxy config`: prints the configuration of a reverse proxy, such as nginx, that runs in front of the web listener.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{engine::StoreError, read::directory, store::Store};
 
-/// The names below each domain at which others expect the web listener.
+/// The subdomains of each mail domain at which mail clients and other servers expect the web listener.
 const LABELS: [&str; 3] = ["mta-sts", "autoconfig", "autodiscover"];
 
 /// Print the configuration of a reverse proxy for this server and all its domains
@@ -54,7 +54,8 @@ impl Operation for ProxyConfig {
             ));
         }
 
-        // The proxy has the certificates of the first names. This server orders those of the others, through port 80.
+        // The proxy holds the certificates for `web_names`. This server orders the certificates for `mail_names`, so the proxy must
+        // forward port 80 for those names.
         let mut web_names = vec![url.host.clone()];
         let mut mail_names = Vec::from_iter(
             config

@@ -1,4 +1,4 @@
-//! Roles of the users who connect to the socket.
+//! Decides the role (administrator or reader) of a Unix user who connects to the administration socket.
 
 use std::{io, time::Duration};
 
@@ -9,23 +9,23 @@ use runtime::admin::Caller;
 use rustix::process::geteuid;
 use tokio::{net::UnixStream, time::timeout};
 
-/// How long the system may take to look up a user: names may come from another host.
+/// The timeout for looking up a Unix user. The lookup may go over the network, for example to LDAP.
 const LOOK_UP_LIMIT: Duration = Duration::from_secs(2);
 
-/// The user at the other end of a connection, from the kernel.
+/// The Unix user at the other end of a socket connection, as the kernel reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerUser {
-    /// The user id.
+    /// The numeric user ID of the connecting process.
     pub uid: u32,
-    /// The group id of the process.
+    /// The numeric group ID of the connecting process.
     pub gid: u32,
 }
 
 impl PeerUser {
-    /// The user who connected.
+    /// Asks the kernel which user has opened this connection.
     ///
     /// # Errors
-    /// When the credentials of the peer cannot be read.
+    /// Fails if the peer credentials of the socket cannot be read.
     pub fn of(stream: &UnixStream) -> io::Result<Self> {
         let peer = stream.peer_cred()?;
         Ok(Self {
@@ -34,7 +34,7 @@ impl PeerUser {
         })
     }
 
-    /// Its name, unless the lookup fails or takes too long.
+    /// The login name of the user. `None` if the lookup fails or times out.
     pub async fn name(self) -> Option<String> {
         let looked_up = supervision::blocking(move || User::from_uid(Uid::from_raw(self.uid)));
         let user = timeout(LOOK_UP_LIMIT, looked_up).await.ok()?.ok()?;
@@ -42,8 +42,8 @@ impl PeerUser {
     }
 }
 
-/// The user with its role; `None` without one. Root, the user of the server and those in
-/// `shell.administrators` are administrators; members of the group `shell.readers` are readers.
+/// Finds the role of a Unix user, or returns `None` if the user has no role. Root, the server's own user and the users in
+/// `shell.administrators` are administrators. Members of the group `shell.readers` are readers.
 pub async fn caller(peer: PeerUser, settings: &ShellConfig) -> Option<Caller> {
     let PeerUser { uid, gid } = peer;
     let settings = settings.clone();
@@ -56,7 +56,7 @@ pub async fn caller(peer: PeerUser, settings: &ShellConfig) -> Option<Caller> {
     Some(Caller::local(uid, name, role))
 }
 
-/// A user as the system knows it.
+/// The result of looking up a uid in the system's user and group databases.
 #[derive(Default)]
 struct SystemUser {
     name: Option<String>,
@@ -96,10 +96,10 @@ fn is_member(user: Option<&User>, gid: u32, settings: &ShellConfig) -> bool {
     groups.is_some_and(|groups| groups.contains(&Gid::from_raw(readers)))
 }
 
-/// The id of the group in `shell.readers`. Blocks.
+/// Looks up the ID of the Unix group that `shell.readers` names, or returns `None` if the setting is empty. Blocks the thread.
 ///
 /// # Errors
-/// When there is no such group.
+/// Fails if the group does not exist or cannot be looked up.
 pub fn readers(settings: &ShellConfig) -> Result<Option<u32>, String> {
     let Some(name) = &settings.readers else {
         return Ok(None);

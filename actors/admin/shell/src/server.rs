@@ -1,10 +1,10 @@
 //! Serves the administration socket, with a task for each connection.
 //!
-//! Supervised by the root (permanent). When it dies, connections are closed, but a change in progress is completed and
-//! recorded. New connections wait in the kernel's backlog.
+//! Supervised by the root (permanent). When this actor dies, its connections are closed, but a change in progress is completed and
+//! recorded in the audit log. New connections wait in the kernel's backlog.
 //!
-//! A panic in a request is listed as a crash, but ends only that request. Any local user can send requests, so they must not be
-//! able to use up the restarts of the root.
+//! A panic in a request is listed as a crash, but ends only that request. Otherwise any local user could send requests that use up the
+//! restart limit of the root supervisor.
 
 use std::{
     future::pending,
@@ -42,7 +42,7 @@ use super::{
     table,
 };
 
-/// Open connections. For another one, the oldest idle connection is closed.
+/// The maximum number of open connections. At the limit, a new connection closes the oldest idle connection.
 pub const MAX_CONNECTIONS: usize = 64;
 
 /// How long a connection may be idle. Our client opens one for each request.
@@ -51,26 +51,27 @@ const IDLE_LIMIT: Duration = Duration::from_secs(60);
 /// How long a client may take to read a part of an answer.
 const WRITE_LIMIT: Duration = Duration::from_secs(30);
 
-/// The pieces of a request's input that wait for its operation, and the bytes of one. Then the client has to wait.
+/// How many chunks of a request's input are buffered for its operation. When the buffer is full, the client has to wait.
 const INPUT_PIECES: usize = 8;
 const INPUT_PIECE_BYTES: usize = 64 << 10;
 
 /// The pause when the system has no file descriptor or memory left for another connection.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 
-/// A runtime with one thread, so that administrators are served however busy the threads are that handle mail.
+/// A separate Tokio runtime with one thread, so that administration commands are answered even when the threads that handle mail are
+/// overloaded.
 #[derive(Debug)]
 pub struct ShellRuntime {
-    /// Where tasks are spawned.
+    /// The handle for spawning tasks on this runtime.
     pub handle: Handle,
     runtime: Option<Runtime>,
 }
 
 impl ShellRuntime {
-    /// Starts it.
+    /// Starts the runtime and its thread.
     ///
     /// # Errors
-    /// When the system has no thread or file descriptor left.
+    /// Fails if the system has no thread or file descriptor left.
     pub fn start() -> io::Result<Self> {
         let mut builder = Builder::new_multi_thread();
         let builder = builder.worker_threads(1).thread_name("angarium-shell");
@@ -84,7 +85,7 @@ impl ShellRuntime {
 
 impl Drop for ShellRuntime {
     fn drop(&mut self) {
-        // Dropping a runtime waits for it, which is forbidden in a task of another one.
+        // Dropping a runtime blocks until it has stopped, which Tokio forbids inside a task of another runtime.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
@@ -97,21 +98,21 @@ pub enum Msg {
     Failed(String),
 }
 
-/// What it needs to start.
+/// The start arguments of the [`Shell`] actor.
 #[derive(Clone)]
 pub struct Args {
-    /// The listening socket.
+    /// The administration socket, which is already bound.
     pub socket: LocalSocket,
-    /// What operations may use.
+    /// The store, the configuration and the services that operations use.
     pub context: AdminContext,
-    /// Where connections are served.
+    /// The runtime on which connections are served; see [`ShellRuntime`].
     pub runtime: Handle,
 }
 
-/// The actor.
+/// The actor that accepts connections on the administration socket.
 pub struct Shell;
 
-/// Its state.
+/// The state of the [`Shell`] actor.
 pub struct State {
     socket: LocalSocket,
     /// The accepting task, which owns the connections.
@@ -154,7 +155,7 @@ impl Actor for Shell {
 /// An open connection.
 struct AdminConnection {
     task: AbortHandle,
-    /// Whether an operation runs on it.
+    /// True while an operation runs on this connection. A busy connection is never closed to make room for a new one.
     is_busy: Arc<AtomicBool>,
 }
 
@@ -207,7 +208,7 @@ async fn serve(stream: UnixStream, context: &AdminContext, is_busy: &AtomicBool)
         let started = Instant::now();
         let (end, is_last) = match Request::read(&line, crate::table::is_content) {
             Ok(request) => {
-                // Input that was not read must not be taken for the next request.
+                // Close the connection after a request with input, so that unread input is not mistaken for the next request.
                 let is_last = table::has_input(&request.operation);
                 let end = answer(context, peer, request, &mut reader, &mut writer).await?;
                 (end, is_last)
@@ -228,7 +229,8 @@ async fn serve(stream: UnixStream, context: &AdminContext, is_busy: &AtomicBool)
     Ok(())
 }
 
-/// A line without its end; `None` when the client has closed. A line that is too long is cut.
+/// Reads a request line, without its newline. Returns `None` when the client has closed the connection. A line longer than
+/// `MAX_REQUEST` is truncated.
 async fn read_line(reader: &mut BufReader<OwnedReadHalf>) -> io::Result<Option<Vec<u8>>> {
     let mut line = Vec::new();
     let mut bounded = reader.take(MAX_REQUEST as u64 + 2);
@@ -237,7 +239,8 @@ async fn read_line(reader: &mut BufReader<OwnedReadHalf>) -> io::Result<Option<V
     Ok((is_whole || line.len() > MAX_REQUEST).then_some(line))
 }
 
-/// Runs an operation and passes on the parts of its answer. It is aborted when the client goes away or loses its role.
+/// Runs an operation, and streams the parts of its answer to the client. The operation is aborted when the client disconnects, or when
+/// a reload takes away the user's role.
 async fn answer(
     context: &AdminContext,
     peer: PeerUser,
@@ -287,7 +290,7 @@ async fn answer(
     }
 }
 
-/// A panic is listed as a crash, and becomes the answer.
+/// Runs an operation. A panic in the operation is listed as a crash, and is returned to the client as an error.
 async fn run_operation(
     context: AdminContext,
     caller: Caller,
@@ -307,13 +310,13 @@ async fn run_operation(
     })
 }
 
-/// Passes on the input of a request, if it has any. Returns when the client has gone away.
+/// Forwards the input of a request, if it has any, to the channel `pieces`. Returns when the client has disconnected.
 async fn read_until_closed(
     reader: &mut BufReader<OwnedReadHalf>,
     pieces: Option<mpsc::Sender<Vec<u8>>>,
 ) -> io::Result<()> {
     let Some(pieces) = pieces else {
-        // Requests may have been sent ahead; without any, readable means closed.
+        // An empty read means that the client has disconnected. Any data is a pipelined request, and stays in the buffer.
         if reader.fill_buf().await?.is_empty() {
             return Ok(());
         }
@@ -326,7 +329,7 @@ async fn read_until_closed(
             return Ok(());
         }
         if pieces.send(piece).await.is_err() {
-            // The operation is about to answer.
+            // The operation has stopped reading its input, and is about to answer.
             return pending().await;
         }
     }

@@ -1,4 +1,5 @@
-//! The Unix sockets of the shell and of sendmail. They belong to the process and outlive the actors.
+//! The Unix sockets for administration commands and for sendmail. The sockets belong to the process, so they stay open when an actor
+//! restarts.
 
 use std::{
     fs, io,
@@ -17,10 +18,10 @@ use tokio::net::UnixListener;
 
 use super::role;
 
-/// The name in the data directory.
+/// The file name of the administration socket in the data directory.
 pub const NAME: &str = "shell.sock";
 
-/// The listening socket. Clones are the same socket.
+/// A listening Unix socket. Clones share one socket.
 #[derive(Clone, Debug)]
 pub struct LocalSocket {
     bound: Arc<BoundSocket>,
@@ -33,19 +34,19 @@ struct BoundSocket {
 }
 
 impl LocalSocket {
-    /// Listens in a data directory, for the user of the server and this group. Replaces the socket of a server that has
-    /// crashed.
+    /// Creates the administration socket in a data directory. Only the server's user and the Unix group `readers` may connect.
+    /// Replaces a stale socket file that a crashed server has left.
     ///
     /// # Errors
-    /// When another process listens there, or the file cannot be created.
+    /// Fails if another process listens on the socket, or the file cannot be created.
     pub fn bind(data: &Path, readers: Option<u32>) -> io::Result<Self> {
         Self::bind_at(&data.join(NAME), |path| permit(path, readers))
     }
 
-    /// Listens at a path, for all users.
+    /// Creates a socket at `path` to which all Unix users may connect.
     ///
     /// # Errors
-    /// As [`Self::bind`].
+    /// Fails if another process listens on the socket, or the file cannot be created.
     pub fn bind_for_all(path: &Path) -> io::Result<Self> {
         Self::bind_at(path, |path| {
             fs::set_permissions(path, fs::Permissions::from_mode(0o666))
@@ -59,7 +60,8 @@ impl LocalSocket {
             Err(why) if why.kind() == io::ErrorKind::ConnectionRefused => {}
             Err(why) => return Err(why),
         }
-        // Renamed when its mode is set, so that no other user can connect before that.
+        // Bind under a temporary name, and rename the socket once its permissions are set, so that no other user can connect in
+        // between.
         let unready = path.with_extension("new");
         match fs::remove_file(&unready) {
             Err(why) if why.kind() != io::ErrorKind::NotFound => return Err(why),
@@ -77,10 +79,10 @@ impl LocalSocket {
         })
     }
 
-    /// A listener that accepts from this socket.
+    /// Returns a Tokio listener on a duplicate of the socket's file descriptor.
     ///
     /// # Errors
-    /// When the system has no file descriptor left.
+    /// Fails if the process has no file descriptor left.
     pub fn listen(&self) -> io::Result<UnixListener> {
         UnixListener::from_std(self.bound.listener.try_clone()?)
     }
@@ -88,15 +90,15 @@ impl LocalSocket {
     /// Changes the group that may connect.
     ///
     /// # Errors
-    /// When the group or the mode of the file cannot be changed.
+    /// Fails if the group or the mode of the socket file cannot be changed.
     pub fn permit(&self, readers: Option<u32>) -> io::Result<()> {
         permit(&self.bound.path, readers)
     }
 
-    /// Looks up the group of a configuration.
+    /// Prepares a reload: looks up the group `shell.readers`, and returns the step that gives the socket to that group.
     ///
     /// # Errors
-    /// When there is no such group.
+    /// Fails if the group does not exist or cannot be looked up.
     pub fn prepare(&self, config: &Config) -> Result<Switch, Vec<String>> {
         let readers = role::readers(&config.shell).map_err(|why| vec![why])?;
         let socket = self.clone();
@@ -107,41 +109,41 @@ impl LocalSocket {
         }))
     }
 
-    /// Removes the file.
+    /// Removes the socket file, and ignores errors.
     pub fn remove(&self) {
         drop(fs::remove_file(&self.bound.path));
     }
 
-    /// Its path.
+    /// The path of the socket file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.bound.path
     }
 }
 
-/// Connects to the server of a data directory.
+/// Connects to the administration socket in a data directory.
 ///
 /// # Errors
-/// `NotFound` or `ConnectionRefused` if no server is running.
+/// Fails with `NotFound` or `ConnectionRefused` if no server is running.
 pub fn connect(data: &Path) -> io::Result<StdStream> {
     connect_to(&data.join(NAME))
 }
 
-/// Connects to a socket, whose path may be longer than the system allows.
+/// Connects to a Unix socket, even if its path is too long for `sockaddr_un`.
 ///
 /// # Errors
-/// As [`connect`].
+/// Fails with `NotFound` or `ConnectionRefused` if nothing listens on the socket.
 pub fn connect_to(path: &Path) -> io::Result<StdStream> {
     StdStream::connect(&ShortPath::of(path)?.path)
 }
 
-/// The longest path that `sockaddr_un` allows.
+/// The longest socket path that fits into `sockaddr_un`, in bytes.
 const MAX_PATH: usize = 107;
 
-/// A path that is short enough for a socket.
+/// A path to a socket that fits into `sockaddr_un`. A longer path is shortened by going through `/proc/self/fd`.
 struct ShortPath {
     path: PathBuf,
-    /// Open while a path of `/proc/self/fd` is used.
+    /// The socket's directory, which must stay open as long as `path` refers to its file descriptor.
     _open: Option<fs::File>,
 }
 
@@ -163,7 +165,8 @@ impl ShortPath {
     }
 }
 
-/// Sets the group before the mode, so that no other group can connect.
+/// Sets the permissions of the socket file. The group is changed before it gets access, so that the previous group cannot connect in
+/// between.
 fn permit(path: &Path, readers: Option<u32>) -> io::Result<()> {
     let mode = match readers {
         None => 0o600,

@@ -1,4 +1,4 @@
-//! The table of all operations, and how a request becomes a call of one.
+//! The table of all administration operations with their REST routes, and the code that checks a request and runs its operation.
 
 use crate::proxy::ProxyConfig;
 use access::{
@@ -95,11 +95,12 @@ const fn of<O: Operation>() -> Registered {
     Registered::of::<O>()
 }
 
-/// All operations. Those with a route are in the REST API, too. Mark one as `sensitive` if it makes a way into an account, or out
-/// for its mail, that outlasts the web session of the caller.
+/// All operations. Operations with a route are also in the REST API. Mark an operation as `sensitive` if its effect outlasts the
+/// caller's web session and either gives access to an account or sends the account's mail elsewhere.
 #[cfg(not(test))]
 pub static OPERATIONS: &[Registered] = TABLE;
-/// A static is compiled with all operations even if nothing uses it, and no unit test does.
+/// In unit tests the table is a constant, to save compile time: a static would be compiled with all operations, although no unit test
+/// uses the table.
 #[cfg(test)]
 pub const OPERATIONS: &[Registered] = TABLE;
 
@@ -142,7 +143,7 @@ const TABLE: &[Registered] = &[
     of::<AccountPurge>().delete("/deleted-accounts/{address}", AccountsWrite, Level::Domain),
     of::<AccountRestore>().post("/store/account-restores", ServerWrite, Level::Server).sensitive(),
     of::<MailDeleted>().get("/accounts/{address}/deleted-messages", MailRead, Level::Account),
-    // It shows no mail, so the help desk may do it as well as the owner.
+    // Undeleting shows no mail, so the help desk may run this operation as well as the owner.
     of::<MailUndelete>().post("/accounts/{address}/undelete-messages", PasswordsWrite, Level::Account),
     of::<MailPurge>().delete("/accounts/{address}/deleted-messages", MailWrite, Level::Account),
     // Groups, shared mailboxes and directories
@@ -162,7 +163,7 @@ const TABLE: &[Registered] = &[
     of::<DirectorySync>().on_leader().post("/directory-syncs", ServerWrite, Level::Server),
     of::<DirectoryTest>().get("/directory-entries/{user}", ServerWrite, Level::Server),
     of::<DirectoryRelease>().post("/accounts/{address}/release", AccountsWrite, Level::Tenant),
-    // The rules of an organisation
+    // Rules of an organisation: second factor, self-service, signature and profiles
     of::<FactorShow>().get("/second-factor", AccountsRead, Level::Tenant),
     of::<FactorList>().get("/second-factor/accounts", AccountsRead, Level::Tenant),
     of::<FactorRequire>().put("/second-factor", AccountsWrite, Level::Tenant).sensitive(),
@@ -193,7 +194,7 @@ const TABLE: &[Registered] = &[
     of::<people::openpgp_keys::OpenPgpPublish>().post("/accounts/{address}/openpgp-keys", MailWrite, Level::Account).sensitive(),
     of::<people::openpgp_keys::OpenPgpList>().get("/accounts/{address}/openpgp-keys", MailRead, Level::Account),
     of::<people::openpgp_keys::OpenPgpRemove>().delete("/accounts/{address}/openpgp-keys/{fingerprint}", MailWrite, Level::Account),
-    // Masked addresses. For its own, an account needs masks:write in place of the scopes for accounts.
+    // Masked addresses. To manage its own masks, an account needs the scope masks:write instead of the accounts scopes.
     of::<directory::masks::operations::MaskAdd>().post("/accounts/{address}/masks", AccountsWrite, Level::Account),
     of::<directory::masks::operations::MaskList>().get("/accounts/{address}/masks", AccountsRead, Level::Account),
     of::<directory::masks::operations::MaskShow>().get("/accounts/{address}/masks/{mask}", AccountsRead, Level::Account),
@@ -494,11 +495,11 @@ const TABLE: &[Registered] = &[
     of::<SpaceDeleted>().get("/store/deleted", ServerRead, Level::Server),
     of::<SpaceReclaim>().post("/store/reclaim", ServerWrite, Level::Server),
     of::<BucketStatus>().get("/store/bucket", ServerRead, Level::Server),
-    // It can delete the mail of another store, so no token of the API can run it.
+    // `bucket clean` has no REST route, because it can delete the mail of another store that uses the same bucket.
     of::<BucketClean>(),
     of::<otlp::OtlpStatus>().on_leader().get("/otlp", ServerRead, Level::Server),
     of::<EncryptionStatus>().get("/store/encryption", ServerRead, Level::Server),
-    // These concern the keys to all mail, so no token of the API can run them.
+    // The next five operations have no REST route, because they handle the encryption keys for all mail.
     of::<EncryptionEnable>(),
     of::<EncryptionExtend>(),
     of::<EncryptionRotate>(),
@@ -506,11 +507,11 @@ const TABLE: &[Registered] = &[
     of::<EncryptionRecoveryKey>(),
     of::<MaintenanceShow>().get("/store/maintenance", ServerRead, Level::Server),
     of::<MaintenanceEnd>().delete("/store/maintenance", ServerWrite, Level::Server),
-    // An edge can read mail that has no TLS, so a token of the API cannot add one.
+    // Edges. Adding one has no REST route, because an edge can read mail that is sent without TLS.
     of::<edge::EdgeList>().get("/edges", ServerRead, Level::Server),
     of::<edge::EdgeAdd>(),
     of::<edge::EdgeRemove>(),
-    // Cluster. Whoever can add a node can read all mail, so the members cannot be changed with a token of the API.
+    // Cluster. Changes of membership have no REST route, because whoever can add a node can read all mail.
     of::<ClusterStatus>().get("/cluster", ServerRead, Level::Server),
     of::<ClusterVerify>().post("/cluster/verify", ServerWrite, Level::Server),
     of::<ClusterRebuild>().post("/cluster/rebuild", ServerWrite, Level::Server),
@@ -536,7 +537,7 @@ const TABLE: &[Registered] = &[
     of::<CrashShow>().get("/crashes/{crash}", ServerRead, Level::Server),
 ];
 
-/// The beginnings of the operations whose use by an administrator is always in the audit log.
+/// Name prefixes of the operations that show private data. When an administrator runs one, it is always recorded in the audit log.
 const PRIVATE: [&str; 7] = [
     "mail ",
     "quarantine show",
@@ -547,7 +548,7 @@ const PRIVATE: [&str; 7] = [
     "task ",
 ];
 
-/// Whether an operation writes to the audit log even if it only reads, because it shows what is private.
+/// Whether an operation shows private data, and is therefore recorded in the audit log even if it only reads.
 #[must_use]
 pub fn is_private(operation: &str) -> bool {
     PRIVATE.iter().any(|group| operation.starts_with(group))
@@ -557,12 +558,12 @@ fn find(name: &str) -> Option<&'static Registered> {
     OPERATIONS.iter().find(|known| known.command.spec.name == name)
 }
 
-/// The operation with this name, or the error for a user who has asked for it.
+/// Finds an operation by name, or returns a usage error.
 fn named(name: &str) -> Result<&'static Registered, Problem> {
     find(name).ok_or_else(|| Problem::usage(format!("there is no operation {name:?}")))
 }
 
-/// Whether a field of an operation holds content, such as a script.
+/// Whether the request field `name` of an operation holds long content, such as a Sieve script.
 pub(crate) fn is_content(operation: &str, name: &str) -> bool {
     let mut fields = find(operation)
         .into_iter()
@@ -586,7 +587,7 @@ pub async fn execute(
     execute_with_input(context, caller, request, None, output).await
 }
 
-/// The same for an operation that may [have input](has_input).
+/// Like [`execute`], for an operation whose request may be followed by [a stream of input](has_input).
 pub async fn execute_with_input(
     context: &AdminContext,
     caller: Caller,
@@ -618,9 +619,9 @@ async fn run(
         context.running()?;
     }
 
-    // An operation that only reads does so in a dry run, too.
+    // A read-only operation ignores `--dry-run`.
     request.dry_run &= spec.effect != Effect::Reads;
-    // Only a dry run can do without its password or other secret.
+    // A required password or other secret may be missing only in a dry run.
     if let Some(field) = command.secret_for(&request.request) {
         let secret = request.request.entry(&field.name).or_insert("".into());
         if *secret == "" && !request.dry_run {
@@ -645,7 +646,8 @@ async fn run(
         }
     };
 
-    // Those with a route write no entries of their own, because the REST API lets owners use them, too.
+    // Private operations with a REST route do not audit themselves, because account owners use them too. So an administrator's access
+    // is recorded here.
     if is_private(name)
         && let Some(route) = operation.route
         && let Some(Value::String(address)) = request.request.get("address")
@@ -658,10 +660,10 @@ async fn run(
     Ok(End::of(exit, answer))
 }
 
-/// Runs an operation for another node, which has checked the rights of the caller.
+/// Runs an operation that another node of the cluster has forwarded. That node has already checked the caller's permissions.
 ///
 /// # Errors
-/// Those of the operation.
+/// Returns the error of the operation, or fails if there is no operation with this name.
 pub async fn execute_forwarded(
     context: &AdminContext,
     call: &Call,
@@ -684,7 +686,8 @@ fn member(context: &AdminContext, name: &str) -> Result<NodeId, Problem> {
     }
 }
 
-/// Administrators need the shell most when there is no leader. Then operations read what this node has, and the store refuses changes.
+/// Waits until this node has the cluster's latest changes, so that the operation does not read stale data. Without a leader there is
+/// no wait, because administrators need the shell most then: operations read the local data, and the store refuses changes.
 async fn catch_up(context: &AdminContext, operation: &str) {
     let expects_leader = context
         .cluster_state(|state| state.leader.is_some() || state.unready.is_none())
@@ -708,7 +711,7 @@ pub struct Complete {
     beginning: String,
 }
 
-/// Operations whose first column has the values of a format.
+/// For tab completion: each value format, and the operation whose first column lists the values of that format.
 const SOURCES: [(&str, &str); 12] = [
     ("account", "account list"),
     ("actor", "tree"),
@@ -729,7 +732,7 @@ impl Operation for Complete {
     type Answer = Vec<String>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Vec<String>, Problem> {
-        /// The most values that are returned.
+        /// The maximum number of completions in an answer.
         const MAX_VALUES: usize = 200;
 
         let Self { format, beginning } = self;
@@ -738,7 +741,7 @@ impl Operation for Complete {
         } else if let Some((_, operation)) = SOURCES.iter().find(|(known, _)| *known == format) {
             let mut request = Map::new();
             if format == "actor" {
-                // Only the children of the path that is typed so far.
+                // List only the direct children of the actor path that has been typed so far.
                 let parent = beginning.rsplit_once('/').map_or("", |(parent, _)| parent);
                 request.insert("path".to_owned(), format!("{parent}/").into());
                 request.insert("depth".to_owned(), 1.into());
@@ -754,12 +757,12 @@ impl Operation for Complete {
     }
 }
 
-/// The first column of the list that an operation answers.
+/// Runs an operation that returns a list, and returns the values of the list's first column.
 async fn first_column(context: &AdminContext, call: &Call, request: Request) -> Result<Vec<String>, Problem> {
     let (output, mut parts) = Output::channel();
     let run = Box::pin(execute(context, call.caller.clone(), request, &output));
 
-    // Of an answer in parts the first one is enough.
+    // If the answer comes in several parts, the first part is enough for completion.
     let answer = tokio::select! {
         biased;
         Some(part) = parts.recv() => match serde_json::from_str(&part)? {
@@ -772,7 +775,7 @@ async fn first_column(context: &AdminContext, call: &Call, request: Request) -> 
         },
     };
 
-    // A list is the answer itself, or its `items`.
+    // The rows are either the answer itself, or the field `items` of a page.
     let rows = answer.as_array().or_else(|| answer.get("items")?.as_array());
     let first = |row: &Value| row.as_object()?.values().next()?.as_str().map(str::to_owned);
     Ok(rows.into_iter().flatten().filter_map(first).collect())

@@ -1,4 +1,4 @@
-//! `tree`: the supervision tree, with the queues of domains that will be started for waiting mail.
+//! `tree`: shows the supervision tree. It also lists the idle queues of domains that have waiting mail but no running actor.
 
 use std::ops::ControlFlow;
 
@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use supervision::{Actor as _, Phase, Row};
 
-/// Rows of one part of a tree.
+/// The number of rows that are sent to the client in one batch.
 const ROWS: usize = 200;
 
 /// Show the supervision tree, or the part below an actor
@@ -32,13 +32,13 @@ impl Operation for Tree {
         let running = context.running()?;
         let path = self.path.map_or_else(|| "/".to_owned(), |path| path.0.0);
         let depth = self.depth.map_or(usize::MAX, |depth| depth as usize);
-        // The tree is needed most when the store has a problem.
+        // A read error is only logged, because administrators need the tree most when the store has a problem.
         let mut idle = idle_queues(context).await.unwrap_or_else(|why| {
             tracing::error!(target: "angarium::admin", %why, "cannot read which domains have mail");
             Vec::new()
         });
         let output = call.output.clone();
-        // 100,000 actors take a while, and the shell has one thread.
+        // Walking 100,000 actors takes a while, and must not block the shell's only async thread.
         supervision::blocking(move || {
             let is_idle = |row: &Row| row.phase == Phase::Idle;
             idle.retain(|queue| running.tree_to(&queue.path, 0).iter().all(is_idle));
@@ -49,7 +49,8 @@ impl Operation for Tree {
                 is_found = true;
                 let may_have_queues = !idle.is_empty() && levels(&row.path) < deepest;
                 let below = may_have_queues.then(|| format!("{}/", row.path));
-                // A queue that has ended is known for a while. It is among the idle ones if it has mail.
+                // A remote queue that has stopped stays in the tree for a while. Skip that row: if the queue has mail, `idle` has a
+                // row for it.
                 if row.class != RemoteQueue::CLASS || !is_idle(&row) {
                     rows.push(ActorRow::from(row));
                 }

@@ -1,6 +1,7 @@
 //! `whatif`: what the server would do with a message.
 //!
-//! It runs an ordinary SMTP session without a connection, and stops before the commit, so it cannot decide differently.
+//! The command runs an ordinary SMTP session without a connection, and stops before the message is stored. So its decisions cannot
+//! differ from those for real mail.
 
 pub(crate) mod codes;
 
@@ -168,7 +169,7 @@ impl Operation for WhatIf {
             (None, None) => (&[Protocol::Smtp], "another server".to_owned()),
         };
 
-        // During an adoption, the old server still has the ports.
+        // There may be no listener: while `adopt` migrates a site, the old mail server still holds the ports.
         let has_listener =
             |protocol: &&Protocol| config.listeners.values().any(|it| it.protocol == **protocol);
         let open = protocols.iter().find(has_listener);
@@ -245,7 +246,7 @@ impl Operation for WhatIf {
     }
 }
 
-/// The configuration without the other listeners, and the protocol of this one.
+/// Returns a copy of the configuration with only the listener `name`, and the protocol of that listener.
 fn with_only_listener(config: &Config, name: &str) -> Result<(Config, Protocol), Problem> {
     let protocol = match config.listeners.get(name).map(|listener| listener.protocol) {
         Some(protocol @ (Protocol::Smtp | Protocol::Submission)) => protocol,
@@ -276,14 +277,14 @@ fn named_login(config: &Config, directory: &DirectorySnapshot, name: &str) -> Re
     })
 }
 
-/// The login that `sendmail` gives to the user of this machine with a name.
+/// The login that the `sendmail` command would give to the Unix user `name`.
 fn local_login(
     listeners: &ListenerParts,
     config: &Config,
     directory: &DirectorySnapshot,
     name: &str,
 ) -> Result<Login, Problem> {
-    // The number only tells apart the limits of users without an account.
+    // Any uid will do: the uid only separates the rate limits of Unix users who have no account.
     const NOBODY: u32 = 65_534;
 
     let parts = (listeners.0)(config, Protocol::Submission)
@@ -296,7 +297,7 @@ fn local_login(
     Ok(users.login(NOBODY, &address))
 }
 
-/// The account that can send as this address.
+/// The login of a local account that may send as the address `from`, if there is such an account.
 fn login(directory: &DirectorySnapshot, from: &ReversePath) -> Option<Login> {
     let ReversePath::Address(from) = from else {
         return None;
@@ -315,7 +316,7 @@ fn login(directory: &DirectorySnapshot, from: &ReversePath) -> Option<Login> {
     })
 }
 
-/// Reads a message, whose lines may end as is usual on this system.
+/// Reads a message of at most `limit` bytes from a file, and converts its line endings to CRLF.
 async fn read(context: &AdminContext, path: PathBuf, limit: u64) -> Result<Bytes, Problem> {
     let read = move |_: &_| {
         read_file(&path, limit).map_err(|why| match why.kind() {
@@ -326,7 +327,7 @@ async fn read(context: &AdminContext, path: PathBuf, limit: u64) -> Result<Bytes
     Ok(with_crlf(&context.read(read).await?).into())
 }
 
-/// The DNS names of the keys in DKIM-Signature fields.
+/// The DNS names (`SELECTOR._domainkey.DOMAIN`) of the keys that these DKIM-Signature header fields use.
 fn keys(signatures: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(signatures);
     let fields = text.split("DKIM-Signature:").skip(1);
@@ -398,7 +399,7 @@ async fn plan(
         signatures: &spooled.signatures,
     };
     if finds_servers {
-        // The plan has the same error.
+        // An error of `choose_route` is ignored, because `pool.plan` below reports the same error.
         if let Ok(chosen) = pool.choose_route(&config, facts).await {
             planned = PlannedRecipient::remote(addressee, chosen);
         }

@@ -64,7 +64,7 @@ pub enum RouteCode {
 
 impl RouteCode {
     pub(super) fn of(route: &RouteConfig) -> Self {
-        // Only routes of other kinds, which do not use the host, may lack one.
+        // The host is missing only for kinds of route that do not use a host, so the empty default is never shown.
         let host = route
             .host
             .as_ref()
@@ -116,7 +116,7 @@ pub enum RefusedAt {
 }
 
 impl RefusalCode {
-    /// A refusal with the code at the beginning of this SMTP reply.
+    /// Builds a refusal whose status is the three-digit code at the start of the SMTP `reply`.
     #[must_use]
     pub fn new(code: RefusedAt, reply: &str) -> Self {
         let status = reply.get(..3).and_then(|digits| digits.parse().ok());
