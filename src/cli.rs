@@ -12,6 +12,7 @@ mod completion;
 mod domain_check;
 mod edge;
 mod filter;
+mod habits;
 mod help;
 mod import;
 mod input;
@@ -42,7 +43,7 @@ use crate::{
     sources::{ConfigErrors, Overrides},
 };
 
-/// Builds between two releases have the same number, so the commit tells them apart.
+/// The text of `angarium version`. It includes the commit, because all builds between two releases have the same version number.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("BUILT_COMMIT"), ")");
 
 /// A self-hosted mail server
@@ -93,10 +94,10 @@ pub fn run() -> ExitCode {
     run_with(std::env::args_os())
 }
 
-/// Runs the program with these arguments; the first is its name.
+/// Runs the program with these arguments. The first argument is the name of the program.
 pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let mut arguments: Vec<OsString> = arguments.into_iter().collect();
-    // Programs call it by these names, which are links.
+    // Other programs call this one through symbolic links named sendmail, mailq and newaliases.
     let name = arguments.first().map(Path::new).and_then(Path::file_name);
     let implied: &[&str] = match name.and_then(|name| name.to_str()) {
         Some("sendmail") => &["sendmail"],
@@ -107,7 +108,8 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     for (position, word) in (1..).zip(implied) {
         arguments.insert(position, word.into());
     }
-    // clap removes a leading `--`, after which sendmail would take a recipient that begins with a dash for an option.
+    // Double a leading `--`, because clap removes the first one. Without it, sendmail would take a recipient that begins with a dash
+    // for an option.
     if matches!(arguments.as_slice(), [_, command, next, ..] if command == "sendmail" && next == "--") {
         arguments.insert(2, "--".into());
     }
@@ -119,8 +121,11 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     };
     arguments.extend(join_sizes(command.words));
 
-    let first = arguments.get(start).and_then(|first| first.to_str());
-    let matches = program(first).get_matches_from(&arguments);
+    let parsed = habits::parse(arguments, start, |words| {
+        let first = words.get(start).and_then(|first| first.to_str());
+        program(first).try_get_matches_from(words)
+    });
+    let matches = parsed.unwrap_or_else(|error| error.exit());
     run_matches(&matches, command.json).unwrap_or_else(|why| match why.downcast_ref::<ConfigErrors>() {
         Some(errors) => {
             eprintln!("angarium: the configuration has errors\n{errors}");
@@ -134,7 +139,7 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     })
 }
 
-/// The command line of the program. It may lack the operations that do not begin with the word `first`.
+/// Builds the clap definition of the program. To save time, it may omit the operations that do not begin with the word `first`.
 fn program(first: Option<&str>) -> clap::Command {
     help::for_program(arguments::of_program(Arguments::command(), first))
 }
@@ -155,22 +160,25 @@ fn start_of_command(arguments: &[OsString]) -> usize {
     start.min(arguments.len())
 }
 
-/// Whether standard output is a broken pipe, as after `| head`. Socket errors do not match: they are wrapped in a context.
+/// Whether the error is a broken pipe on standard output, as after `| head`. A broken socket does not match, because socket errors are
+/// wrapped in a context.
 fn is_output_closed(why: &anyhow::Error) -> bool {
     let outermost = why.chain().next().and_then(|why| why.downcast_ref::<io::Error>());
     outermost.is_some_and(|why| why.kind() == io::ErrorKind::BrokenPipe)
 }
 
-/// Parses a line of the shell.
+/// Parses a line of the admin shell into a request.
 ///
 /// # Errors
-/// What is wrong with the line.
+/// Returns the error message if the line cannot be parsed, or does not name an operation.
 pub fn parse_line(line: &str) -> Result<operation_schema::protocol::Request, String> {
-    // Describing all operations takes far longer than parsing a line.
+    // Cached, because building the clap definitions of all operations takes far longer than parsing a line.
     static SHELL: LazyLock<Mutex<clap::Command>> = LazyLock::new(|| Mutex::new(arguments::of_shell()));
 
     let words = operation_schema::words::split(line).map_err(|why| why.message)?;
-    let matches = SHELL.lock().try_get_matches_from_mut(join_sizes(words));
+    let matches = habits::parse(join_sizes(words), 0, |words| {
+        SHELL.lock().try_get_matches_from_mut(words)
+    });
     let matches = matches.map_err(|why| why.to_string())?;
     let (invocation, _) = arguments::invocation(&matches).ok_or("not an operation")?;
     Ok(invocation.request)
@@ -201,7 +209,7 @@ impl Arguments {
             Command::Adopt(adopt) => adopt.overrides.inherit(leading),
             Command::Check(check) => check.sources().overrides.inherit(leading),
             Command::Shell(shell) => shell.overrides.inherit(leading),
-            // Ignoring the options would make these act on another server than the one that was named.
+            // Refuse the options instead of ignoring them, or these commands would act on a different server than the user has named.
             Command::Setup(_) | Command::Sendmail(_) if *leading != Overrides::default() => {
                 eprintln!("angarium: setup and sendmail do not take --config, --data or --set");
                 return Ok(ExitCode::from(operation_schema::Exit::USAGE.0));
@@ -236,7 +244,7 @@ impl Arguments {
     }
 }
 
-/// The runtime for commands, which need only one thread.
+/// Builds the Tokio runtime for commands, which need only one worker thread.
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)

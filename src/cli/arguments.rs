@@ -1,31 +1,33 @@
-//! The command line of all operations, for the program and for the shell.
+//! Builds the clap definitions of all operations, for the program and for the admin shell, and turns parsed arguments into requests.
+
+use std::ffi::OsString;
 
 use clap::{Arg, ArgAction, ArgMatches, Args as _, Command};
 use operation_schema::{Effect, Server, command::FILE, grammar, protocol::Request};
 use serde_json::Value;
 use shell::table::OPERATIONS;
 
-use super::{help, offline};
+use super::{habits, help, offline};
 use crate::{
     legacy::{JsonVersion, OldJson},
     sources::Overrides,
 };
 
-/// An option of every operation.
+/// The name of the option `--json`, which every operation has.
 const JSON: &str = "json";
 
-/// An operation with its request.
+/// A parsed command line: the operation, its request, and the output format.
 #[derive(Clone)]
 pub(super) struct Invocation {
     pub(super) operation: operation_schema::CommandSchema,
     pub(super) request: Request,
     pub(super) is_json: bool,
-    /// Set if the answer is to be printed as JSON in the shape of before 1.0.
+    /// Set if the answer must be printed in the JSON format of versions before 1.0.
     pub(super) old_json: Option<OldJson>,
 }
 
 impl Invocation {
-    /// Chooses the shape of its JSON, if it has `--json`.
+    /// Chooses between the current and the pre-1.0 JSON format, if the command has `--json`.
     pub(super) fn with_json(self, version: JsonVersion) -> Self {
         let old_json = version.of(self.operation.spec.name).filter(|_| self.is_json);
         Self { old_json, ..self }
@@ -42,15 +44,15 @@ impl Invocation {
         self.operation.line(request, reason.as_deref(), *dry_run)
     }
 
-    /// Whether it changes anything.
+    /// Whether the command changes anything: it is neither read-only nor a dry run.
     pub(super) fn is_change(&self) -> bool {
         self.operation.spec.effect != Effect::Reads && !self.request.dry_run
     }
 
-    /// The name of the password that the user must be asked for.
+    /// The name of the secret field, such as `password`, for which the user must still be prompted.
     pub(super) fn secret(&self) -> Option<String> {
         let field = self.operation.secret_for(&self.request.request)?;
-        // `setup` asks for its password itself.
+        // `setup` prompts for the password itself, and passes it in the request.
         let is_known = self
             .request
             .request
@@ -60,12 +62,13 @@ impl Invocation {
     }
 }
 
-fn operations() -> Vec<operation_schema::CommandSchema> {
+/// All operations: those of the server, and those that run only while it is stopped.
+pub(super) fn operations() -> Vec<operation_schema::CommandSchema> {
     let of_server = OPERATIONS.iter().map(|operation| operation.command);
     of_server.chain(offline::COMMANDS.iter().copied()).collect()
 }
 
-/// The commands of the shell.
+/// Builds the clap definition of the admin shell.
 pub(super) fn of_shell() -> Command {
     let shell = Command::new("angarium")
         .no_binary_name(true)
@@ -75,8 +78,14 @@ pub(super) fn of_shell() -> Command {
     help::for_shell(add(shell, "", &operations(), |command| command))
 }
 
-/// Adds the operations to the program. They take long to describe, so that only those are added that begin with the first
-/// argument, if there are any or if it is another command.
+/// Parses the words of a line of the shell, which may use [familiar words](habits) of other mail servers.
+pub(super) fn parse_for_shell(words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
+    let mut shell = of_shell();
+    habits::parse(words, 0, |words| shell.try_get_matches_from_mut(words))
+}
+
+/// Adds the operations to the program's clap definition. Building all of them is slow, so if `first` is a known command, only the
+/// operations that begin with that word are added.
 pub(super) fn of_program(program: Command, first: Option<&str>) -> Command {
     let program = program.subcommand(watch(Overrides::augment_args(Command::new("watch"))));
     let mut operations = operations();
@@ -106,7 +115,8 @@ fn watch(watch: Command) -> Command {
         )
 }
 
-/// Adds the operations whose names start with these words, as subcommands of the command for these words.
+/// Adds, recursively, the operations whose names start with `words` as subcommands of `command`. `begin` adds the options that every
+/// operation gets.
 fn add(
     command: Command,
     words: &str,
@@ -148,7 +158,7 @@ fn add(
     }
 }
 
-/// The arguments and options of an operation.
+/// Adds the arguments, the options and the help notes of an operation to its clap command.
 fn fill(command: Command, operation: operation_schema::CommandSchema) -> Command {
     let spec = operation.spec;
     let with_input = |arg: Arg| match arg.get_help().filter(|_| arg.get_id() == spec.input) {
@@ -162,7 +172,7 @@ fn fill(command: Command, operation: operation_schema::CommandSchema) -> Command
     let command = command
         .about(operation.summary())
         .hide(spec.is_hidden)
-        // Most commands say delete, and nobody should have to remember which do not.
+        // `delete` works wherever a command says `remove`. The module `habits` handles the opposite direction.
         .aliases(spec.name.ends_with(" remove").then_some("delete"))
         .subcommand_required(false)
         .arg_required_else_help(false)
@@ -190,7 +200,7 @@ fn fill(command: Command, operation: operation_schema::CommandSchema) -> Command
         .after_help(notes.join("\n"))
 }
 
-/// The operation that a command line means; `None` for other commands.
+/// Turns parsed arguments into an operation and its request. Returns `None` for commands that are not operations, such as `serve`.
 pub(super) fn invocation(matches: &ArgMatches) -> Option<(Invocation, &ArgMatches)> {
     let (mut name, mut matches) = (Vec::new(), matches);
     while let Some((word, below)) = matches.subcommand() {
@@ -203,7 +213,7 @@ pub(super) fn invocation(matches: &ArgMatches) -> Option<(Invocation, &ArgMatche
         .find(|operation| operation.spec.name == name)?;
     let fields = operation.fields();
     let mut request = grammar::request(operation.spec, &fields, matches);
-    // The server has another working directory.
+    // Make file paths absolute, because the server has another working directory.
     for field in fields.iter().filter(|field| field.has_format(FILE)) {
         match request.request.get_mut(&field.name) {
             Some(Value::Array(paths)) => paths.iter_mut().for_each(make_absolute),

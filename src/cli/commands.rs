@@ -38,7 +38,7 @@ use crate::{
     sources::{INSTALLED, Overrides, Sources},
 };
 
-/// The pause before a command is repeated that found no server.
+/// The shortest pause before `watch` or `top` tries again after finding no server.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// The data directory and the configuration that a command is for.
@@ -57,11 +57,11 @@ impl Installation {
     }
 }
 
-/// Runs an operation.
+/// Runs an operation and prints its answer. A few operations need extra steps in the client, which are chosen here.
 pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow::Result<Exit> {
     let is_page = io::stdout().is_terminal() && !invocation.is_json;
     match invocation.operation.spec.name {
-        // Each run takes as long as it measures.
+        // `top` needs no pause between runs, because each run waits for its own measuring interval.
         "top" if is_page => repeat(target, invocation, Duration::ZERO),
         "domain check" if !invocation.is_json => check_domain(target, invocation, is_page),
         "domain publish" if is_page && !invocation.request.dry_run => publish_domain(target, invocation),
@@ -84,7 +84,7 @@ pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow:
     }
 }
 
-/// Runs an operation without printing its answer.
+/// Runs an operation without printing its answer, and returns whether it succeeded.
 pub(super) fn succeeds(target: &Installation, invocation: &Invocation) -> anyhow::Result<bool> {
     Ok(ask(target, invocation)?.exit == Exit::DONE)
 }
@@ -94,7 +94,7 @@ pub(super) fn ask(target: &Installation, invocation: &Invocation) -> anyhow::Res
     execute(target, invocation, &mut Printer::new(invocation, None))
 }
 
-/// The answer to an operation without arguments, if a server runs and gives it in time.
+/// Runs an operation without arguments on the running server. Returns `None` if there is no answer within `limit`.
 pub(super) fn ask_running_server(data: &Path, operation: &str, limit: Duration) -> Option<serde_json::Value> {
     let mut client = Client::connect(data).ok()?;
     client.limit(limit);
@@ -102,7 +102,7 @@ pub(super) fn ask_running_server(data: &Path, operation: &str, limit: Duration) 
     client.ask(&request, &mut |_| Ok(())).ok()?.answer
 }
 
-/// On a terminal, the changes are shown and confirmed first.
+/// Runs `domain publish`. On a terminal, the DNS changes are first shown in a dry run, and the user must confirm them.
 fn publish_domain(target: &Installation, invocation: &Invocation) -> anyhow::Result<Exit> {
     if io::stdin().is_terminal() {
         let mut trial = invocation.clone();
@@ -122,7 +122,7 @@ fn publish_domain(target: &Installation, invocation: &Invocation) -> anyhow::Res
     perform_once(target, invocation, None)
 }
 
-/// Scripts read the output as a table, so in that form the conclusion goes to standard error.
+/// Runs `domain check`. In a pipe, the conclusion goes to standard error, because scripts read standard output as a table.
 fn check_domain(target: &Installation, invocation: &Invocation, is_page: bool) -> anyhow::Result<Exit> {
     let mut printer = Printer::new(invocation, None);
     let end = execute(target, invocation, &mut printer)?;
@@ -140,7 +140,7 @@ fn check_domain(target: &Installation, invocation: &Invocation, is_page: bool) -
     Ok(exit)
 }
 
-/// Runs the requests of `filter learn`, and prints the last answer with the number of all messages.
+/// Runs the batches of `filter learn`, and prints the last answer with the total number of messages.
 fn learn(target: &Installation, invocation: &Invocation) -> anyhow::Result<Exit> {
     let mut printer = Printer::new(invocation, None);
     let (mut end, mut total) = (End::of(Exit::DONE, serde_json::Value::Null), 0);
@@ -161,7 +161,7 @@ fn learn(target: &Installation, invocation: &Invocation) -> anyhow::Result<Exit>
     printer.end(end)
 }
 
-/// Runs an operation once. With a title its answer replaces the screen.
+/// Runs an operation once and prints its answer. If `title` is set, the screen is cleared first.
 fn perform_once(target: &Installation, invocation: &Invocation, title: Option<&str>) -> anyhow::Result<Exit> {
     let mut printer = Printer::new(invocation, title);
     let end = execute(target, invocation, &mut printer)?;
@@ -188,7 +188,7 @@ fn execute(target: &Installation, invocation: &Invocation, printer: &mut Printer
             without_server(target, request, files, invocation, printer)?
         }
         Err(why) => {
-            // The data directory may be wrong because of an error in the configuration.
+            // Report errors in the configuration first, because they may be the reason why the data directory is wrong.
             target.sources.read()?;
             why.problem(&target.data).into()
         }
@@ -213,7 +213,7 @@ fn on_server(
         request
             .request
             .insert(field.clone(), password::ask(&field)?.into());
-        // The server closes idle connections.
+        // Reconnect, because the server may have closed the idle connection while the user was typing.
         client = match Client::connect(&target.data) {
             Ok(client) => client,
             Err(why) => return Ok(why.problem(&target.data).into()),
@@ -226,7 +226,7 @@ fn on_server(
     }
 
     let mut end = client.ask(&request, &mut |frame| printer.frame(frame))?;
-    // The caller, often root, may well have the right that the server lacks.
+    // Explain a "permission denied" from the server, which surprises a caller such as root who can open the file.
     let denials = [Errno::ACCESS, Errno::ROFS].map(|errno| io::Error::from(errno).to_string());
     if let Some(error) = &mut end.error
         && denials.iter().any(|denial| error.ends_with(denial))
@@ -238,7 +238,7 @@ fn on_server(
     Ok(end)
 }
 
-/// Runs an operation with the code that a running server uses.
+/// Runs an operation directly on the store of a stopped server, with the same code that a running server uses.
 fn without_server(
     target: &Installation,
     mut request: Request,
@@ -271,13 +271,13 @@ fn without_server(
     }
     let uid = geteuid().as_raw();
     let caller = Caller::local(uid, format!("uid {uid}"), Role::Administrator);
-    // Before the privileges are dropped: the files are read as the caller.
+    // Start reading the files before privileges are dropped, so that they are read with the caller's permissions.
     let input = files.map(Files::into_input).transpose()?;
     let work = || on_store(sourced, caller, request, input, invocation, printer);
     match spec.name {
-        // It writes to a new directory, which the owner of the old one may be unable to create.
+        // `salvage` keeps the caller's privileges, because the owner of the old data directory may be unable to create the new one.
         "salvage" => work(),
-        // Root may have copied the backups, for nobody else to read.
+        // `restore` keeps the right to read all files, because the backups may be readable only by root.
         "restore" => privileges::as_owner_reading_all(&target.data, work),
         _ => privileges::as_owner(&target.data, work),
     }
@@ -334,7 +334,7 @@ fn on_store(
     Ok(serde_json::from_str(&serde_json::to_string(&end)?)?)
 }
 
-/// Adds what to do if a command has found no server, and another process has the store.
+/// Adds advice to the error if no server answers, but another process has the store open.
 fn advise_if_in_use(error: anyhow::Error, data: &Path) -> anyhow::Error {
     let advice = if matches!(error.downcast_ref(), Some(DatabaseError::Locked)) {
         "If a server runs on another node or with another data directory, run the command there"
@@ -352,7 +352,7 @@ pub(super) fn watch(target: &Installation, matches: &ArgMatches, json: JsonVersi
         .get_one::<String>("every")
         .and_then(|every| config::parse_duration(every));
     let words = matches.get_many::<String>("command").into_iter().flatten();
-    let watched = match arguments::of_shell().try_get_matches_from(words) {
+    let watched = match arguments::parse_for_shell(words.map(Into::into).collect()) {
         Ok(watched) => watched,
         Err(why) => return usage(&why),
     };

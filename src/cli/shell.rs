@@ -55,7 +55,7 @@ impl Shell {
             eprintln!("angarium: {problem}");
             return Ok(problem.exit());
         }
-        // Ctrl-C ends the command, which runs in its own process, but not the shell.
+        // Catch SIGINT, so that Ctrl-C ends only the running command, which has its own process, and not the shell.
         let runtime = runtime()?;
         let _entered = runtime.enter();
         let _handled = signal(SignalKind::interrupt())?;
@@ -76,7 +76,7 @@ impl Shell {
             exit = if io::stdin().is_terminal() {
                 self.spawn(&line)?
             } else {
-                // The command may read a password from the next line.
+                // Without a terminal, run the command in this process, because it may read a password from the next line of input.
                 perform_line(target, &line)?
             };
         }
@@ -96,7 +96,7 @@ impl Shell {
         }
         command.args(set.iter().flat_map(|set| ["--set", set]));
         let code = command.status()?.code().and_then(|code| u8::try_from(code).ok());
-        // It has no exit code if it was interrupted.
+        // The child process has no exit code if a signal such as Ctrl-C has ended it.
         Ok(code.map_or(Exit::DONE, Exit))
     }
 }
@@ -114,7 +114,7 @@ fn perform_line(target: &Installation, line: &str) -> anyhow::Result<Exit> {
         Err(exit) => return Ok(exit),
     };
 
-    match arguments::of_shell().try_get_matches_from(words::join_sizes(command.words)) {
+    match arguments::parse_for_shell(words::join_sizes(command.words)) {
         Ok(matches) => match (arguments::invocation(&matches), matches.subcommand()) {
             (Some((invocation, _)), _) => perform(target, &invocation.with_json(command.json)),
             (None, Some(("watch", matches))) => watch(target, matches, command.json),

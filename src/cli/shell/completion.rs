@@ -6,7 +6,7 @@ use clap::{Arg, Command};
 use operation_schema::{protocol::Request, words};
 use serde_json::Map;
 
-use crate::cli::client::Client;
+use crate::cli::{client::Client, habits};
 
 /// How long completion waits for the server.
 const COMPLETION_LIMIT: Duration = Duration::from_secs(3);
@@ -14,11 +14,11 @@ const COMPLETION_LIMIT: Duration = Duration::from_secs(3);
 /// How the last word of a line can be completed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Completion {
-    /// Where the word starts.
+    /// The byte offset in the line at which the last word starts.
     pub(super) start: usize,
-    /// What it may become.
+    /// The commands, options or fixed values that can complete the word.
     pub(super) candidates: Vec<String>,
-    /// The format of the value and its beginning, for the server to complete.
+    /// If the server must supply candidates: the format of the value, such as `account`, and the prefix that has been typed.
     pub(super) value: Option<(String, String)>,
 }
 
@@ -62,11 +62,14 @@ pub(super) fn complete(shell: &Command, before: &str) -> Option<Completion> {
     })
 }
 
-/// The command that these words name, how many arguments it has got, and the option whose value comes next.
+/// Finds the parser's position after `words`: the current subcommand, the number of its arguments so far, and the option that expects
+/// a value next.
 fn position<'c>(shell: &'c Command, words: &[words::ParsedWord]) -> (&'c Command, usize, Option<&'c Arg>) {
     let (mut command, mut arguments, mut option) = (shell, 0, None);
     for word in words {
-        let below = command.find_subcommand(&word.text);
+        let below = command
+            .find_subcommand(&word.text)
+            .or_else(|| command.find_subcommand(habits::our_verb(&word.text)?));
         let options = || command.get_arguments().filter(|arg| arg.get_long().is_some());
         if option.take().is_some() {
             continue;
@@ -82,7 +85,7 @@ fn position<'c>(shell: &'c Command, words: &[words::ParsedWord]) -> (&'c Command
     (command, arguments, option)
 }
 
-/// Asks the server for values of a format, such as accounts, that start with a text.
+/// Asks the server for the values of a format, such as `account`, that start with `beginning`.
 pub(super) fn values(data: &Path, format: &str, beginning: &str) -> Vec<String> {
     let Ok(mut client) = Client::connect(data) else {
         return Vec::new();
@@ -115,6 +118,7 @@ mod tests {
         assert_eq!(candidates("account app-password add x y --protocol p"), ["pop3"]);
         let value = |format: &str, beginning: &str| Some((format.to_owned(), beginning.to_owned()));
         assert_eq!(found("account show al").value, value("account", "al"));
+        assert_eq!(found("account remove al").value, value("account", "al"));
         assert_eq!(found("who --listener ").value, value("listener", ""));
         assert_eq!(found("queue release a b").value, value("message", "b"));
         assert_eq!(found("account show x ").value, None);
