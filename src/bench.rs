@@ -1,4 +1,4 @@
-//! A load generator for mail servers: sessions that send or read messages for some time.
+//! A load generator for mail servers: parallel SMTP or POP3 sessions that send or read messages for a fixed time.
 
 pub mod report;
 
@@ -23,19 +23,19 @@ pub const MAX_SESSIONS: u32 = 20_000;
 /// The largest message, in bytes.
 pub const MAX_SIZE: u64 = 256 << 20;
 
-/// The longest time that is recorded.
+/// The upper bound of the latency histograms. Longer times are recorded as this value.
 const LONGEST: Duration = Duration::from_secs(120);
 
-/// Different errors that are counted separately.
+/// The maximum number of distinct error messages in a report. Further messages are counted together as "others".
 const MAX_ERRORS: usize = 16;
 
-/// The longest error, in bytes.
+/// Error messages are truncated to this many bytes.
 const MAX_ERROR: usize = 160;
 
 /// The pause after a failed connection.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// How TLS starts.
+/// How a benchmark session starts TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum TlsStart {
     /// With STARTTLS or STLS.
@@ -44,44 +44,44 @@ pub enum TlsStart {
     Implicit,
 }
 
-/// A load.
+/// The parameters of a benchmark run.
 #[derive(Clone)]
 pub struct Load {
-    /// The server.
+    /// The address of the server under test.
     pub to: SocketAddr,
     /// The number of simultaneous sessions.
     pub sessions: u32,
-    /// How long it runs.
+    /// How long the benchmark runs.
     pub duration: Duration,
-    /// Messages after which a session connects again.
+    /// A session reconnects after this many messages. `None` keeps one connection for the whole run.
     pub per_connection: Option<u32>,
-    /// TLS, if it is used.
+    /// How TLS starts, and which certificate is trusted. `None` for plain text.
     pub tls: Option<(TlsStart, Trust)>,
-    /// User name and password.
+    /// The user name and password with which each session logs in.
     pub login: Option<(String, Secret)>,
-    /// What the sessions do.
+    /// Whether the sessions send mail over SMTP or read it over POP3.
     pub work: Work,
 }
 
-/// What the sessions do.
+/// The protocol and the task of the benchmark sessions.
 #[derive(Clone)]
 pub enum Work {
-    /// Send a message again and again.
+    /// Send this message repeatedly over SMTP.
     Smtp(Message),
-    /// Read the messages of a mailbox.
+    /// Download the messages of a mailbox repeatedly over POP3.
     Pop3,
 }
 
-/// The message that is sent.
+/// The test message of an SMTP benchmark, with its envelope commands.
 #[derive(Clone)]
 pub struct Message {
     commands: String,
-    /// With the final dot.
+    /// The message as it is sent after DATA, including the terminating dot.
     text: Arc<[u8]>,
 }
 
 impl Message {
-    /// A message of at least this size.
+    /// Builds a test message of at least `size` bytes. The size is capped at [`MAX_SIZE`].
     #[must_use]
     pub fn new(from: &str, to: &str, size: u64) -> Self {
         const LINE: &[u8] = b"This line is part of a test message of the Angarium load generator.\r\n";
@@ -98,11 +98,11 @@ impl Message {
     }
 }
 
-/// What sessions have measured.
+/// The latencies, transferred bytes and errors of one or more benchmark sessions.
 struct Measured {
-    /// Microseconds for each message.
+    /// The time to transfer a message, in microseconds.
     latency: Histogram<u64>,
-    /// Microseconds for each connection, with TLS and log-in.
+    /// The time to open a connection, including TLS and login, in microseconds.
     opening: Histogram<u64>,
     octets: u64,
     errors: BTreeMap<String, u64>,
@@ -148,10 +148,10 @@ fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX).max(1)
 }
 
-/// Runs a load.
+/// Runs a benchmark, and returns the combined results of all sessions.
 ///
 /// # Errors
-/// When a session cannot record its measurements. Errors of the server are in the report.
+/// Fails if a session cannot record its measurements. Errors of the server under test are counted in the report instead.
 pub async fn run(load: Load) -> anyhow::Result<Report> {
     let start = Instant::now();
     let load = Arc::new(load);
@@ -183,7 +183,7 @@ async fn session(load: Arc<Load>, end: Instant) -> anyhow::Result<Measured> {
 
 impl Load {
     fn continues(&self, end: Instant, count: u32) -> bool {
-        // Each connection transfers at least one message, also if it took long to open.
+        // Each connection transfers at least one message, even if the time ran out while it was being opened.
         count == 0 || (Instant::now() < end && self.per_connection.is_none_or(|most| count < most))
     }
 }

@@ -57,28 +57,28 @@ use crate::{
     limits, log, systemd,
 };
 
-/// The longest wait for the flush before a stop. It is short unless the store is compacting.
+/// The timeout for flushing the store before a stop. The flush is quick unless the store is compacting.
 const FLUSH_LIMIT: Duration = Duration::from_secs(5);
 
-/// Precedes the reason why a store cannot be used.
+/// The start of the error message for an encrypted store whose master key is missing or wrong.
 pub(crate) const LOCKED: &str = "the store is encrypted and locked";
 
 /// What a server needs to start, besides its store.
 pub struct Setup {
-    /// The configuration.
+    /// The configuration with which the server starts.
     pub loaded: Loaded,
     /// Reads the configuration again for a reload.
     pub loader: Arc<dyn Loader>,
-    /// Further parts of the process that depend on the configuration.
+    /// Further parts of the process, such as the log, that a reload must reconfigure.
     pub subscribers: Vec<ConfigSubscriber>,
-    /// The clock.
+    /// The source of time. Tests pass a clock that they can move.
     pub clock: Clock,
-    /// What systemd has passed to the process.
+    /// The sockets and cached logins that systemd has passed to the process.
     pub inherited: Inherited,
 }
 
 impl Setup {
-    /// A server whose configuration cannot be reloaded.
+    /// The setup of a server that uses the system clock, and whose configuration cannot be reloaded.
     #[must_use]
     pub fn unchanging(config: Config) -> Self {
         Self {
@@ -116,13 +116,13 @@ type TasksBesideTree = tokio::task::JoinSet<()>;
 
 /// A running server.
 pub struct Server {
-    /// The supervision tree.
+    /// The running supervision tree, which contains all actors.
     pub tree: Running,
-    /// The store.
+    /// The open store with the mail and the accounts.
     pub store: Store,
-    /// The addresses of its listeners at the start.
+    /// The addresses to which each listener was bound at the start, by the name of the listener.
     pub addresses: BTreeMap<String, Vec<SocketAddr>>,
-    /// The traces of its sessions.
+    /// The protocol traces of client sessions, which the `trace` commands show.
     pub traces: SessionTraces,
     reloads: Reloads,
     admin: AdminContext,
@@ -132,13 +132,13 @@ pub struct Server {
     cluster: Option<ClusterNode>,
     shared_node: Option<SharedNode>,
     stop: StopRequest,
-    /// Turns failures of replication into requests to stop, and follows renewed certificates.
+    /// Background tasks that stop the server when replication fails, and that load renewed certificates.
     watching: TasksBesideTree,
-    /// Stops its thread when it is dropped.
+    /// Held only so that the shell's thread stops when the server is dropped.
     _shell_runtime: ShellRuntime,
 }
 
-/// Reloads the configuration of a running server.
+/// A handle for reloading the configuration of a running server.
 #[derive(Clone)]
 pub struct Reloads {
     reloader: Address<reloader::Msg>,
@@ -150,17 +150,17 @@ impl Server {
     /// Starts a server whose configuration cannot be reloaded.
     ///
     /// # Errors
-    /// As [`Self::start_with`].
+    /// Fails like [`Self::start_with`]: if an address or a certificate cannot be used, or an actor does not start.
     pub async fn start(config: Config, store: Store) -> anyhow::Result<Self> {
         Self::start_with(Setup::unchanging(config), store).await
     }
 
-    /// Starts a server. It accepts connections when this returns.
+    /// Starts a server. When this function returns, the server accepts connections.
     ///
     /// # Errors
-    /// When an address or a certificate cannot be used, or an actor does not start.
+    /// Fails if an address or a certificate cannot be used, or an actor does not start.
     pub async fn start_with(mut setup: Setup, store: Store) -> anyhow::Result<Self> {
-        // First of all, because whatever reads the time must know whether the clock has jumped since the last run.
+        // Load the clock record first: all code that reads the time must know whether the clock has jumped since the last run.
         let (clock, data) = (setup.clock, setup.loaded.sourced.config.server.data.clone());
         supervision::blocking(move || runtime::clock::record::resume(clock, &data)).await;
 
@@ -279,10 +279,10 @@ impl Server {
         self.reloads.ready_line()
     }
 
-    /// A link that logs in to the console once, if there is a web listener.
+    /// Creates a one-time login link for the web console. Returns `None` if there is no web listener.
     ///
     /// # Errors
-    /// When the store cannot be written.
+    /// Fails if the store cannot be written.
     pub async fn login_link(&self) -> anyhow::Result<Option<String>> {
         let Some(origin) = access::link::origin(&self.admin) else {
             return Ok(None);
@@ -291,19 +291,19 @@ impl Server {
         Ok(Some(created.map_err(|why| anyhow!(why.message))?.link))
     }
 
-    /// Reloads its configuration.
+    /// Returns a handle for reloading the server's configuration.
     #[must_use]
     pub fn reloads(&self) -> Reloads {
         self.reloads.clone()
     }
 
-    /// The sockets of its listeners.
+    /// The table with the sockets of the server's listeners.
     #[must_use]
     pub const fn ports(&self) -> &ListenerTable {
         &self.reloads.ports
     }
 
-    /// The addresses for HTTP.
+    /// The bound addresses of `http.bind`, the plain HTTP endpoint for monitoring.
     #[must_use]
     pub fn http(&self) -> Vec<SocketAddr> {
         self.reloads.http.addresses()
@@ -320,7 +320,7 @@ impl Server {
         }
     }
 
-    /// Waits until the cluster needs the server to stop.
+    /// Waits until the cluster code asks the server to stop, and returns the reason.
     pub fn stop_requested(&self) -> impl Future<Output = StopReason> + use<> {
         let stop = self.stop.clone();
         async move { stop.made().await }
@@ -329,16 +329,17 @@ impl Server {
     /// Stops the server: closes the listeners, ends sessions and deliveries, and closes the store.
     ///
     /// # Errors
-    /// When something did not end in time, or the last writes failed.
+    /// Fails if the actors did not stop before the deadline, or the last writes to the store failed.
     pub async fn stop(self) -> anyhow::Result<()> {
         self.ports().close();
         self.drain().await
     }
 
-    /// Stops the server so that the next process starts fast and, under systemd, continues with its sockets and log-ins.
+    /// Stops the server for a restart. It flushes the store so that the next process starts fast. Under systemd, the next process also
+    /// inherits the listening sockets and the cache of verified passwords.
     ///
     /// # Errors
-    /// As [`Self::stop`].
+    /// Fails if the actors did not stop before the deadline, or the last writes to the store failed.
     pub async fn hand_over(self) -> anyhow::Result<()> {
         if let Err(why) = self.flush().await {
             tracing::warn!(target: "angarium", %why, "cannot flush the store; the next start will take longer");
@@ -351,11 +352,11 @@ impl Server {
             tracing::warn!(target: "angarium", %why, "cannot pass sockets and log-ins on to systemd");
             return self.stop().await;
         }
-        // The sockets stay open, and clients in their backlogs wait for the next process.
+        // The listening sockets stay open, so new clients wait in the kernel's backlog for the next process.
         self.drain().await
     }
 
-    /// Saves the next start most of the replay of the journal. Clients are still served meanwhile.
+    /// Flushes the store, so that the next start has little of the journal to replay. Clients are still served during the flush.
     async fn flush(&self) -> anyhow::Result<()> {
         anyhow::ensure!(matches!(self.store.space(0), Space::Enough), "the disk is full");
         let store = self.store.clone();
@@ -391,10 +392,10 @@ impl Server {
 }
 
 impl Reloads {
-    /// Reads the configuration again and uses it.
+    /// Reads the configuration again and applies it. `who` names the requester for the audit log.
     ///
     /// # Errors
-    /// When the reloader is not running or does not answer.
+    /// Fails if the reloader actor is not running or does not answer.
     pub async fn reload(&self, who: &str) -> anyhow::Result<Reloaded> {
         self.request(ReloadRequest {
             who: who.to_owned(),
@@ -405,16 +406,16 @@ impl Reloads {
         .await
     }
 
-    /// Sends a request to the reloader.
+    /// Sends a request to the reloader actor, and waits for the result.
     ///
     /// # Errors
-    /// As [`Self::reload`].
+    /// Fails if the reloader actor is not running or does not answer.
     pub async fn request(&self, request: ReloadRequest) -> anyhow::Result<Reloaded> {
         let reloaded = reloader::request(&self.reloader, request).await;
         reloaded.map_err(|why| anyhow!(why.message))
     }
 
-    /// As [`Server::ready_line`].
+    /// The line `ready NAME=ADDRESS …` with the current addresses of the listeners; see [`Server::ready_line`].
     #[must_use]
     pub fn ready_line(&self) -> String {
         let listeners = self.ports.addresses().into_iter();
@@ -426,18 +427,18 @@ impl Reloads {
     }
 }
 
-/// What a server has before its tree starts.
+/// The parts of a server that exist before its supervision tree starts.
 struct Prepared {
     admin: AdminContext,
     member: Option<(ClusterNode, Arc<MemberSettings>)>,
     shared_node: Option<SharedNode>,
 }
 
-/// On a member of a cluster, starts replication and puts the shared settings into `setup`. A node that shares its databases begins
-/// to follow them. A node alone makes its first writes instead.
+/// Prepares the node for its mode. A node that shares PostgreSQL databases begins to follow their changes. A member of a Raft cluster
+/// starts replication, and puts the cluster's shared settings into `setup`. A single node makes its initial writes to the store.
 async fn prepare(setup: &mut Setup, store: Store, stop: &StopRequest) -> anyhow::Result<Prepared> {
     let config = &setup.loaded.sourced.config;
-    // No actor may take what it cannot decrypt for absent.
+    // Refuse a locked store, because actors would mistake records that they cannot decrypt for missing records.
     store.sealer().context(LOCKED)?;
 
     let node = Node::new(store, setup.clock, config);
@@ -490,7 +491,7 @@ async fn bind(config: &Arc<Config>, ports: &ListenerTable, inherited: Inherited)
     Ok(())
 }
 
-/// The parts of the process, besides actors, that depend on the configuration.
+/// The callbacks with which a reload reconfigures the parts of the process that are not actors.
 fn subscribers(
     ports: &ListenerTable,
     http: &HttpSockets,
@@ -516,7 +517,7 @@ fn subscribers(
 /// Adds an account to the store of a stopped server.
 ///
 /// # Errors
-/// When the address is in use or invalid, or the store cannot be written.
+/// Fails if the address is in use or invalid, or the store cannot be written.
 pub async fn add_account(
     config: &Config,
     store: &Store,
@@ -528,18 +529,19 @@ pub async fn add_account(
     added.map(drop).map_err(|why| anyhow!(why.message))
 }
 
-/// Opens the store in the data directory, which is created if there is none. Blocks.
+/// Opens the store in the data directory, and creates the directory if it is missing. Blocks the thread.
 ///
 /// # Errors
-/// When the directory cannot be created or the store cannot be opened.
+/// Fails if the directory cannot be created or the store cannot be opened.
 pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(Store, OpenReport)> {
     open_store_as(config, accept_truncation, Sharing::Alone)
 }
 
-/// Opens the store for a [`Server`]. With `cluster.address`, other nodes can use its databases at the same time. Blocks.
+/// Opens the store for a [`Server`]. If `cluster.address` is set, other nodes can use the same PostgreSQL databases at the same time.
+/// Blocks the thread.
 ///
 /// # Errors
-/// When the directory cannot be created or the store cannot be opened.
+/// Fails if the directory cannot be created or the store cannot be opened.
 pub fn open_store_to_serve(config: &Config) -> anyhow::Result<(Store, OpenReport)> {
     open_store_as(config, false, Sharing::WithNodes)
 }
@@ -550,7 +552,7 @@ fn open_store_as(
     sharing: Sharing,
 ) -> anyhow::Result<(Store, OpenReport)> {
     let data = &config.server.data;
-    // Other users must not read mail.
+    // Mode 0700, because other Unix users must not read mail.
     let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(data);
     created.with_context(|| format!("cannot create the data directory {}", data.display()))?;
     crate::old_data::convert(config, accept_truncation)?;
@@ -562,7 +564,7 @@ fn open_store_as(
     store.set_prefetch_method(prefetch_method(config));
     maintenance::encryption::set_master_key(&store, config);
     if store.sealer().is_err() {
-        // Callers wait for the key, recover it, or refuse.
+        // The store is locked. The caller decides whether to wait for the master key, to recover the key, or to fail.
         return Ok((store, report));
     }
     if sharing == Sharing::Alone {
@@ -571,7 +573,7 @@ fn open_store_as(
     let lost = |what| eprintln!("angarium: lost in the salvage: {what}");
     store.finish_salvage(&lost).context("cannot finish the salvage")?;
 
-    // Secrets of other programs have not been read yet.
+    // A master key that comes from an external program or service has not been fetched yet, so only a local key can be checked here.
     let is_known = config
         .encryption
         .master_key
@@ -598,7 +600,7 @@ fn prefetch_method(config: &Config) -> PrefetchMethod {
     })
 }
 
-/// The options of the store that follow from a configuration.
+/// Translates the settings of `[store]` into the options for opening the store.
 pub(crate) fn options(config: &Config, accept_truncation: bool) -> Options {
     let store = &config.store;
     Options {

@@ -1,6 +1,7 @@
 //! The TLS certificates of the configuration, or a self-signed one for profiles that allow it.
 //!
-//! A certificate or key may be a secret. While that has no value, the certificate is left out, or replaced by a self-signed one.
+//! A certificate or key may be a reference to a secret. While the secret cannot be read, the certificate is left out, or replaced by a
+//! self-signed certificate.
 
 mod chain;
 mod renewed_files;
@@ -37,7 +38,7 @@ use supervision::Address;
 use self::chain::describe_worse_chain;
 pub(crate) use self::renewed_files::FileFollower;
 
-/// Protocol names in ALPN (RFC 7301). There is no registered name for SMTP; Exim uses these, too.
+/// ALPN protocol names (RFC 7301). SMTP has no registered name; these two are the names that Exim uses.
 const SMTP_NAMES: &[&str] = &["smtp", "esmtp"];
 const IMAP_NAMES: &[&str] = &["imap"];
 const POP3_NAMES: &[&str] = &["pop3"];
@@ -47,12 +48,13 @@ const HTTP_NAMES: &[&str] = &["h2", "http/1.1", "http/1.0"];
 /// The largest file with certificates or a key, in bytes: four times the bundle of all authorities that browsers trust.
 const MAX_FILE: u64 = 1 << 20;
 
-/// The pause after secrets have replaced a certificate. That reads them again, and a program may issue a new one each time.
+/// The pause after a changed secret has replaced a certificate. Replacing reads the secrets again, and a secret program may issue a
+/// new certificate on each read, which would loop without a pause.
 const REPLACE_PAUSE: Duration = Duration::from_secs(60);
 
-/// A certificate of the configuration.
+/// A certificate that was read from the files that the configuration names.
 struct ConfiguredCertificate {
-    /// The section: `tls` or `certificates.NAME`.
+    /// The configuration section that names the certificate: `tls` or `certificates.NAME`.
     section: String,
     key: PathBuf,
     certificate: Certificate,
@@ -61,7 +63,7 @@ struct ConfiguredCertificate {
 /// Reads the certificates for all listeners. Makes a self-signed one if the profile allows it.
 ///
 /// # Errors
-/// All files that cannot be used.
+/// Returns one message for each file that cannot be used.
 pub fn tls_files(config: &Config) -> Result<TlsFiles, Vec<String>> {
     if !is_needed(config) {
         return Ok(TlsFiles::default());
@@ -104,10 +106,10 @@ pub fn tls_files(config: &Config) -> Result<TlsFiles, Vec<String>> {
     })
 }
 
-/// Reads all certificates and keys, without making any. Returns warnings.
+/// Checks that all certificates and keys can be read, without creating a self-signed certificate. Returns warnings.
 ///
 /// # Errors
-/// All files that cannot be used, one a line.
+/// Fails with one line for each file that cannot be used.
 pub fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     check_authorities(config)?;
     if !is_needed(config) {
@@ -123,7 +125,7 @@ pub fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     Err(anyhow!(lines.join("\n")))
 }
 
-/// Checks the files with authorities that would otherwise be read only when mail or a login needs them.
+/// Checks the CA files of the configuration, which would otherwise be read only when a delivery or a login needs them.
 fn check_authorities(config: &Config) -> anyhow::Result<()> {
     let mut files = vec![
         ("outbound.ca_file".to_owned(), &config.outbound.ca_file),
@@ -142,7 +144,7 @@ fn check_authorities(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The hash of each file that a setting names, to detect renewed certificates.
+/// Hashes each certificate, key and client CA file, by the name of its setting. A changed hash shows that a certificate was renewed.
 #[must_use]
 pub fn contents(config: &Config) -> BTreeMap<String, [u8; 32]> {
     let authorities = config.listeners.iter().filter_map(|(name, listener)| {
@@ -167,14 +169,14 @@ pub fn contents(config: &Config) -> BTreeMap<String, [u8; 32]> {
 /// Reads the certificates and keys that are secrets, for a reload. Blocks.
 ///
 /// # Errors
-/// If one has no value: a mistake must not replace a good certificate by a self-signed one.
+/// Fails if one of the secrets has no value: a mistake must not replace a good certificate by a self-signed certificate.
 pub fn read_secrets(config: &Config) -> anyhow::Result<()> {
     secrets::read_certificates(config)?;
     let mut files = config.certificate_files().filter(|(_, file)| is_missing(file));
     files.try_for_each(|(setting, file)| read_setting(&setting, file).map(drop))
 }
 
-/// Gives the listeners the certificates that secrets have now, whenever one changes. `in_use` loads the present configuration.
+/// Watches the secrets, and gives the listeners new certificates whenever a secret changes. `in_use` loads the current configuration.
 pub async fn follow_secrets(
     admin: AdminContext,
     ports: ListenerTable,
@@ -207,14 +209,14 @@ pub async fn follow_secrets(
     }
 }
 
-/// Describes the first file that would replace a valid certificate of `in_use` by one that is not valid now, is for another host,
-/// or has a worse chain. Blocks.
+/// Checks the certificate files on disk against the valid certificates in `in_use`. Describes the first replacement that is outside
+/// its validity period, is for another host, or has a worse chain. Blocks the thread.
 fn find_invalid_replacement(config: &Config, in_use: &Certificates, now: Timestamp) -> Option<String> {
     let main = configured(config).ok()?;
     let self_signed_count = usize::from(main.is_none());
     let (found, errors) = read_all(config, main);
     if !errors.is_empty() {
-        // The reloader refuses such files, and names all errors.
+        // Unreadable files need no description here: the reloader refuses them, and reports all errors.
         return None;
     }
 
@@ -238,7 +240,8 @@ fn find_invalid_replacement(config: &Config, in_use: &Certificates, now: Timesta
         })
 }
 
-/// Describes a new certificate that lacks the host name, or all names, of the old certificate. A renewal may drop other names.
+/// Returns an error text if the new certificate no longer covers the server's host name, or covers none of the old certificate's
+/// names. A renewal may drop other names.
 fn describe_lost_name(config: &Config, new: &ConfiguredCertificate, old: &Certificate) -> Option<String> {
     let section = &new.section;
     let hostname = config.server.hostname.as_str();
@@ -247,7 +250,7 @@ fn describe_lost_name(config: &Config, new: &ConfiguredCertificate, old: &Certif
     }
 
     let first_name = old.names().first()?;
-    // Either certificate may have a wildcard.
+    // Compare the names in both directions, because either certificate may have a wildcard.
     let new_names = new.certificate.names();
     let is_kept = |name: &str| new.certificate.covers(name) || new_names.contains(&name.into());
     if old.names().iter().any(|name| is_kept(name)) || new_names.iter().any(|name| old.covers(name)) {
@@ -267,12 +270,12 @@ fn describe_invalidity(section: &str, certificate: &Certificate, now: Timestamp)
     }
 }
 
-/// Whether it is a reference to a secret that has no value.
+/// Whether `file` is a reference to a secret that cannot be read.
 fn is_missing(file: &Path) -> bool {
     SecretReference::in_path(file).is_some_and(|secret| read_secret(&secret).is_err())
 }
 
-/// How a listener uses TLS.
+/// The TLS settings of a listener: minimum version, ALPN names, CAs for client certificates, and handshake timeout.
 fn tls_settings(config: &Config, name: &str, listener: &Listener) -> anyhow::Result<TlsSettings> {
     Ok(TlsSettings {
         min_version: listener.min_tls.unwrap_or(config.tls.min_version),
@@ -293,7 +296,8 @@ fn is_needed(config: &Config) -> bool {
     listeners.any(|listener| listener.tls != TlsMode::None)
 }
 
-/// Certificate and key of `[tls]`; `None` if a self-signed one may be used, as it is until ACME has obtained another.
+/// The certificate and key files of `[tls]`. `None` means that a self-signed certificate may be used, for example until ACME has
+/// issued a real certificate.
 fn configured(config: &Config) -> anyhow::Result<Option<(PathBuf, PathBuf)>> {
     match (&config.tls.certificate, &config.tls.key) {
         (Some(certificate), Some(key)) if is_missing(certificate) || is_missing(key) => Ok(None),
@@ -303,7 +307,8 @@ fn configured(config: &Config) -> anyhow::Result<Option<(PathBuf, PathBuf)>> {
     }
 }
 
-/// Reads the main certificate and all others.
+/// Reads the certificate `main` and all certificates of `[certificates.NAME]`. Returns the usable certificates, and an error for each
+/// of the rest.
 fn read_all(
     config: &Config,
     main: Option<(PathBuf, PathBuf)>,
@@ -344,7 +349,7 @@ fn read_pair(section: &str, certificate: &Path, key: &Path) -> anyhow::Result<Ce
     })
 }
 
-/// The error for a file that is in a known form other than PEM.
+/// Returns an error that names the file's format, if the content is in a known format other than PEM.
 fn name_other_form(setting: &str, file: &Path, content: &[u8]) -> Option<anyhow::Error> {
     let cause = config::text::describe_not_pem(content)?;
     Some(anyhow!("{setting}: {}: {cause}", file.display()))
@@ -371,7 +376,7 @@ fn client_roots(name: &str, listener: &Listener) -> anyhow::Result<Option<Arc<Ro
     Ok(Some(Arc::new(roots)))
 }
 
-/// What is probably a mistake.
+/// Warnings about probable mistakes: an expired certificate, a missing host name, or a key that all users can read.
 fn warnings(config: &Config, found: &[ConfiguredCertificate]) -> Vec<String> {
     let now = Clock::system().timestamp();
     let hostname = config.server.hostname.as_str();
@@ -397,7 +402,8 @@ fn warnings(config: &Config, found: &[ConfiguredCertificate]) -> Vec<String> {
     warnings
 }
 
-/// The self-signed certificate in the data directory. It is made at the first start, and again if it cannot be used.
+/// Returns the certificate and key files of the self-signed certificate in the data directory. They are created at the first start,
+/// and again whenever they cannot be used.
 fn self_signed(config: &Config) -> anyhow::Result<(PathBuf, PathBuf)> {
     let data = &config.server.data;
     let (certificate, key) = (

@@ -1,4 +1,4 @@
-//! Small clients for the load generator and for tests. Unexpected replies are errors.
+//! Minimal SMTP and POP3 clients for the load generator and for tests. An unexpected reply is an error.
 
 pub mod pop3;
 pub mod smtp;
@@ -28,16 +28,16 @@ use tokio_rustls::TlsConnector;
 /// How long the client waits for the server: long enough for a restart or a sync of a slow disk.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// The longest line of the server, in bytes.
+/// The longest line that is accepted from the server, in bytes.
 const MAX_LINE: usize = 16 << 10;
 
-/// Bytes that are read at once.
+/// The size of the read buffer, in bytes.
 const BUFFER: usize = 64 << 10;
 
-/// The longest answer of several lines, in bytes.
+/// The largest multi-line response that is accepted, in bytes.
 const MAX_TEXT: usize = 256 << 20;
 
-/// The certificate that a client trusts.
+/// The TLS settings of a client: the certificates that it trusts, and the server name that it expects.
 #[derive(Clone)]
 pub struct Trust {
     connector: TlsConnector,
@@ -45,10 +45,10 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Trusts a certificate (PEM), for this name of the server.
+    /// Trusts only the certificate in this PEM file, and expects the server name `name`.
     ///
     /// # Errors
-    /// When the file has no certificate, or the name is invalid.
+    /// Fails if the file has no certificate, or the name is invalid.
     pub fn read(certificate: &Path, name: &str) -> anyhow::Result<Self> {
         let mut roots = RootCertStore::empty();
         let read = CertificateDer::from_pem_file(certificate);
@@ -60,10 +60,10 @@ impl Trust {
         Self::new(config, name)
     }
 
-    /// Uses this configuration of TLS for a server of this name.
+    /// Uses a ready-made rustls configuration, and expects the server name `name`.
     ///
     /// # Errors
-    /// When the name is invalid.
+    /// Fails if the name is invalid.
     pub fn new(config: ClientConfig, name: &str) -> anyhow::Result<Self> {
         Ok(Self {
             connector: TlsConnector::from(Arc::new(config)),
@@ -77,23 +77,22 @@ pub trait ClientStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin> ClientStream for S {}
 
-/// A connection for protocols that consist of lines, with or without TLS. All methods fail when the connection fails or the
-/// server does not answer.
+/// A connection for line-based protocols, with or without TLS. All methods fail when the connection fails or the server times out.
 pub struct Connection {
     stream: BufReader<Box<dyn ClientStream>>,
     local: SocketAddr,
-    /// The beginning of the next line.
+    /// The part of the next line that has been read so far.
     line: Vec<u8>,
 }
 
 #[expect(clippy::missing_errors_doc, reason = "see the type")]
 impl Connection {
-    /// Connects.
+    /// Opens a TCP connection without TLS.
     pub async fn open(to: SocketAddr) -> anyhow::Result<Self> {
         Self::over(timeout(LIMIT, TcpStream::connect(to)).await??)
     }
 
-    /// Connects from another address of this machine.
+    /// Opens a TCP connection from the local IPv4 address `source`.
     pub async fn open_from(source: IpAddr, to: SocketAddr) -> anyhow::Result<Self> {
         let socket = TcpSocket::new_v4()?;
         socket.bind(SocketAddr::new(source, 0))?;
@@ -114,19 +113,19 @@ impl Connection {
         }
     }
 
-    /// The socket, for protocols that do not consist of lines.
+    /// Returns the buffered socket, for protocols that are not line-based.
     #[must_use]
     pub fn into_stream(self) -> Box<dyn ClientStream> {
         Box::new(self.stream)
     }
 
-    /// The address of the client.
+    /// The local IP address and port of the connection.
     #[must_use]
     pub const fn local(&self) -> SocketAddr {
         self.local
     }
 
-    /// Starts TLS.
+    /// Performs the TLS handshake, and returns the encrypted connection.
     pub async fn secure(self, trust: &Trust) -> anyhow::Result<Self> {
         ensure!(
             self.stream.buffer().is_empty(),
@@ -141,7 +140,7 @@ impl Connection {
         Ok(Self::new(Box::new(stream), self.local))
     }
 
-    /// Sends data.
+    /// Writes and flushes all of `bytes`.
     pub async fn write(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
         let written = async {
             self.stream.write_all(bytes).await?;
@@ -157,7 +156,7 @@ impl Connection {
             .context("the server closed the connection")
     }
 
-    /// Reads a line with its CRLF; `None` when the server has closed the connection. Can be cancelled and called again.
+    /// Reads a line with its CRLF; `None` when the server has closed the connection. This method is cancel safe.
     pub async fn next_line(&mut self) -> anyhow::Result<Option<Vec<u8>>> {
         while !self.line.ends_with(b"\n") {
             ensure!(self.line.len() < MAX_LINE, "a line is too long");
@@ -175,10 +174,10 @@ impl Connection {
         Ok(Some(std::mem::take(&mut self.line)))
     }
 
-    /// Reads the lines of an answer of POP3 (RFC 1939 §3).
+    /// Reads a multi-line POP3 response up to its terminating dot, and removes the dot-stuffing (RFC 1939 §3).
     pub async fn text(&mut self) -> anyhow::Result<Vec<u8>> {
         const END: &[u8] = b"\r\n.\r\n";
-        // With the end of the line before, the end is found in an empty text, too.
+        // Start with a CRLF, so that the terminator `CRLF.CRLF` is also found in an empty response.
         let mut text = b"\r\n".to_vec();
         loop {
             let read = timeout(LIMIT, fill(&mut self.stream)).await;
@@ -200,7 +199,7 @@ impl Connection {
         }
     }
 
-    /// Waits until the server closes the connection, and sends nothing before.
+    /// Waits until the server closes the connection. Fails if the server sends more data first.
     pub async fn end(&mut self) -> anyhow::Result<()> {
         let read = timeout(LIMIT, fill(&mut self.stream)).await??;
         match read.is_empty() {
@@ -224,8 +223,8 @@ impl Connection {
     }
 }
 
-/// What has arrived and is not consumed; nothing when the connection is closed. A server that closes before it has read all
-/// input resets the connection, and one that is killed does not end TLS.
+/// Returns the buffered unread data, or an empty slice when the connection is closed. A reset or a missing TLS close_notify also
+/// counts as closed: a server resets the connection if it closes with unread input, and a killed server does not end TLS.
 async fn fill(stream: &mut BufReader<Box<dyn ClientStream>>) -> anyhow::Result<&[u8]> {
     match stream.fill_buf().await {
         Err(why) if matches!(why.kind(), ConnectionReset | UnexpectedEof) => Ok(&[]),
@@ -233,7 +232,7 @@ async fn fill(stream: &mut BufReader<Box<dyn ClientStream>>) -> anyhow::Result<&
     }
 }
 
-/// The lines of a text that begins with CRLF, without that.
+/// Removes the dot-stuffing from a text that begins with an extra CRLF, and drops that CRLF.
 fn without_stuffed_dots(text: &[u8]) -> Vec<u8> {
     let mut lines = Vec::with_capacity(text.len());
     let mut rest = text;

@@ -1,4 +1,4 @@
-//! Opens the store with the engine that the configuration names.
+//! Opens the store with the storage engine that the configuration names: files in the data directory, or PostgreSQL.
 
 use std::{path::Path, time::Duration};
 
@@ -26,7 +26,7 @@ const FAILED: &str = "cannot use the database (store.postgres)";
 /// The retry interval while the database is down or locked.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Opens the store in PostgreSQL, or else in the data directory. Blocks.
+/// Opens the store in PostgreSQL if `store.postgres` is set, and otherwise in the data directory. Blocks the thread.
 pub(crate) fn open(
     config: &Config,
     options: Options,
@@ -61,7 +61,7 @@ fn open_shards(
         others.push((name.to_owned(), other.with_context(|| shard_failed(name))?));
     }
 
-    // If this process is killed before it has advanced the UIDs, the command must be repeated.
+    // Accepting the loss is not atomic: if this process is killed before it has advanced the IMAP UIDs, the command must be repeated.
     if options.accept_truncation {
         main.accept_loss().context(FAILED)?;
     }
@@ -71,7 +71,8 @@ fn open_shards(
     Ok(Store::open_sharded(&config.server.data, engine, options)?)
 }
 
-/// A node starts without a shard that is down, unless that shard is new. A command needs all shards.
+/// Opens the database of a shard other than the main shard. A server node can start while a known shard is down, and connects later. A
+/// new shard must be reachable, and an offline command needs all shards.
 fn open_other(
     config: &Config,
     main: &SharedDatabase,
@@ -94,7 +95,8 @@ fn open_other(
     Ok(Box::new(database))
 }
 
-/// Lets a command change a store that has shards, while no node runs. The store must not be locked. Blocks.
+/// Starts the committers of a sharded store, so that an offline command can write while no node runs. Does nothing for other stores.
+/// The store's encryption must be unlocked. Blocks the thread.
 pub(crate) fn start_committers(config: &Config, store: &Store) -> anyhow::Result<()> {
     if store.remote_engine::<ShardedEngine>().is_none() {
         return Ok(());
@@ -102,8 +104,8 @@ pub(crate) fn start_committers(config: &Config, store: &Store) -> anyhow::Result
     shards::commit_alone(store, &config.store.placement).context("cannot use the databases")
 }
 
-/// Runs `restore` in a staging directory, keeps ended what has ended in the newer store, advances the UIDs, and renames the
-/// directory to the data directory. Blocks.
+/// Runs `restore` in a staging directory, reapplies the revocations from the newer store, advances the IMAP UIDs, and renames the
+/// staging directory to the data directory. Blocks the thread.
 pub(crate) fn install_restored(
     config: &Config,
     newer: &mut NewerStores<'_>,
@@ -120,7 +122,7 @@ pub(crate) fn install_restored(
     })
 }
 
-/// Locks the database, if there is one. Blocks.
+/// Connects to the PostgreSQL database and locks it. Returns `None` if `store.postgres` is not set. Blocks the thread.
 pub(crate) fn connect(config: &Config) -> anyhow::Result<Option<PostgresEngine>> {
     if config.store.postgres.is_some() {
         store::open::remote::check_unused(&config.server.data)?;
@@ -131,7 +133,8 @@ pub(crate) fn connect(config: &Config) -> anyhow::Result<Option<PostgresEngine>>
         .context(FAILED)
 }
 
-/// A snapshot of the store in another database, which is neither locked nor changed. `url` may be a reference to one. Blocks.
+/// Opens a read-only snapshot of the store in another database, without locking that database. `url` may be a reference to a secret
+/// that holds the URL. Blocks the thread.
 pub(crate) fn read_only(config: &Config, url: &str) -> Result<Box<dyn Snapshot>, DatabaseError> {
     postgres_engine::read_only_snapshot(database_options(config, url))
 }
@@ -142,7 +145,7 @@ pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     Ok(check_each(config, |_| true)?.warnings)
 }
 
-/// What a check of the databases has to say.
+/// The warnings from checking the configured databases.
 #[derive(Default)]
 pub(crate) struct DatabaseFindings {
     /// Warnings about databases that have answered.
@@ -151,8 +154,8 @@ pub(crate) struct DatabaseFindings {
     pub(crate) unchecked: Vec<String>,
 }
 
-/// Refuses a database that answers and is unsuitable. Returns a warning for each that cannot be checked, because a configuration
-/// is often checked by another user than the server's, or on another machine. Blocks.
+/// Checks the databases, and fails only if one answers and is unsuitable. An unreachable database gives a warning, because a
+/// configuration is often checked by a different user than the server's, or on another machine. Blocks the thread.
 pub(crate) fn check_reachable(config: &Config) -> anyhow::Result<DatabaseFindings> {
     check_each(config, |error| matches!(error, DatabaseError::Unsuitable(_)))
 }
@@ -182,7 +185,7 @@ fn check_each(config: &Config, is_fatal: fn(&DatabaseError) -> bool) -> anyhow::
     Ok(findings)
 }
 
-/// Opens the store when its databases answer, and no process has them to itself.
+/// Opens the store, and retries as long as a database is down or another process holds its exclusive lock.
 pub(crate) async fn wait_and_open(config: &Config) -> anyhow::Result<(Store, OpenReport)> {
     let _extension = systemd::extend_start();
     let copy = config.clone();
@@ -226,7 +229,7 @@ fn main_options(config: &Config) -> anyhow::Result<Option<PostgresOptions>> {
     Ok(Some(database_options(config, setting)))
 }
 
-/// `setting` is a URL, or a reference to one.
+/// The connection options for one database. `setting` is a URL, or a reference to a secret that holds the URL.
 fn database_options(config: &Config, setting: &str) -> PostgresOptions {
     let setting = setting.to_owned();
     let url = move || match SecretReference::new(&setting) {

@@ -1,8 +1,9 @@
-//! What a server passes on to the next process through systemd's descriptor store: its listening sockets, and a memfd with
-//! verified passwords and TLS ticket keys. systemd keeps them over `restart`, and closes them at `stop`.
+//! Passes state from a stopping server to the next process through systemd's file descriptor store: the listening sockets, and a memfd
+//! with the cache of verified passwords and the TLS ticket keys. systemd keeps the descriptors over `restart`, and closes them at
+//! `stop`.
 //!
-//! Sessions are not kept, because a TLS connection cannot move to another process. What hurts is a refused connection,
-//! and a password hash for each client that returns.
+//! Client sessions are not kept, because a TLS connection cannot move to another process. The handover avoids the two real costs of a
+//! restart: refused connections, and a slow password hash for each client that reconnects.
 
 use std::{
     fs::File,
@@ -22,22 +23,23 @@ use rustix::fs::{MemfdFlags, memfd_create};
 
 use crate::systemd;
 
-/// Names in the descriptor store. Other versions must understand them.
+/// The names of the descriptors in systemd's descriptor store. They must not change, because other versions of the server read them.
 const SOCKET: &str = "angarium-listener";
 const STATE: &str = "angarium-state";
 
-/// The beginning of the memfd. Change it with [`SavedState`]: another version then starts without that state.
+/// The format marker at the start of the memfd. Change the marker whenever [`SavedState`] changes; a version with another marker then
+/// starts without the state.
 const STATE_TITLE: &[u8] = b"angarium state 1\n";
 
-/// Enough for two million passwords.
+/// The largest saved state, in bytes. That is enough for two million cached passwords.
 const MAX_STATE_OCTETS: u64 = 64 << 20;
 
 type SavedState = (SavedPasswords, TicketSecrets);
 
-/// What systemd has passed to this process.
+/// The listening sockets and the saved state that systemd has passed to this process.
 #[derive(Default)]
 pub struct Inherited {
-    /// The sockets of a socket unit.
+    /// The sockets from systemd's socket activation.
     activated: Vec<TcpListener>,
     /// The sockets of the previous process.
     stored: Vec<TcpListener>,
@@ -45,10 +47,11 @@ pub struct Inherited {
 }
 
 impl Inherited {
-    /// Takes the descriptors (sd_listen_fds(3)). Must be called before there are threads or child processes.
+    /// Takes the descriptors that systemd has passed (sd_listen_fds(3)). Must be called before any threads or child processes are
+    /// started.
     ///
     /// # Errors
-    /// When one of the sockets is not a listening TCP socket.
+    /// Fails if one of the sockets is not a listening TCP socket.
     pub fn take() -> anyhow::Result<Self> {
         let names = std::env::var("LISTEN_FDNAMES").unwrap_or_default();
         let mut names = names.split(':');
@@ -68,19 +71,20 @@ impl Inherited {
                 sockets.push(socket);
             }
         }
-        // The previous process has also stored the sockets of the socket unit.
+        // Drop duplicates: the previous process has also stored the sockets that come from socket activation.
         let activated = addresses(&inherited.activated);
         let is_activated = |socket: &TcpListener| socket.local_addr().is_ok_and(|it| activated.contains(&it));
         inherited.stored.retain(|socket| !is_activated(socket));
         Ok(inherited)
     }
 
-    /// Whether there are sockets of a socket unit.
+    /// Whether systemd has passed sockets by socket activation.
     pub(crate) fn is_socket_activated(&self) -> bool {
         !self.activated.is_empty()
     }
 
-    /// Continues with the passwords and ticket keys of the previous process. Without them log-ins are only slower.
+    /// Imports the password cache and the TLS ticket keys of the previous process. If they are missing, logins still work, but are
+    /// slower at first.
     pub(crate) fn restore(
         &mut self,
         config: &Config,
@@ -103,12 +107,13 @@ impl Inherited {
         verified
     }
 
-    /// Offers the sockets to the listeners. Returns what to call when they have chosen.
+    /// Offers the inherited sockets to the listeners. Returns a function to call after the listeners are bound, which closes the
+    /// stored sockets that no listener has taken.
     pub(crate) fn offer(self, ports: &ListenerTable) -> std::io::Result<impl FnOnce() + Send + use<>> {
         let (stored, ports) = (addresses(&self.stored), ports.clone());
         ports.inherit(self.activated.into_iter().chain(self.stored))?;
         Ok(move || {
-            // While systemd has a copy of a socket, a reload cannot close its port.
+            // Remove systemd's copies of the descriptors, or a reload could never close their ports.
             systemd::remove_descriptors(SOCKET);
             systemd::remove_descriptors(STATE);
             ports.close_unused(&stored);
@@ -124,7 +129,7 @@ fn addresses(sockets: &[TcpListener]) -> Vec<SocketAddr> {
 }
 
 fn read_state(descriptor: RawFd) -> anyhow::Result<SavedState> {
-    // Safe Rust cannot make a file of a number.
+    // Reopen the descriptor through /proc, because safe Rust cannot turn a raw descriptor into a `File`.
     let opened = File::open(format!("/proc/self/fd/{descriptor}"));
     nix::unistd::close(descriptor)?;
     let mut octets = Vec::new();
@@ -135,10 +140,11 @@ fn read_state(descriptor: RawFd) -> anyhow::Result<SavedState> {
     Ok(postcard::from_bytes(state)?)
 }
 
-/// Passes everything on. Must be called while the sessions are still open.
+/// Hands the listening sockets, the password cache and the TLS ticket keys to systemd. Must be called while the sessions are still
+/// open.
 ///
 /// # Errors
-/// When systemd does not take the descriptors.
+/// Fails if systemd does not take the descriptors, or the state is too large.
 pub(crate) fn pass_on(ports: &ListenerTable, passwords: SavedPasswords) -> anyhow::Result<()> {
     systemd::store_descriptors(SOCKET, &ports.sockets())?;
     let state: SavedState = (passwords, ports.tickets().current());

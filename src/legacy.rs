@@ -1,4 +1,5 @@
-//! The spellings of commands, options and settings from before 1.0, and the JSON of that time (`docs/reference/old-spellings.md`).
+//! Support for the names of commands, options and settings from before version 1.0, and for the JSON output of those versions
+//! (`docs/reference/old-spellings.md`).
 //!
 //! Command lines and sources of settings are rewritten here before they are parsed, so parsers, help and completion know only
 //! today's names. Nothing that is valid today changes its meaning.

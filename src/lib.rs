@@ -2,7 +2,8 @@
 //! commands of the program.
 //!
 //! [`sources`] and [`certificate`] read the configuration and its files. [`log`], [`limits`], [`privileges`] and [`systemd`] set up
-//! the process, and [`handover`] connects it with the next one. [`mod@bench`] is the load generator, which shares [`client`] with the tests.
+//! the process, and [`handover`] passes sockets to the next process at a restart. [`mod@bench`] is the load generator, which shares
+//! [`client`] with the tests.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

@@ -1,19 +1,19 @@
-//! The limit of open files (file descriptors).
+//! Raises the process's limit of open files (file descriptors), and derives the connection limit from it.
 
 use config::ServerConfig;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Descriptors that connections cannot use: the store must always be able to open its files.
+/// The number of file descriptors that connections may not use, so that the store can always open its files.
 const RESERVED: u64 = 384;
 
-/// Raises the soft limit to the hard limit, and returns the limit in force.
+/// Raises the soft limit of open files to the hard limit, and returns the limit in force.
 pub fn raise_descriptors() -> u64 {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let raised = Rlimit {
         current: maximum,
         maximum,
     };
-    // If it fails, fewer connections are allowed.
+    // A failure is ignored: the server then allows fewer connections.
     let _ = setrlimit(Resource::Nofile, raised);
     descriptors()
 }

@@ -2,8 +2,9 @@
 //!
 //! Logging never waits for the disk: each output has a thread and a queue of lines.
 //!
-//! Lines are formatted and written here. The formatters of tracing-subscriber and tracing-journald confuse our field
-//! `message` with the text of an event, and tracing-appender does not rotate by size, so a flood could fill the disk.
+//! Lines are formatted and written by our own code. The formatters of tracing-subscriber and tracing-journald confuse our field
+//! `message` (a message ID) with the text of an event. tracing-appender does not rotate by size, so a flood of lines could fill the
+//! disk.
 
 mod levels;
 mod line;
@@ -34,7 +35,7 @@ use self::{
 
 pub use levels::{Levels, levels};
 
-/// The log of the process. When it is dropped, it writes the lines that wait.
+/// A guard for the log of the process. Dropping the guard flushes the queued lines.
 #[must_use = "lines that wait are written when this is dropped"]
 pub struct Logging(Arc<Outputs>);
 
@@ -49,16 +50,16 @@ impl Drop for Logging {
     }
 }
 
-/// Starts the log, unless the process has one. The subscriber opens its outputs again at each reload.
+/// Starts the log, unless the process already has one. The returned subscriber reopens the log's outputs at each reload.
 ///
 /// # Errors
-/// When the file or the socket of journald cannot be opened.
+/// Fails if the log file or the socket of journald cannot be opened.
 pub fn start(log: &LogConfig) -> anyhow::Result<(Logging, ConfigSubscriber)> {
     let outputs = Arc::new(Outputs {
         outputs: ArcSwap::from_pointee(open(log)?),
         settings: Mutex::new(log.clone()),
     });
-    // It fails if there is a log, as in tests.
+    // `try_init` fails if the process already has a log, as in tests. That error is ignored.
     let _ = tracing_subscriber::registry()
         .with(Levels::start(log))
         .with(Lines(Arc::clone(&outputs)))
@@ -85,7 +86,7 @@ fn open(log: &LogConfig) -> anyhow::Result<Vec<LogOutput>> {
         outputs.push(LogOutput::start("log-journal", Format::Journal, journal)?);
     }
     if log.stderr {
-        // See no-color.org.
+        // A non-empty NO_COLOR turns colours off; see no-color.org.
         let wants_colour = env::var_os("NO_COLOR").is_none_or(|no| no.is_empty());
         let format = match format {
             Format::Text { .. } => Format::Text {
@@ -98,14 +99,14 @@ fn open(log: &LogConfig) -> anyhow::Result<Vec<LogOutput>> {
     Ok(outputs)
 }
 
-/// Opens the outputs again, also if nothing has changed: the log file may have been renamed.
+/// Prepares a reload: reopens the log's outputs even if no setting has changed, because logrotate may have renamed the log file.
 fn prepare(outputs: &Arc<Outputs>, config: &Config) -> Result<Switch, Vec<String>> {
     let opened = open(&config.log).map_err(|why| vec![format!("{why:#}")])?;
     let (outputs, log) = (Arc::clone(outputs), config.log.clone());
     Ok(Box::new(move || {
         outputs.outputs.store(Arc::new(opened));
         let mut settings = outputs.settings.lock();
-        // Levels that an administrator has set stay until the settings change.
+        // Levels that an administrator has set with `log level` stay in force until the `[log]` settings change.
         if let (Some(levels), true) = (levels(), *settings != log) {
             levels.configure(&log);
         }
@@ -113,7 +114,7 @@ fn prepare(outputs: &Arc<Outputs>, config: &Config) -> Result<Switch, Vec<String
     }))
 }
 
-/// Formats each event for each output.
+/// The tracing layer that formats each event and queues it for each output.
 struct Lines(Arc<Outputs>);
 
 impl<S: Subscriber> Layer<S> for Lines {

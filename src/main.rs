@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
 
-/// With it a message takes 13 to 19 % less CPU time than with the allocator of glibc (alternating runs with 50
-/// sessions and messages of 4 KiB).
+/// With mimalloc, a message takes 13 to 19 % less CPU time than with glibc's allocator (measured in alternating runs with 50 sessions
+/// and messages of 4 KiB).
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

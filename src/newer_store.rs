@@ -1,7 +1,8 @@
-//! Finds the store that a restore replaces, and keeps ended what has ended there since the backup.
+//! Keeps a restore from reviving access that was revoked after the backup, such as deleted accounts and changed passwords. This module
+//! finds the newer store that the restore replaces, and repeats its revocations in the restored store.
 //!
-//! The restored store is changed before it gets its place: in its temporary directory, or while its database is marked as
-//! unfinished. So no kill leaves a store that a server would open with the ended credentials.
+//! The restored store is changed before it goes into service: in its temporary directory, or while its database is marked as
+//! unfinished. So a crash never leaves a store that a server would open with the revoked credentials.
 
 use std::{
     mem,
@@ -28,7 +29,7 @@ use tokio::runtime::Handle;
 
 use crate::{boot, database};
 
-/// How messages name that database. Its URL may have a password.
+/// The name of the `--newer-postgres` database in messages. Its URL is not shown, because the URL may contain a password.
 const DATABASE: &str = "the database of --newer-postgres";
 
 /// What a restore has done to accounts and credentials.
@@ -54,7 +55,8 @@ impl AccessReport {
         );
     }
 
-    /// Says what the restored store lets in, unless all of that is known to be still valid.
+    /// If some revocations could not be checked, adds a warning to the report, with the number of accounts and credentials that the
+    /// backup brings back.
     pub(crate) async fn count_unchecked(&mut self, context: &AdminContext) {
         if self.not_checked.is_empty() {
             return;
@@ -73,25 +75,26 @@ impl AccessReport {
     }
 }
 
-/// The stores that may be the newer one, and the report on the comparison.
+/// The candidates for the newer store that a restore replaces, and the report on comparing that store with the backup.
 pub(crate) struct NewerStores<'a> {
     config: &'a Config,
     call: &'a Call,
-    /// Each with its name in messages. The first that continues the backup is used.
+    /// The candidate stores, each with its name for messages. The first store whose history continues the backup is used.
     candidates: Vec<(String, NewerStore)>,
     /// Whether an option has named the store. If that store cannot be used, nothing is restored.
     is_named: bool,
     /// Why the stores that were tried cannot be used.
     refusals: Vec<String>,
-    /// The name of the store that was in use last, if an older one may be used in its place.
+    /// The name of the store that was in use most recently, if an older store is also a candidate.
     last_in_use: Option<String>,
-    /// Whether the server of a newer store has told this process what time to expect.
+    /// Whether a newer store's clock record has been loaded, with which the restored server can detect a clock jump.
     knows_expected_time: bool,
     report: AccessReport,
 }
 
 impl<'a> NewerStores<'a> {
-    /// Takes the store in `directory` or `database`, or else looks where the manual puts the old data directory. Blocks.
+    /// Opens the newer store in `directory` or `database`. If neither is given, looks in `DATA.old`, where the manual tells operators
+    /// to move the old data directory. Blocks the thread.
     pub(crate) fn find(
         config: &'a Config,
         call: &'a Call,
@@ -135,7 +138,8 @@ impl<'a> NewerStores<'a> {
     fn add_usual_places(&mut self) {
         let data = &self.config.server.data;
         let old = old_directory(data);
-        // If that directory was left by an earlier restore, the manual's `mv` has moved the data directory into it.
+        // If `DATA.old` was left by an earlier restore, the manual's `mv` has moved the data directory into `DATA.old` instead of
+        // renaming it.
         let inner = data.file_name().map(|name| old.join(name));
         if let Some(inner) = inner.filter(|inner| inner.join("format").exists()) {
             self.add_directory(&inner);
@@ -175,7 +179,8 @@ impl<'a> NewerStores<'a> {
         )
     }
 
-    /// Keeps ended what has ended, in the store that a restore has written into the temporary directory `staged`. Blocks.
+    /// Repeats the newer store's revocations in the store that a restore has written into the temporary directory `staged`. Blocks the
+    /// thread.
     pub(crate) fn apply_to_directory(&mut self, staged: &Path, backup: &Manifest) -> anyhow::Result<()> {
         if self.candidates.is_empty() {
             return Ok(());
@@ -185,7 +190,8 @@ impl<'a> NewerStores<'a> {
         Ok(store.close()?)
     }
 
-    /// Does the same after [`backup::begin_remote_restore`], and then finishes that restore. Blocks.
+    /// Repeats the newer store's revocations in the database that [`backup::begin_remote_restore`] has filled, and then finishes that
+    /// restore. Blocks the thread.
     pub(crate) fn apply_to_database(
         &mut self,
         engine: PostgresEngine,
@@ -234,7 +240,7 @@ impl<'a> NewerStores<'a> {
         Ok(())
     }
 
-    /// The name and the records of the first candidate that continues the backup.
+    /// Returns the name and the records of the first candidate store whose history continues the backup.
     fn read(&mut self, store: &Store, backup: &Manifest) -> anyhow::Result<Option<(String, NewerRecords)>> {
         let candidates = mem::take(&mut self.candidates);
         if let Err(error) = store.sealer() {
@@ -259,21 +265,22 @@ impl<'a> NewerStores<'a> {
         Ok(None)
     }
 
-    /// Lets the restored server know of a jump of the clock that the server before it has seen. Blocks.
+    /// Copies the clock record to the restored data directory, so that the restored server knows of a clock jump that the previous
+    /// server has seen. Blocks the thread.
     pub(crate) fn hand_over_expected_time(&self) {
         if self.knows_expected_time && !self.call.is_dry_run {
             clock::record::resume(Clock::system(), &self.config.server.data);
         }
     }
 
-    /// Releases the newer stores.
+    /// Closes the newer stores, and returns the report.
     pub(crate) fn into_report(mut self) -> AccessReport {
         // Only a dry run leaves candidates unread.
         for (place, _) in &self.candidates {
             self.refusals.push(format!("a dry run does not read {place}"));
         }
 
-        // An older store does not know what was ended in the one that was in use last.
+        // Warn also if only an older store was compared, because it lacks the revocations of the store that was in use last.
         let is_last_passed_over = self.last_in_use.is_some() && self.last_in_use != self.report.compared_with;
         if self.report.compared_with.is_none() || is_last_passed_over {
             self.report.not_checked.push(format!(
@@ -292,15 +299,15 @@ fn describe_unread(older: &str) -> String {
     )
 }
 
-/// Where the manual moves a data directory before a restore.
+/// The path `DATA.old`, to which the manual tells operators to move the data directory before a restore.
 pub(crate) fn old_directory(data: &Path) -> PathBuf {
-    // Without a slash at the end, or the name would be inside the data directory.
+    // Strip a trailing slash first, or ".old" would name a file inside the data directory.
     let mut name = data.components().as_path().as_os_str().to_owned();
     name.push(".old");
     name.into()
 }
 
-/// Carries a failure of [`NewerStores::apply_to_directory`] through [`backup::install`].
+/// Wraps an error of [`NewerStores::apply_to_directory`] in the error type that [`backup::install`] can return.
 pub(crate) fn as_backup_error(data: &Path, error: &anyhow::Error) -> BackupError {
     BackupError::Unusable {
         path: data.to_owned(),

@@ -1,7 +1,7 @@
-//! Where the program meets stores of formats 1 and 2 and their backups, which only the crate [`legacy`] can read.
+//! Handles stores and backups in the old formats 1 and 2, which only the crate [`legacy`] can read.
 //!
-//! A server knows nothing of them: stores are converted before it starts, and the command line itself lists and verifies
-//! such backups.
+//! The running server knows nothing of these formats: an old store is converted before the server starts, and the command line lists
+//! and verifies old backups itself.
 
 use std::{ops::ControlFlow, path::Path};
 
@@ -20,7 +20,7 @@ use crate::{boot::options, database::install_restored, newer_store::NewerStores,
 
 pub(crate) use legacy::{needs_conversion, salvage};
 
-/// Converts the store if it is old. Blocks.
+/// Converts the store to the current format if it has an old format. Blocks the thread.
 pub(crate) fn convert(config: &Config, accept_truncation: bool) -> anyhow::Result<()> {
     let data = &config.server.data;
     let options = options(config, accept_truncation);
@@ -28,7 +28,8 @@ pub(crate) fn convert(config: &Config, accept_truncation: bool) -> anyhow::Resul
         .with_context(|| format!("cannot convert the store in {}", data.display()))
 }
 
-/// The same for a server that starts. Meanwhile systemd waits, and a signal can end the process.
+/// Like [`convert`], for a starting server. During the conversion, systemd's start timeout is extended, and a signal can end the
+/// process.
 pub(crate) async fn convert_at_start(config: &Config) -> anyhow::Result<()> {
     if !needs_conversion(&config.server.data) {
         return Ok(());
@@ -40,7 +41,8 @@ pub(crate) async fn convert_at_start(config: &Config) -> anyhow::Result<()> {
     supervision::blocking(move || convert(&config, false)).await
 }
 
-/// Restores a backup if it is an old one, and returns it then. A dry run only finds it. Blocks.
+/// Restores the chosen backup if it has an old format, and returns its manifest. Returns `None` for a current backup. A dry run only
+/// finds the backup. Blocks the thread.
 pub(crate) fn restore(
     directory: &Path,
     name: Option<&str>,
@@ -68,11 +70,11 @@ pub(crate) fn restore(
     Ok(Some(backup))
 }
 
-/// Answers a request that is about old backups. `None` if the request takes its usual way.
+/// Answers a `backup` command whose directory has backups in an old format. Returns `None` if the request is to be run normally.
 pub(crate) fn answer(request: &Request) -> anyhow::Result<Option<End>> {
     let text = |field: &str| request.request.get(field).and_then(Value::as_str);
     let is_about_backups = matches!(&*request.operation, "backup" | "backup list" | "backup verify");
-    // The directory of another node is on another machine.
+    // With --node, the directory is on another machine, and cannot be examined here.
     let Some(directory) = text("directory").filter(|_| is_about_backups && request.node.is_none()) else {
         return Ok(None);
     };
@@ -81,7 +83,7 @@ pub(crate) fn answer(request: &Request) -> anyhow::Result<Option<End>> {
         return Ok(None);
     };
 
-    // The server must be able to use the files that are created here.
+    // Work as the owner of the backup directory, so that the server can use the files that are created.
     privileges::as_owner(directory, || match &*request.operation {
         "backup list" => list(&backups).map(Some),
         "backup verify" => {
@@ -98,7 +100,7 @@ pub(crate) fn answer(request: &Request) -> anyhow::Result<Option<End>> {
     })
 }
 
-/// The answer of [`maintenance::operations::BackupList`].
+/// Lists old backups, in the JSON format of [`maintenance::operations::BackupList`].
 fn list(backups: &OldBackups) -> anyhow::Result<End> {
     let (intact, damaged) = backups.list_at(Clock::system().timestamp())?;
     let row = |backup: &Manifest| {
@@ -120,7 +122,8 @@ fn list(backups: &OldBackups) -> anyhow::Result<End> {
     ))
 }
 
-/// The answer of [`maintenance::operations::BackupVerify`]; `None` if the backup is not an old one.
+/// Verifies an old backup, and answers in the JSON format of [`maintenance::operations::BackupVerify`]. Returns `None` if the chosen
+/// backup has the current format.
 fn verify(backups: &OldBackups, name: Option<&str>, aside: &Path) -> anyhow::Result<Option<End>> {
     let (intact, _) = backups.list_at(Clock::system().timestamp())?;
     let newest = intact.last().map(Manifest::name);

@@ -1,8 +1,9 @@
-//! Changes the user of a server that was started as root. It keeps one capability: to bind ports below 1024, also for a
-//! reload. The user belongs to a thread (credentials(7)), so this must be done before others are started.
+//! Drops the privileges of a server that was started as root. The server keeps one capability: binding ports below 1024, which a
+//! reload also needs. On Linux the user ID belongs to a thread (credentials(7)), so privileges must be dropped before other threads
+//! start.
 //!
-//! The user changes before the log, the store and the listeners are opened, so no data is processed as root, and all
-//! files belong to that user. It is an option and not a setting, because a reload cannot change it.
+//! The user changes before the log, the store and the listeners are opened, so no data is processed as root, and all files belong to
+//! the new user. The user is a command-line option and not a setting, because a reload cannot change it.
 
 use std::{fs, os::unix::fs::MetadataExt as _, panic::resume_unwind, path::Path, thread};
 
@@ -18,10 +19,11 @@ use rustix::{
 
 const KEPT: CapabilitySet = CapabilitySet::NET_BIND_SERVICE;
 
-/// Changes to a user and its groups, and gives up root forever. Creates the data directory for the user if there is none.
+/// Switches to the user `name` and that user's groups, and gives up root permanently. Creates the data directory for the user if it is
+/// missing.
 ///
 /// # Errors
-/// When there is no such user, it is root, or this process may not change its user.
+/// Fails if the user does not exist or is root, or if this process may not change its user.
 pub fn become_user(name: &str, data: &Path) -> anyhow::Result<()> {
     become_user_keeping(name, data, KEPT)
 }
@@ -46,7 +48,7 @@ fn become_user_keeping(name: &str, data: &Path, kept: CapabilitySet) -> anyhow::
         .map(|group| Gid::from_raw(group.as_raw()))
         .collect();
     change(uid, gid, &groups, kept).with_context(|| format!("cannot become {name:?}"))?;
-    // Test it, because security depends on it.
+    // Verify that the process cannot become root again, because security depends on that.
     ensure!(
         set_thread_res_uid(Some(Uid::ROOT), Some(Uid::ROOT), Some(Uid::ROOT)).is_err() && geteuid() == uid,
         "the process can still become root"
@@ -54,11 +56,11 @@ fn become_user_keeping(name: &str, data: &Path, kept: CapabilitySet) -> anyhow::
     Ok(())
 }
 
-/// Drops root privileges to the owner of the store, or of the data directory if it has no store yet: that user
-/// could not open files that root has created there. Returns `false` if this process is not root, or root is the owner.
+/// Drops root privileges to the owner of the store, or of the data directory if it has no store yet. Otherwise root would create files
+/// there that the owner cannot open. Returns `false` if this process is not root, or root is the owner.
 ///
 /// # Errors
-/// When the user cannot be changed.
+/// Fails if the user cannot be changed.
 pub fn become_owner(data: &Path) -> anyhow::Result<bool> {
     become_owner_keeping(data, KEPT)
 }
@@ -78,12 +80,12 @@ fn become_owner_keeping(data: &Path, kept: CapabilitySet) -> anyhow::Result<bool
 /// Runs `work` as the owner of the store (see [`become_owner`]). The calling thread keeps its user.
 ///
 /// # Errors
-/// When the user cannot be changed, or the work fails.
+/// Fails if the user cannot be changed, or `work` fails.
 pub fn as_owner<T: Send>(data: &Path, work: impl FnOnce() -> anyhow::Result<T> + Send) -> anyhow::Result<T> {
     as_owner_keeping(data, KEPT, work)
 }
 
-/// Like [`as_owner`], but `work` may still read all that root may read. Programs that it starts may not.
+/// Like [`as_owner`], but `work` can still read every file that root can read. Child processes do not inherit this capability.
 pub(crate) fn as_owner_reading_all<T: Send>(
     data: &Path,
     work: impl FnOnce() -> anyhow::Result<T> + Send,
@@ -99,15 +101,15 @@ fn as_owner_keeping<T: Send>(
     if other_owner(data).is_none() {
         return work();
     }
-    // In a thread, so that the next command of a shell begins as root again.
+    // Change the user in a separate thread, so that the next command of the admin shell starts as root again.
     let unprivileged = || become_owner_keeping(data, kept).and_then(|_| work());
     thread::scope(|scope| scope.spawn(unprivileged).join()).unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Checks that the user of the service can read a file. Unless this process is root and that user exists, it cannot tell.
+/// Checks that the Unix user `name` can read a file. The check is skipped unless this process is root and the user exists.
 ///
 /// # Errors
-/// When the user cannot open the file.
+/// Fails if the user cannot open the file.
 pub(crate) fn check_readable(name: &str, path: &Path) -> anyhow::Result<()> {
     let Some(user) = User::from_name(name)?.filter(|_| geteuid().is_root()) else {
         return Ok(());
@@ -154,7 +156,7 @@ pub(crate) fn keep_over_exec() -> rustix::io::Result<()> {
 }
 
 fn change(uid: Uid, gid: Gid, groups: &[Gid], kept: CapabilitySet) -> anyhow::Result<()> {
-    // Otherwise a change of the user removes all capabilities.
+    // Without this flag, changing the user would clear all capabilities.
     set_keep_capabilities(true)?;
     set_thread_groups(groups)?;
     set_thread_res_gid(Some(gid), Some(gid), Some(gid))?;
@@ -172,7 +174,7 @@ fn change(uid: Uid, gid: Gid, groups: &[Gid], kept: CapabilitySet) -> anyhow::Re
     Ok(set_no_new_privs(true)?)
 }
 
-/// Later the user may not be allowed to create it.
+/// Creates the data directory for `user` while the process is still root, because the user may not be allowed to create it.
 pub(crate) fn create_directory(data: &Path, user: &User) -> anyhow::Result<()> {
     use std::os::unix::fs::{DirBuilderExt as _, chown};
     if data.exists() {

@@ -1,4 +1,4 @@
-//! Starts the server again in the same process, so that this works with and without a service manager.
+//! Restarts the server by executing the program again in the same process, which works with and without a service manager.
 
 use std::{
     env, io,
@@ -14,7 +14,7 @@ use crate::privileges;
 /// `EX_TEMPFAIL` of sysexits.h.
 const TEMPORARY_FAILURE: u8 = 75;
 
-/// How this process was started. Must be made at the start: the program file may be replaced later.
+/// How this process was started. Must be recorded at startup, because an upgrade may replace the executable later.
 pub(crate) struct Launch {
     program: io::Result<PathBuf>,
     is_socket_activated: bool,
@@ -28,7 +28,8 @@ impl Launch {
         }
     }
 
-    /// Replaces the process. With socket activation it returns a failure instead, because only systemd can pass the sockets again.
+    /// Replaces this process by a new run of the program. With socket activation it returns the exit code 75 instead, so that systemd
+    /// restarts the service: only systemd can pass the sockets again.
     pub(crate) fn repeat(self, has_changed_user: bool) -> anyhow::Result<ExitCode> {
         if self.is_socket_activated {
             return Ok(ExitCode::from(TEMPORARY_FAILURE));

@@ -14,7 +14,7 @@ use crate::sources::INSTALLED;
 /// The file in the data directory that has the name of the backup. By this file, `setup --restore` recognises a store that it has restored.
 const NAME_FILE: &str = "restored";
 
-/// What became of the values of `setting set`.
+/// The result of restoring the settings that `setting set` has saved.
 pub(crate) enum RestoredSettings {
     /// The backup has no saved settings.
     Absent,
@@ -70,7 +70,7 @@ pub(crate) fn hostname_in(directory: &Path, backup: &Manifest) -> Option<String>
     Some(config.server.hostname.to_string())
 }
 
-/// The host names of those among `all` backups that have another host name than `backup`.
+/// The host names in `all` backups, except for the host name of `backup`.
 pub(crate) fn other_hostnames(directory: &Path, all: &[Manifest], backup: &Manifest) -> BTreeSet<String> {
     let mut others = BTreeSet::from_iter(all.iter().filter_map(|other| hostname_in(directory, other)));
     if let Some(own) = hostname_in(directory, backup) {

@@ -42,7 +42,7 @@ pub struct Overrides {
 }
 
 impl Overrides {
-    /// Adds the options that stand before the command. Those after it override them.
+    /// Merges in the options that were given before the command's name. Options after the name take precedence.
     pub(crate) fn inherit(&mut self, leading: &Self) {
         self.config = self.config.take().or_else(|| leading.config.clone());
         self.data = self.data.take().or_else(|| leading.data.clone());
@@ -94,10 +94,12 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// Uses this file if it exists and nothing names another file or a data directory. An empty `SMTP_CONFIG_FILE` prevents that.
+    /// Uses `file` as the configuration file if it exists, unless an option or a variable names another file or a data directory. An
+    /// empty `SMTP_CONFIG_FILE` also turns this default off.
     #[must_use]
     pub fn or_file(mut self, file: &Path) -> Self {
-        // A file that this user may not look at must lead to an error, not to another store.
+        // If this user may not even see the file, use it anyway: the result must be a permission error, and not a silent switch to
+        // another store.
         if !self.names_server() && file.try_exists().unwrap_or(true) {
             self.overrides.config = Some(file.to_owned());
         }
@@ -115,17 +117,17 @@ impl Sources {
     /// Reads the configuration.
     ///
     /// # Errors
-    /// All errors in it.
+    /// Returns all errors in the configuration.
     pub fn read(&self) -> Result<Sourced, ConfigErrors> {
         self.read_with_warnings().map(|(sourced, _)| sourced)
     }
 
-    /// The same, with a warning for each setting that has an old name or no effect.
+    /// Like [`Self::read`], and also returns a warning for each setting that has an old name or no effect.
     pub(crate) fn read_with_warnings(&self) -> Result<(Sourced, Vec<String>), ConfigErrors> {
         self.read_with(None)
     }
 
-    /// The same, with the `proposed` settings instead of those that are saved.
+    /// Like [`Self::read_with_warnings`]. If `proposed` is given, it replaces the settings that `setting set` has saved.
     fn read_with(&self, proposed: Option<&SavedSettings>) -> Result<(Sourced, Vec<String>), ConfigErrors> {
         let (mut sources, fallback, old) = self.all();
         let mut errors = old.errors;
@@ -151,10 +153,10 @@ impl Sources {
         }
     }
 
-    /// Reads the configuration without the files that it names.
+    /// Reads the configuration for the start of a server, without checking the certificates and other files that it names.
     ///
     /// # Errors
-    /// As [`Self::read`].
+    /// Returns all errors in the configuration.
     pub fn initial(&self) -> Result<Loaded, ConfigErrors> {
         self.initial_with(None)
     }
@@ -175,8 +177,8 @@ impl Sources {
         config::data_directory(&sources, fallback)
     }
 
-    /// All sources but the saved settings, the profile if none of them sets it, and what became of old settings.
-    /// Later sources override earlier ones.
+    /// Returns all sources except the saved settings, the profile to use if no source sets one, and the translation of pre-1.0
+    /// settings. Later sources override earlier sources.
     fn all(&self) -> (Vec<Source>, Profile, Translated) {
         let text = |value: &OsString| value.to_string_lossy().into_owned();
         let mut variables: Vec<(String, String)> = env::vars_os()
@@ -283,11 +285,11 @@ fn read_saved(path: &Path, errors: &mut Vec<ConfigError>, warnings: &mut Vec<Str
     })
 }
 
-/// Reads a file, which may also be a pipe.
+/// Reads a configuration file, which may also be a pipe, and takes the pre-1.0 settings out of it.
 fn read_file(path: &Path, old: &mut OldSettings) -> Source {
     let read = || -> io::Result<Vec<u8>> {
         let mut content = Vec::new();
-        // One byte more, to detect files that are too large.
+        // Read one byte more than the limit, to detect a file that is too large.
         let file = File::open(path)?;
         file.take(MAX_FILE as u64 + 1).read_to_end(&mut content)?;
         Ok(content)
@@ -304,7 +306,7 @@ fn read_file(path: &Path, old: &mut OldSettings) -> Source {
     }
 }
 
-/// All errors in a configuration, one a line.
+/// All errors in a configuration. They are displayed one per line.
 #[derive(Debug)]
 pub struct ConfigErrors(pub Vec<ConfigError>);
 

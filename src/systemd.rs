@@ -1,4 +1,5 @@
-//! What the server and systemd tell each other. Without systemd these functions do nothing.
+//! Notifications to systemd (sd_notify(3)): readiness, reloads, the watchdog and the descriptor store. Without systemd these functions
+//! do nothing.
 
 use std::{
     env,
@@ -23,7 +24,8 @@ pub(crate) fn is_listening() -> bool {
 
 /// Puts copies of at most 253 descriptors into the descriptor store of the unit. systemd closes them if `FileDescriptorStoreMax` is too low.
 pub(crate) fn store_descriptors(name: &str, descriptors: &[impl AsFd]) -> io::Result<()> {
-    // cmsg(3) of Linux: the length, SOL_SOCKET, SCM_RIGHTS and the descriptors. sd-notify needs a further crate for this.
+    // Build the control message by hand, as in cmsg(3) of Linux: the length, SOL_SOCKET, SCM_RIGHTS and the descriptors. The crate
+    // sd-notify would need another dependency for this.
     let numbers = descriptors.iter().map(|it| it.as_fd().as_raw_fd());
     let fields = [SOL_SOCKET, SCM_RIGHTS].into_iter().chain(numbers);
     let fields: Vec<u8> = fields.flat_map(i32::to_ne_bytes).collect();
@@ -42,12 +44,12 @@ pub(crate) fn remove_descriptors(name: &str) {
     notify(&[NotifyState::Custom(&format!("FDSTOREREMOVE=1\nFDNAME={name}"))]);
 }
 
-/// The server is ready, or a reload has ended.
+/// Tells systemd that the server is ready, after the start or after a reload. `status` appears in `systemctl status`.
 pub fn ready(status: &str) {
     notify(&[NotifyState::Ready, NotifyState::Status(status)]);
 }
 
-/// A reload has started.
+/// Tells systemd that a reload has started.
 pub fn reloading() {
     match NotifyState::monotonic_usec_now() {
         Ok(now) => notify(&[NotifyState::Reloading, now]),
@@ -55,12 +57,13 @@ pub fn reloading() {
     }
 }
 
-/// The server is stopping.
+/// Tells systemd that the server is stopping.
 pub fn stopping() {
     notify(&[NotifyState::Stopping]);
 }
 
-/// Keeps systemd from ending a server that copies the store of another node, which can take hours.
+/// Keeps extending systemd's start timeout until the returned guard is dropped. A slow start, such as copying the store from another
+/// node, can take hours.
 #[must_use]
 pub fn extend_start() -> Watchdog {
     const EXTENSION_MICROS: u32 = 180_000_000;
@@ -86,10 +89,10 @@ fn notify(states: &[NotifyState<'_>]) {
     }
 }
 
-/// Notifies the watchdog of systemd, if there is one, while the root supervisor answers.
+/// Starts a task that pings systemd's watchdog as long as the root supervisor answers. Returns `None` if the unit has no watchdog.
 #[must_use]
 pub fn watchdog(tree: &Running) -> Option<Watchdog> {
-    // Twice as often as required, as sd_watchdog_enabled(3) recommends.
+    // Ping twice as often as required, as sd_watchdog_enabled(3) recommends.
     let interval: Duration = sd_notify::watchdog_enabled()? / 2;
     let tree = tree.clone();
     #[expect(
@@ -111,7 +114,7 @@ pub fn watchdog(tree: &Running) -> Option<Watchdog> {
     Some(Watchdog(task.abort_handle()))
 }
 
-/// Stops notifying when it is dropped.
+/// A guard for a task that notifies systemd periodically. Dropping the guard stops the task.
 pub struct Watchdog(AbortHandle);
 
 impl Drop for Watchdog {

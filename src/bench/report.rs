@@ -1,4 +1,4 @@
-//! The result of a load.
+//! The report of a benchmark run, as text and as JSON.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -7,32 +7,32 @@ use serde::Serialize;
 
 use super::{Load, Measured, TlsStart, Work};
 
-/// The result of a load, as `--json` prints it.
+/// The results of a benchmark run, as `--json` prints them.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Report {
-    /// The version of this format.
+    /// The version of this JSON format.
     pub version: u32,
     /// `smtp` or `pop3`.
     pub protocol: &'static str,
-    /// Simultaneous sessions.
+    /// The number of simultaneous sessions.
     pub sessions: u32,
-    /// `starttls`, `implicit` or nothing.
+    /// How TLS was started: `starttls` or `implicit`. `None` without TLS.
     pub tls: Option<&'static str>,
-    /// The size of each message that was sent.
+    /// The size of each sent message, in bytes. `None` for POP3.
     pub message_octets: Option<u64>,
-    /// The duration.
+    /// The measured duration of the run, in seconds.
     pub seconds: f64,
-    /// Messages that were accepted or read.
+    /// The number of messages that the server accepted (SMTP) or returned (POP3).
     pub messages: u64,
-    /// Connections.
+    /// The number of connections that were opened successfully.
     pub connections: u64,
     /// Messages per second.
     pub per_second: f64,
     /// Bytes of messages per second.
     pub octets_per_second: f64,
-    /// The time for a message.
+    /// The time to transfer one message, in milliseconds.
     pub message_ms: Percentiles,
-    /// The time to open a connection, with TLS and log-in.
+    /// The time to open a connection, including TLS and login, in milliseconds.
     pub opening_ms: Percentiles,
     /// Errors and how often they occurred.
     pub errors: BTreeMap<String, u64>,
@@ -43,9 +43,9 @@ pub struct Report {
 pub struct Percentiles {
     /// The median.
     pub p50: f64,
-    /// 99 %.
+    /// The 99th percentile.
     pub p99: f64,
-    /// 99.9 %.
+    /// The 99.9th percentile.
     pub p999: f64,
     /// The maximum.
     pub max: f64,

@@ -1,6 +1,7 @@
 //! Tells whether clients that accept the certificate in use would refuse the chain of its replacement.
 //!
-//! The new chain is measured against the old one, because this server cannot know which private authorities its clients trust:
+//! The new chain is compared with the old chain, because this server cannot know which private certificate authorities its clients
+//! trust:
 //!
 //! | in use | the replacement must |
 //! |---|---|
@@ -74,7 +75,7 @@ pub(super) fn describe_worse_chain(
     ))
 }
 
-/// The certificates of a file, beginning with the server's own. Those that cannot be parsed are left out.
+/// Parses the certificates of a chain, beginning with the server's own certificate. Certificates that cannot be parsed are skipped.
 fn parse_chain(certificate: &Certificate) -> Vec<X509Certificate<'_>> {
     let chain = certificate.chain().iter();
     chain
@@ -83,7 +84,8 @@ fn parse_chain(certificate: &Certificate) -> Vec<X509Certificate<'_>> {
         .collect()
 }
 
-/// The server's certificate, then the valid certificate of the file that has signed it, and so on as far as the file goes.
+/// Builds the certification path from a chain file: the server's certificate, then the unexpired certificate that has signed it, and
+/// so on until the file has no further issuer.
 fn signed_path<'f, 'd>(file: &'f [X509Certificate<'d>], now: Timestamp) -> Vec<&'f X509Certificate<'d>> {
     let mut path = Vec::from_iter(file.first());
     let mut unused = Vec::from_iter(file.iter().skip(1).filter(|link| is_valid_at(link, now)));
@@ -101,13 +103,14 @@ fn has_signed(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -
         && certificate.verify_signature(Some(issuer.public_key())).is_ok()
 }
 
-/// An authority that is made anew often keeps its name. Its key identifier tells it apart, where certificates have one.
+/// Whether two certificates have the same issuer. A recreated CA often keeps its name, so the authority key identifiers are compared
+/// too, if both certificates have one.
 fn has_same_issuer(one: &X509Certificate<'_>, other: &X509Certificate<'_>) -> bool {
     let keys = issuer_key_id(one).zip(issuer_key_id(other));
     one.issuer() == other.issuer() && keys.is_none_or(|(one, other)| one == other)
 }
 
-/// The authority key identifier. RFC 5280 §4.2.1.1
+/// The authority key identifier of a certificate, which identifies the key that has signed it. RFC 5280 §4.2.1.1
 fn issuer_key_id<'c>(certificate: &'c X509Certificate<'_>) -> Option<&'c [u8]> {
     let mut extensions = certificate.extensions().iter();
     extensions.find_map(|extension| match extension.parsed_extension() {
@@ -132,7 +135,7 @@ fn is_for_servers(certificate: &X509Certificate<'_>) -> bool {
     usage.is_none_or(|usage| usage.value.server_auth)
 }
 
-/// Whether a client with these authorities accepts the chain. Host names are not compared.
+/// Whether a TLS client that trusts the CAs in `roots` accepts the chain. Host names are not checked.
 fn is_trusted(certificate: &Certificate, roots: &RootCertStore, now: Timestamp) -> bool {
     let Some((leaf, issuers)) = certificate.chain().split_first() else {
         return false;

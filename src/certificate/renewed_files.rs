@@ -1,10 +1,10 @@
 //! Gives the listeners a renewed certificate file without a reload.
 //!
-//! The files are read again and again, because programs replace them in many ways: certbot moves symbolic links, Kubernetes swaps a
-//! directory, and a script writes key and certificate one after the other. Changes of the configuration file are not applied.
+//! The files are polled, because programs replace them in many ways: certbot moves symbolic links, Kubernetes swaps a directory, and a
+//! script writes key and certificate one after the other. Changes of the configuration file are not applied.
 //!
-//! A valid certificate is never replaced by one that has expired, is not valid yet, is for another host or has a worse
-//! chain; only a reload forces that. While files are refused, there is an alert, because the next start has only the files.
+//! A valid certificate is never replaced by one that has expired, is not valid yet, is for another host or has a worse chain; only a
+//! reload forces such a replacement. Refused files raise an alert, because the server would have to use them after a restart.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -20,11 +20,12 @@ use tokio::time::{Instant, sleep};
 
 use super::{contents, find_invalid_replacement};
 
-/// How often the files are read.
+/// How often the certificate files are polled for changes.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// How long new content must stay the same before it is used: a chain that is half written can be valid, and yet lack its issuer.
+/// How long a changed file must stay unchanged before it is used: a half-written chain can be valid PEM, and yet lack its issuer.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
-/// The pause before content that was refused is tried again. A cluster also refuses while it has no leader.
+/// The pause before refused certificate files are tried again. A retry can succeed, because a cluster also refuses files while it has
+/// no leader.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 
 /// The hash of each TLS file, by the name of the setting that refers to the file.
@@ -63,7 +64,7 @@ impl FileFollower {
                 continue;
             }
             if invalidity.is_some() {
-                // No pause: the certificate is taken as soon as it is valid.
+                // Invalid files are checked again at each poll, so that a certificate is used as soon as its validity period begins.
                 self.report_refusal(invalidity);
                 continue;
             }
@@ -81,7 +82,7 @@ impl FileFollower {
         }
     }
 
-    /// Sets or clears the reason of the alert, and logs a new reason.
+    /// Sets or clears the alert about refused certificate files, and logs the reason if it has changed.
     fn report_refusal(&self, reason: Option<String>) {
         let Ok(renewals) = self.admin.service::<Renewals>() else {
             return;
@@ -95,7 +96,7 @@ impl FileFollower {
         renewals.set_file_refusal(reason);
     }
 
-    /// The configuration that names the files of this node.
+    /// Loads this node's own configuration, which names its certificate files. In a cluster, that is not the shared configuration.
     fn load_own(&self) -> Option<Loaded> {
         match &self.member {
             Some(member) => Some(member.own()),
@@ -103,7 +104,7 @@ impl FileFollower {
         }
     }
 
-    /// Why the files would replace a valid certificate by a worse certificate; `None` if they would not.
+    /// Says why the files on disk are worse than the valid certificate in use; `None` if they are acceptable.
     async fn invalid_replacement(&self) -> Option<String> {
         let in_use = self.admin.service::<ListenerTable>().ok()?.certificates()?;
         let now = self.admin.clock.timestamp();
@@ -138,7 +139,7 @@ impl FileFollower {
         compared.await.ok().flatten()
     }
 
-    /// The reloader reads the files as at a reload, and changes nothing if one of them cannot be used.
+    /// Asks the reloader to switch to the changed files. As in a reload, nothing changes if one of the files cannot be used.
     async fn switch_to(&self, contents: Contents) -> Result<(), String> {
         let loader: Arc<dyn Loader> = match &self.member {
             Some(member) => Arc::clone(member).with_renewed_files(contents),
@@ -157,7 +158,7 @@ impl FileFollower {
     }
 }
 
-/// Loads the configuration in use, with the hashes that its files have now.
+/// A loader that returns the configuration in use, with the new hashes of the certificate files.
 struct WithContents {
     in_use: Arc<dyn Loader>,
     contents: Contents,

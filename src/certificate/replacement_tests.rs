@@ -1,4 +1,4 @@
-//! Which changed certificate files may replace the certificate in use.
+//! Tests which changed certificate files may replace the certificate in use.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ const HOST: &str = "mail.example.org";
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
-/// In the year 2027.
+/// The fixed time of these tests, in the year 2027.
 fn now() -> Timestamp {
     Timestamp::from_secs(1_800_000_000)
 }
@@ -49,7 +49,7 @@ fn intermediate(parameters: CertificateParams, root: &Authority) -> Authority {
     Authority::signed_by(parameters, KeyPair::generate().unwrap(), root).unwrap()
 }
 
-/// A certificate of `issuer`, followed in its file by those of `appended`.
+/// Issues a certificate that `issuer` signs, and appends the certificates of `appended` to its chain file.
 fn issue_with(parameters: &CertificateParams, issuer: &Authority, appended: &[&Authority]) -> Files {
     let key = KeyPair::generate().unwrap();
     let mut chain = parameters.signed_by(&key, issuer).unwrap().pem();
@@ -85,7 +85,7 @@ fn chain_fault(old: &Files, new: &Files, trusted: &[&Authority]) -> Option<Strin
     describe_worse_chain(&new.read(), &old.read(), &roots, now())
 }
 
-/// What the follower of the files is told when `new` is on the disk, and `old` in use.
+/// The reason why the file watcher would refuse the files `new` while the certificate `old` is in use.
 fn refusal(old: &Files, new: &Files) -> Option<String> {
     let directory = tempfile::tempdir().unwrap();
     let certificate = directory.path().join("tls.pem");
@@ -172,7 +172,7 @@ fn another_authority_must_be_trusted() {
     assert!(chain_fault(&old, &new, &[&first]).is_some());
     assert!(chain_fault(&old, &new, &[]).is_some());
 
-    // The name of a trusted authority is not enough.
+    // An untrusted CA is refused even if it has the name of a trusted CA.
     assert!(chain_fault(&old, &issue(&root("First"), &[]), &[&first]).is_some());
 }
 
@@ -186,7 +186,7 @@ fn a_refused_chain_names_the_way_to_force_it() {
     assert!(reason.starts_with("tls: the chain lacks"), "{reason}");
     assert!(reason.contains("angarium reload"), "{reason}");
 
-    // An expired certificate is not worth keeping.
+    // An expired certificate may be replaced even by a worse chain.
     let mut expired = CertificateParams::new([HOST.to_owned()]).unwrap();
     expired.not_after = date_time_ymd(2020, 1, 1);
     let expired = issue_with(&expired, &issuer, &[&issuer]);
@@ -203,7 +203,7 @@ fn a_wildcard_and_a_list_of_its_names_replace_each_other() {
     let reason = refusal(&wildcard, &self_signed(&["www.example.org"])).unwrap();
     assert!(reason.contains("not valid for mail.example.org"), "{reason}");
 
-    // The same holds for a certificate that has never had the host name.
+    // A certificate that never covered the server's host name must also keep at least one of its names.
     let foreign = self_signed(&["*.example.net"]);
     assert_eq!(refusal(&foreign, &self_signed(&["imap.example.net"])), None);
     let reason = refusal(&foreign, &self_signed(&["imap.example.com"])).unwrap();

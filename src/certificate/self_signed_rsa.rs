@@ -1,4 +1,4 @@
-//! The self-signed RSA certificate, for clients that cannot use the self-signed ECDSA one.
+//! The self-signed RSA certificate, for clients that cannot use the self-signed ECDSA certificate.
 
 use std::path::Path;
 
@@ -13,7 +13,8 @@ use super::read_pair;
 const CERTIFICATE_FILE: &str = "development-rsa-certificate.pem";
 const KEY_FILE: &str = "development-rsa-key.pem";
 
-/// Listeners from before and after a reload may both ask for the certificate, and must not mix their files.
+/// Serialises creating the certificate. Listeners from before and after a reload may both ask for it, and must not overwrite each
+/// other's files.
 static MAKING: Mutex<()> = Mutex::new(());
 
 /// Reads the certificate from the data directory. `None` if its files are missing or cannot be used. Blocks.
@@ -21,7 +22,8 @@ pub(super) fn read(data: &Path) -> Option<Certificate> {
     read_pair("tls", &data.join(CERTIFICATE_FILE), &data.join(KEY_FILE)).ok()
 }
 
-/// Reads the certificate from the data directory, or makes it. Blocks for up to a second. Logs a failure.
+/// Reads the RSA certificate from the data directory, or creates it. Blocks for up to a second. On failure, logs the error and returns
+/// `None`.
 pub(super) fn read_or_make(data: &Path, hostname: &str) -> Option<Certificate> {
     let _making = MAKING.lock();
     if let Some(certificate) = read(data) {
@@ -37,7 +39,8 @@ pub(super) fn read_or_make(data: &Path, hostname: &str) -> Option<Certificate> {
     }
 }
 
-/// A kill between the two writes leaves files that do not match, and the next call replaces both.
+/// Creates the RSA key and certificate, and writes both files. A crash between the two writes leaves files that do not match, and the
+/// next call replaces both.
 fn make(certificate_file: &Path, key_file: &Path, hostname: &str) -> anyhow::Result<Certificate> {
     let key = KeyPair::generate_rsa_for(&PKCS_RSA_SHA256, RsaKeySize::_2048)?;
     let chain = CertificateParams::new([hostname.to_owned()])?

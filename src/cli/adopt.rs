@@ -1,4 +1,5 @@
-//! `angarium adopt`: its options, what it needs of this machine, and its output. The work is in the crate `adoption`.
+//! `angarium adopt`, which migrates from another mail server: its options, its access to this machine, and its output. The migration
+//! itself is in the crate `adoption`.
 
 use std::{
     fs,
@@ -31,7 +32,7 @@ use crate::{
     sources::{INSTALLED, Overrides, Sources},
 };
 
-/// The data directory in a new configuration file.
+/// The data directory that `adopt` writes into a new /etc/angarium/angarium.toml.
 const INSTALLED_DATA: &str = "/var/lib/angarium";
 
 #[derive(clap::Args)]
@@ -215,7 +216,7 @@ impl Adopt {
         let Some(host) = self.imap.clone() else {
             return Ok(None);
         };
-        // A URL might have a password, which would be recorded.
+        // Refuse a URL: it might contain a password, which would then be recorded with the host name.
         ensure!(
             !host.contains(['/', '@']),
             "--imap: expected the name of a host, not a URL"
@@ -236,12 +237,13 @@ impl Adopt {
     }
 }
 
-/// Errors quote the names of users' files and folders, which must not control root's terminal.
+/// Replaces control characters by spaces. Errors quote the names of users' files and folders, which must not send escape sequences to
+/// root's terminal.
 fn printable(text: &str) -> String {
     text.replace(|character: char| character.is_control() && character != '\n', " ")
 }
 
-/// A plan has every line. After a copy, what is kept is only counted.
+/// Formats the result of a stage as text. The plan lists every item; after a copy or a switch, unchanged items are only counted.
 fn in_words(outcome: &Outcome, stage: Stage) -> String {
     const WILL_REFUSE: &str = "The switch will refuse.";
     match stage {
@@ -257,7 +259,8 @@ fn in_words(outcome: &Outcome, stage: Stage) -> String {
     }
 }
 
-/// The items from the verdict `least` on, what was done, and after the sentence `state` the losses that need a waiver.
+/// Lists the items whose verdict is `least` or worse, then the completed steps. If some items are not possible, adds the sentence
+/// `state` and the waivers that they need.
 fn findings(outcome: &Outcome, least: Verdict, state: &str) -> String {
     let plan = &outcome.plan;
     let mut text = plan.text(least);
@@ -273,7 +276,7 @@ fn findings(outcome: &Outcome, least: Verdict, state: &str) -> String {
 struct ThisMachine {
     config: Option<PathBuf>,
     data: PathBuf,
-    /// As whom the server runs, or will.
+    /// The Unix user as whom the server runs or will run, if known.
     user: Option<User>,
     progress: Mutex<ProgressLine>,
 }
@@ -317,10 +320,10 @@ impl ThisMachine {
 impl Machine for ThisMachine {
     fn first_configuration(&self) -> String {
         let mut text = "# Written by \"angarium adopt\". \"angarium check config --explain\" lists all settings.\n\n[server]\n".to_owned();
-        // This value in JSON is also TOML.
+        // A JSON string is also a valid TOML string.
         text += &format!("data = {}\n", json!(self.data.to_string_lossy()));
         if self.is_service() {
-            // The unit creates this directory.
+            // The systemd unit creates /run/angarium.
             text += "sendmail = \"/run/angarium/sendmail.sock\"\n";
         }
         text
@@ -387,7 +390,7 @@ struct RunningRehearsal(Option<(tokio::runtime::Runtime, Server)>);
 impl Drop for RunningRehearsal {
     fn drop(&mut self) {
         if let Some((runtime, server)) = self.0.take() {
-            // Its files are deleted next, however it ends.
+            // An error from stopping is ignored, because the files of the rehearsal server are deleted next in any case.
             drop(runtime.block_on(server.stop()));
             runtime.shutdown_timeout(Duration::from_secs(1));
         }

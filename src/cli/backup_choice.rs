@@ -1,8 +1,8 @@
 //! Chooses the backup for `restore` and `setup --restore`.
 //!
-//! A directory records the order of its backups, except for those of earlier versions. Their dates and sequences can disagree for
-//! two reasons. If a clock was wrong, the sequence is right. If the store was restored from an older backup, the date is right.
-//! Only a date in the future proves a wrong clock, so any other disagreement is reported.
+//! A backup directory records the order of its backups, except for backups that earlier versions have made. The dates and the sequence
+//! numbers of such backups can disagree for two reasons. If a clock was wrong, the sequence is right. If the store was restored from
+//! an older backup, the date is right. Only a date in the future proves a wrong clock, so any other disagreement is reported.
 
 use std::{
     fs,
@@ -20,11 +20,12 @@ use store::backup::{self, BackupOrder, Manifest, MissingBackup};
 /// The newest backup of a directory.
 pub(super) struct NewestBackup<'a> {
     pub(super) backup: &'a Manifest,
-    /// A backup that was made earlier, but has a later date.
+    /// A backup that was made before the chosen backup, but has a later date.
     misdated: Option<&'a Manifest>,
-    /// A backup with a higher sequence, which is the newest backup if a clock was wrong. `None` if the order is recorded.
+    /// A backup with a higher sequence number than the chosen backup. It is the real newest backup if a clock was wrong. `None` if the
+    /// order is recorded.
     pub(super) rival: Option<&'a Manifest>,
-    /// The file with the order of the backups, if it is damaged.
+    /// The path of the file that records the order of the backups, if that file is damaged.
     damaged_order: Option<PathBuf>,
 }
 
@@ -36,7 +37,8 @@ impl<'a> NewestBackup<'a> {
         Ok(Self::among(backups, last_recorded, order.damaged_file()))
     }
 
-    /// `last_recorded` is an index into `backups`. No backup before that one can be the newest.
+    /// Chooses the last of `backups`, and notes the backups that contradict this choice. `last_recorded` is the index of the last
+    /// backup whose order is recorded; no backup before that index can be the newest.
     fn among(
         backups: &'a [Manifest],
         last_recorded: Option<usize>,
@@ -55,7 +57,7 @@ impl<'a> NewestBackup<'a> {
         })
     }
 
-    /// Says why another backup may seem to be the newest. `None` if there is no such reason.
+    /// Explains why a backup other than the chosen backup may seem to be the newest. `None` if the order is clear.
     pub(super) fn describe_order(&self) -> Option<String> {
         let mut remarks = Vec::new();
         if let Some(file) = &self.damaged_order {
@@ -103,7 +105,7 @@ pub(super) fn list(directory: &Path) -> anyhow::Result<(Vec<Manifest>, Vec<PathB
     })
 }
 
-/// Looks for traces of a backup that is newer than `newest`.
+/// Looks for signs that a backup newer than `newest` once existed, but is now missing or damaged.
 pub(super) fn find_missing(directory: &Path, newest: &Manifest) -> anyhow::Result<Option<MissingBackup>> {
     let Some(old) = OldBackups::find(directory).filter(|_| backup::content_of(directory).is_err()) else {
         return Ok(MissingBackup::find_at(
@@ -123,7 +125,7 @@ pub(super) fn find_missing(directory: &Path, newest: &Manifest) -> anyhow::Resul
     Ok(newer.map(MissingBackup::Newer))
 }
 
-/// Says when a backup was taken, and how long ago that is.
+/// Says when a backup was taken, and how old it is.
 pub(super) fn describe_age(backup: &Manifest, now: Timestamp) -> String {
     let time = text::cell(&json!(Time::from(backup.at)), &json!({"format": "date-time"}));
     if backup.at > now {
@@ -149,7 +151,7 @@ fn subdirectories_with_backups(directory: &Path) -> Vec<String> {
 mod tests {
     use super::*;
 
-    /// The sequences of the chosen, the misdated and the rival backup.
+    /// Returns the sequence numbers of three backups: the chosen one, one with a later date, and one with a higher sequence.
     fn choose(
         seconds_and_sequences: &[(u64, u64)],
         last_recorded: Option<usize>,
@@ -191,7 +193,7 @@ mod tests {
         // The clock was ahead for the earlier backup.
         assert_eq!(choose(&[(900, 5), (10, 7)], None), (7, Some(5), None));
 
-        // The store went back to sequence 5.
+        // The store was restored from the backup with sequence 5 before the last backup was taken.
         let restored = [(10, 5), (20, 9), (30, 6)];
         assert_eq!(choose(&restored, None), (6, None, Some(9)));
         assert_eq!(choose(&restored, Some(1)), (6, None, Some(9)));

@@ -1,4 +1,4 @@
-//! `angarium check config` and `check upgrade`. `check store` is an operation.
+//! `angarium check config` and `check upgrade`. `check store` is not here: it is an operation in the shell's table.
 
 mod bucket;
 mod data_directory;
@@ -43,7 +43,7 @@ enum Explain {
 /// The result of a check that has found no error.
 enum Checked {
     Yes,
-    /// The check could not look. The warning names the setting and the reason.
+    /// The check could not be carried out. The string is a warning that names the setting and the reason.
     No(String),
 }
 
@@ -113,7 +113,7 @@ pub(super) fn print_warnings(warnings: &[String]) -> io::Result<()> {
         .try_for_each(|warning| writeln!(out, "warning: {warning}"))
 }
 
-/// Checks the files, the data directory, the databases and the bucket of a configuration without errors.
+/// Checks the files, the data directory, the databases and the bucket that a successfully parsed configuration names.
 pub(super) fn check_config(config: &Config) -> anyhow::Result<ExitCode> {
     check_files(config)?;
     let directory = data_directory::check(config)?;
@@ -146,7 +146,7 @@ fn check_files(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `unchecked` has a warning for each setting that could not be checked.
+/// Prints that the configuration is valid. `unchecked` has a warning for each setting that could not be checked.
 fn print_valid(config: &Config, unchecked: &[String]) -> anyhow::Result<ExitCode> {
     print_warnings(unchecked)?;
     let verdict = if unchecked.is_empty() {
@@ -160,7 +160,7 @@ fn print_valid(config: &Config, unchecked: &[String]) -> anyhow::Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-/// A line of a configuration file, with a comment.
+/// Formats a setting as a line of TOML, with a comment that says where its value comes from.
 fn toml(explained: &Explained) -> String {
     let (setting, comment) = match &explained.value {
         Some(value) => (
@@ -173,7 +173,7 @@ fn toml(explained: &Explained) -> String {
 }
 
 fn json(explained: &Explained) -> anyhow::Result<String> {
-    // Values in TOML are also JSON.
+    // The values are written in a subset of TOML that is also valid JSON.
     let value: Option<serde_json::Value> =
         explained.value.as_deref().map(serde_json::from_str).transpose()?;
     let (source, scope) = (explained.origin.word(), explained.scope.word());

@@ -1,5 +1,5 @@
-//! What the command line does for a cluster beyond the table of operations: `cluster try`, `cluster recover`, and
-//! waiting for a restart.
+//! The cluster commands that the program handles itself, outside the table of operations: `cluster try`, `cluster recover`, and
+//! waiting for the restart after `cluster init` or `cluster join`.
 
 mod trial;
 
@@ -29,10 +29,10 @@ use tokio::task::block_in_place;
 use super::commands::ask_running_server;
 use crate::boot;
 
-/// How long `cluster init` and `cluster join` wait for the server to be back.
+/// How long `cluster init` and `cluster join` wait for the server to restart.
 const RESTART_LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
-/// Findings that `cluster recover` prints.
+/// The maximum number of inconsistencies that `cluster recover` prints.
 const MAX_FINDINGS: usize = 20;
 
 #[derive(clap::Subcommand)]
@@ -119,7 +119,8 @@ pub(super) async fn recover(
     Ok(End::of(exit, protocol::answer(&Changed { receipt, answer })?))
 }
 
-/// After a power cut the store can have parts of entries that only the lost nodes had in their logs. Blocks.
+/// Checks the records for inconsistencies, and returns the first few. After a power cut, the store can contain parts of log entries
+/// that only the lost nodes had in full. Blocks the thread.
 fn check_records(store: &Store) -> Vec<String> {
     let mut findings = Vec::new();
     let mut found = |finding: Finding| {
@@ -132,9 +133,10 @@ fn check_records(store: &Store) -> Vec<String> {
     findings
 }
 
-/// Refuses an operation that would write to the store of a stopped member, which would then differ from the others.
+/// Refuses an operation that would write to the store of a stopped cluster member, because that store would then differ from the other
+/// nodes' stores.
 pub(super) fn refuse_offline_change(data: &Path, spec: &Spec, request: &Request) -> Option<Problem> {
-    // Reading the mail of an account is recorded in the audit log.
+    // Reading the mail of an account counts as a write, because it is recorded in the audit log.
     let writes = spec.effect != Effect::Reads
         || ::shell::table::is_private(spec.name)
         || request.request.contains_key("accept_truncation");
@@ -144,7 +146,7 @@ pub(super) fn refuse_offline_change(data: &Path, spec: &Spec, request: &Request)
     })
 }
 
-/// Waits until a server that restarts as a member has a leader, so that the next command of a script finds it.
+/// Waits until the server has restarted as a cluster member and knows a leader, so that the next command of a script succeeds.
 pub(super) fn await_restart(data: &Path) {
     let start = Instant::now();
     while !status(data, RESTART_LIMIT)
@@ -160,7 +162,7 @@ pub(super) fn await_restart(data: &Path) {
     }
 }
 
-/// The answer to `cluster status`, if a server runs and gives it in time.
+/// The answer to `cluster status`, or `None` if no server answers within `limit`.
 fn status(data: &Path, limit: Duration) -> Option<Value> {
     ask_running_server(data, "cluster status", limit)
 }

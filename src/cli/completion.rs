@@ -1,4 +1,4 @@
-//! `angarium completion`: scripts for the shells of Unix, generated from the command line.
+//! `angarium completion`: prints tab completion scripts for bash, zsh and fish, generated from the clap definitions.
 
 use clap::{Command, ValueEnum};
 use clap_complete::aot::{Shell, generate};
@@ -36,9 +36,10 @@ impl Completion {
     }
 }
 
-/// A copy of a command with only what completion is to offer. The generators would include hidden commands.
+/// Copies a command with only the parts that completion should offer. clap's generators would otherwise include hidden commands.
 fn offered(command: &Command) -> Command {
-    // For `backup DIRECTORY` and `backup list`, zsh would expect the directory first and then `list`.
+    // Drop the positional arguments of a command that also has subcommands. For `backup DIRECTORY` and `backup list`, zsh would expect
+    // the directory first and then `list`.
     let arguments = command
         .get_arguments()
         .filter(|argument| !(argument.is_positional() && command.has_subcommands()));
@@ -47,7 +48,7 @@ fn offered(command: &Command) -> Command {
     Command::new(command.get_name().to_owned())
         .about(command.get_about().cloned().unwrap_or_default())
         .disable_help_flag(command.is_disable_help_flag_set())
-        // It would repeat the whole tree of commands at each level.
+        // The subcommand `help` would repeat the whole tree of commands at each level.
         .disable_help_subcommand(true)
         .args(arguments.cloned())
         .subcommands(below.map(offered))

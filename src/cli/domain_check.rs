@@ -1,4 +1,5 @@
-//! Reads the answer of `domain check`, and prints it for people. In a table, the long values would leave no room for the reasons.
+//! Formats the answer of `domain check` for a terminal. The usual table is not used, because the long record values would leave no
+//! room for the reasons.
 
 use directory::dns::DnsState;
 use operation_schema::text::cell;
@@ -6,7 +7,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use shell::{CheckResult, Purpose};
 
-/// The codes in a row of the answer. Each is `None` if only a later version knows it.
+/// The machine-readable codes in one row of the answer. A field is `None` if the server has sent a code that this version does not
+/// know.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Codes {
     pub(super) state: Option<DnsState>,
@@ -26,7 +28,8 @@ impl Codes {
         }
     }
 
-    /// The running server may be of version 1.1.0 or earlier, where only `result` is a code.
+    /// Derives the codes from the English texts of a row. That is needed for a running server of version 1.1.0 or earlier, which sends
+    /// only `result` as a code.
     fn of_released_texts(row: &Value) -> Self {
         Self {
             state: row["state"].as_str().and_then(DnsState::from_released_text),
@@ -40,7 +43,8 @@ fn read_code<T: DeserializeOwned>(code: &Value) -> Option<T> {
     T::deserialize(code).ok()
 }
 
-/// A line for each record, with its reason below unless it works. Failures come last, where they stay on the screen.
+/// Formats one line for each DNS record, with the reason below it unless the check has passed. Failures come last, so that they stay
+/// on the screen.
 pub(super) fn summary(rows: &[Value]) -> String {
     let mut rows = Vec::from_iter(rows.iter().map(|row| (Codes::of(row), row)));
     rows.retain(|(codes, _)| codes.result.is_some());
@@ -64,7 +68,8 @@ pub(super) fn summary(rows: &[Value]) -> String {
     text
 }
 
-/// Names the checks that fail, and those without a result. A result that only a later version knows counts as none.
+/// The closing sentence, which names the failed checks and the checks that could not be made. An unknown result from a later version
+/// counts as not checked.
 pub(super) fn conclusion(rows: &[Value]) -> String {
     let mut failing = Vec::new();
     let mut unchecked = Vec::new();
@@ -80,7 +85,7 @@ pub(super) fn conclusion(rows: &[Value]) -> String {
         }
     }
 
-    // The command fails then, although no check has a result that fails.
+    // If a DNS lookup got no answer, the command fails even though no single check has failed.
     let is_unanswered = rows
         .iter()
         .any(|row| Codes::of(row).state == Some(DnsState::NotChecked));

@@ -1,4 +1,5 @@
-//! The commands for the rented server: `edge join`, `edge serve` and `edge leave`. Those for home are operations.
+//! The commands that run on an edge, the rented server that relays traffic for a server at home: `edge join`, `edge serve` and `edge
+//! leave`. The `edge` commands that run at home are operations in the shell's table.
 
 mod unit;
 
@@ -26,10 +27,10 @@ use crate::{limits::raise_descriptors, log, systemd};
 
 const FILE: &str = "/etc/angarium/edge.json";
 
-/// In a status, which systemd passes from the service to `edge join` as text.
+/// Separates the errors from the rest of the status text, which systemd passes from the edge service to `edge join`.
 const BEFORE_ERROR: &str = "; ";
 
-/// Home tries every few seconds.
+/// How long `edge join` waits for the home server, which tries to connect every few seconds.
 const WAIT: Duration = Duration::from_secs(30);
 
 #[derive(clap::Subcommand)]
@@ -75,7 +76,8 @@ impl EdgeCommand {
 }
 
 impl Join {
-    /// It can be repeated after a failure: the key is on the disk before home sees it.
+    /// Joins this machine to the home server as an edge. The command can be repeated after a failure, because the edge's key is
+    /// written to disk before the home server sees it.
     fn run(self) -> anyhow::Result<()> {
         let token: EdgeToken = self.token.parse().map_err(anyhow::Error::msg)?;
         let path = std::path::absolute(&self.place.file)?;
@@ -88,7 +90,8 @@ impl Join {
         let mut file = self.file_for(&token, &path)?;
         write(&file, &path)?;
 
-        // A service that has joined keeps running, and shows by itself whether home takes it.
+        // If the edge has joined before and runs as a service, skip the trial connection: the service reports whether the home server
+        // accepts it.
         let mut status = String::new();
         if unit.is_none() || !file.has_joined() {
             print(&format!("waiting for home to connect to {}\n", token.address()))?;
@@ -143,7 +146,7 @@ impl Join {
     }
 }
 
-/// Runs the edge until home has taken or refused it.
+/// Runs the edge until the home server has accepted or refused it.
 async fn wait_for_home(file: EdgeFile, token: &EdgeToken) -> anyhow::Result<LinkState> {
     let address = token.address();
     let server = EdgeServer::bind(file).with_context(|| {
@@ -198,7 +201,7 @@ fn serve(path: &Path) -> anyhow::Result<()> {
     })
 }
 
-/// Tells the log and systemd of each change.
+/// Reports each change of the link's state to the log and to systemd.
 async fn report(mut states: watch::Receiver<LinkState>) {
     let mut reported = String::new();
     loop {
@@ -256,7 +259,7 @@ fn write(file: &EdgeFile, path: &Path) -> anyhow::Result<()> {
     written.with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// All bytes pass the one task of the link, so further threads would only hand them to each other.
+/// A single-threaded runtime. All traffic passes through the one task of the link, so more threads would only add handoffs.
 fn runtime() -> io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()
 }

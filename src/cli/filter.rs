@@ -1,4 +1,5 @@
-//! Reads the files of `filter learn`, `filter score` and `filter signals`. The server gets only their tokens or signals.
+//! Reads the message files for `filter learn`, `filter score` and `filter signals`. The server gets only the tokens or spam signals of
+//! each message, not its text.
 
 use std::io;
 
@@ -10,19 +11,19 @@ use spam_signals::report_of_file;
 
 use super::{arguments::Invocation, input::read};
 
-/// Octets of a request that are for messages. The rest is for options.
+/// How many bytes of a request may be filled with messages. The rest is reserved for options.
 const MAX_BATCH_OCTETS: usize = MAX_REQUEST - 4 * MAX_TEXT;
-/// Octets of a message for `filter signals`.
+/// The largest message that `filter signals` reads, in bytes.
 const MAX_FILE_OCTETS: usize = 128 << 20;
 
-/// `filter score` with the tokens of its input.
+/// Returns the `filter score` request with the tokens of the message in place of its file name.
 pub(super) fn score(invocation: &Invocation) -> anyhow::Result<Invocation> {
     let mut invocation = invocation.clone();
     let fields = &mut invocation.request.request;
     let file = fields.remove("file");
     let message = read(file.as_ref(), MAX_MESSAGE_OCTETS)?;
     if file.is_none() && message.len() == MAX_MESSAGE_OCTETS {
-        // The writer of a pipe fails if the rest is not read.
+        // Drain standard input, because the program that writes to the pipe would otherwise fail with a broken pipe.
         io::copy(&mut io::stdin(), &mut io::sink())?;
     }
     fields.insert(
@@ -32,7 +33,7 @@ pub(super) fn score(invocation: &Invocation) -> anyhow::Result<Invocation> {
     Ok(invocation)
 }
 
-/// `filter signals` with the signals of its input.
+/// Returns the `filter signals` request with the spam signals of the message in place of its file name.
 pub(super) fn signals(invocation: &Invocation) -> anyhow::Result<Invocation> {
     let mut invocation = invocation.clone();
     let fields = &mut invocation.request.request;
@@ -49,7 +50,8 @@ pub(super) fn signals(invocation: &Invocation) -> anyhow::Result<Invocation> {
     Ok(invocation)
 }
 
-/// `filter learn` with the tokens of its files; for the socket in several requests. Nothing is learned if a file cannot be read.
+/// Builds the `filter learn` requests with the tokens of the named files. For the socket, the messages are split into several requests
+/// of limited size. Nothing is learned if any file cannot be read.
 pub(super) fn learn(invocation: &Invocation, is_for_socket: bool) -> anyhow::Result<Vec<Invocation>> {
     let mut empty = invocation.clone();
     let files = empty

@@ -2,7 +2,7 @@
 
 use clap::Command;
 
-/// The first commands of a new administrator.
+/// The commands that the help recommends to a new administrator, each with its purpose.
 pub(super) const FIRST_STEPS: [(&str, &str); 7] = [
     ("angarium serve", "Try it: run a server for this machine only"),
     ("angarium setup", "Set up a server for real mail"),
@@ -22,7 +22,8 @@ pub(super) const FIRST_STEPS: [(&str, &str); 7] = [
     ("angarium queue why", "See why mail waits"),
 ];
 
-/// Each task with its commands, the most needed first. A command that is not here is missing from the help.
+/// The headings of the help, each with its top-level commands, the most needed first. A command that is not listed here is missing
+/// from the help.
 const TASKS: [(&str, &str); 11] = [
     (
         "Run a server",
@@ -118,7 +119,7 @@ fn listing(program: &Command) -> String {
     sections.join("\n\n")
 }
 
-/// A heading and two columns, of which the first has this width.
+/// Formats a heading and two columns. The first column is padded to `width` characters.
 fn section(heading: &str, rows: &[(impl AsRef<str>, impl AsRef<str>)], width: usize) -> String {
     let mut text = format!("{heading}:");
     for (name, about) in rows {
@@ -127,7 +128,7 @@ fn section(heading: &str, rows: &[(impl AsRef<str>, impl AsRef<str>)], width: us
     text
 }
 
-/// What the commands that begin with these words are for.
+/// The one-line help for a group of commands, such as `account` or `domain key`.
 pub(super) fn of_group(words: &str) -> Option<&'static str> {
     Some(match words {
         "account" => "Manage accounts, their passwords and their quotas",

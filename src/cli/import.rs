@@ -1,4 +1,4 @@
-//! The client's side of `import`: it reads the files with the rights of the caller, and sends what they have.
+//! The client side of `import`: reads the files with the caller's permissions, and streams their content to the server.
 
 use std::{
     fs,
@@ -18,17 +18,18 @@ use serde_json::Value;
 
 use super::{client::Client, printer::Printer};
 
-/// Paths in a request. The server only records them, and `*.eml` can be more than a request holds.
+/// The maximum number of paths that are named in a request. The server only records the paths, and a pattern such as `*.eml` can match
+/// more than fit into a request.
 const MAX_NAMED: usize = 50;
 
-/// What is to be imported.
+/// The files and directories to import, and the value of `--into`.
 pub(super) struct Files {
     paths: Vec<PathBuf>,
     into: Option<String>,
 }
 
 impl Files {
-    /// Those of a request; `None` if it is no import.
+    /// Takes the paths from an `import` request, and shortens the request's own list. Returns `None` for any other operation.
     pub(super) fn of(request: &mut Request) -> anyhow::Result<Option<Self>> {
         if request.operation != Import::SPEC.name {
             return Ok(None);
@@ -74,14 +75,14 @@ impl Files {
         Ok(end)
     }
 
-    /// The input of an import that runs in this process.
+    /// Streams the files to an import that runs in this process, without a server.
     pub(super) fn into_input(self) -> io::Result<Input> {
         let (writer, input) = InputWriter::channel();
         self.start(writer)?;
         Ok(input)
     }
 
-    /// The thread ends with the last file, or when the import takes no more.
+    /// Starts a thread that writes the files to `to`. The thread ends after the last file, or when the import stops reading.
     fn start(self, to: impl Write + Send + 'static) -> io::Result<()> {
         let send = move || send_files(&self.paths, self.into.as_deref(), to);
         #[expect(

@@ -1,4 +1,4 @@
-//! Reads the files that commands name. The client does that, because the server may lack the permission.
+//! Reads the input files of commands. The client reads them, because the server may lack the permission.
 
 use std::{
     fs::File,
@@ -39,7 +39,7 @@ fn spreadsheet(content: &[u8]) -> anyhow::Result<String> {
     ensure!(!is_workbook, "the file is a workbook; save its sheet as CSV");
 
     let (text, note) = contact_csv::table::decode(content);
-    // The request has it as JSON, with escapes.
+    // Measure the text with its JSON escapes, because that form must fit into the request.
     let limit = MAX_REQUEST - (8 << 10);
     ensure!(
         content.len() < MAX_REQUEST && serde_json::to_string(&text)?.len() < limit,
@@ -51,7 +51,7 @@ fn spreadsheet(content: &[u8]) -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// At most `limit` bytes of the file that an argument names, or of standard input if there is none or it is `-`.
+/// Reads at most `limit` bytes from the file that `argument` names. Reads standard input if the argument is missing or `-`.
 pub(super) fn read(argument: Option<&Value>, limit: usize) -> anyhow::Result<Vec<u8>> {
     let (mut content, limit) = (Vec::new(), limit as u64);
     match argument.and_then(Value::as_str) {

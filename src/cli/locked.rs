@@ -1,4 +1,5 @@
-//! A store whose records are sealed, while its master key is missing or wrong. Nothing but the keys can be read then.
+//! Handles a locked store: its records are encrypted, and the master key is missing or wrong. Only the key file can be read in that
+//! state.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -30,11 +31,13 @@ use crate::{
 const STATUS: &str = "encryption status";
 const RECOVER: &str = "encryption recover";
 
-/// How often a server looks whether its keys have changed, and how often if that is a request to a secret manager.
+/// How often a server with a locked store checks whether its keys have changed.
 const LOCAL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a server with a locked store fetches the master key again, if the key comes from a secret manager.
 const REMOTE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Opens the store when its master key is there. Until then it stays closed, so that `encryption recover` can open it.
+/// Opens the store as soon as its master key is available. Until then the store is kept closed, so that `encryption recover` can open
+/// it.
 pub(super) async fn wait_for_key(
     config: &Config,
     open: impl AsyncFn() -> anyhow::Result<(Store, OpenReport)>,
@@ -65,7 +68,7 @@ pub(super) async fn wait_for_key(
                 tracing::error!(target: "angarium::store", %why, "{LOCKED}; waiting for the master key");
                 waiting.get_or_insert_with(systemd::extend_start);
             }
-            // A command of the administrator has not ended yet.
+            // An administrator's command, such as `encryption recover`, still has the store open.
             Err(why) if waiting.is_some() && matches!(why.downcast_ref(), Some(OpenError::InUse { .. })) => {
                 tokio::time::sleep(LOCAL_INTERVAL).await;
                 continue;
@@ -82,19 +85,20 @@ pub(super) async fn wait_for_key(
     }
 }
 
-/// What decides whether the store opens.
+/// The master key and the content of the key file. Opening a locked store is worth retrying only after one of them has changed.
 fn keys(config: &Config) -> (Option<String>, Option<Vec<u8>>) {
     let file = fs::read(config.server.data.join(key_file::NAME));
     (master_key(config).and_then(|read| read().ok()), file.ok())
 }
 
-/// The actor that reads secrets does not run yet.
+/// Fetches the secrets, including the master key. The actor that normally fetches secrets is not running yet.
 async fn read_master_key(config: &Config) -> anyhow::Result<()> {
     let config = config.clone();
     Ok(supervision::blocking(move || secrets::read_all(&config)).await?)
 }
 
-/// Opens the store for an operation. If it is locked, only those that tell or change this are allowed. Blocks.
+/// Opens the store for an operation. If the store is locked, only `encryption status` and `encryption recover` are allowed. Blocks the
+/// thread.
 pub(super) fn open_for(config: &Config, request: &Request) -> anyhow::Result<Store> {
     let accept_truncation = request.request.contains_key("accept_truncation");
     let (mut store, report) = open_store(config, accept_truncation)?;
@@ -102,7 +106,7 @@ pub(super) fn open_for(config: &Config, request: &Request) -> anyhow::Result<Sto
         explain_acceptance(&store, report.accepted_loss.as_deref());
     }
 
-    // The operation itself needs the root key, for its entry in the audit log.
+    // Repair the key file before `encryption recover` runs, because the operation needs the root key to write its audit entry.
     if request.operation == RECOVER && store.sealer().is_err() {
         recover_key_file(config, request)?;
         drop(store);
@@ -115,7 +119,8 @@ pub(super) fn open_for(config: &Config, request: &Request) -> anyhow::Result<Sto
     Ok(store)
 }
 
-/// Says what `--accept-truncation` has done. The check that follows knows nothing of that.
+/// Prints what `--accept-truncation` has done while the store was opened. The report of `check store` that follows does not mention
+/// it.
 fn explain_acceptance(store: &Store, loss: Option<&str>) {
     match loss {
         Some(loss) => eprintln!("Accepted the loss: {loss}."),
@@ -131,12 +136,13 @@ fn explain_acceptance(store: &Store, loss: Option<&str>) {
     }
 }
 
-/// Whether a request is for [`recover_member`].
+/// Whether the request is `encryption recover` on an encrypted cluster member, which [`recover_member`] handles.
 pub(super) fn is_recovery_of_member(data: &Path, request: &Request) -> bool {
     request.operation == RECOVER && is_member(data) && data.join(key_file::NAME).exists()
 }
 
-/// Lets a member of a cluster start with the new master key. Only the running cluster can change the store.
+/// Repairs only the key file of a stopped cluster member, so that the node can start with the new master key. The store is not
+/// changed, because only the running cluster may write to it.
 pub(super) fn recover_member(config: &Config, request: &Request) -> anyhow::Result<End> {
     recover_key_file(config, request)?;
     eprintln!(

@@ -15,7 +15,8 @@ Angarium receives and sends mail, filters spam, and serves mailboxes, calendars 
 The command serve runs the server. Most other commands administer a running server over the socket shell.sock in its data \
 directory; many also work on the store of a stopped one.";
 
-/// Options of nearly all commands, which the page explains once. `--node` is left to the commands with one of their own.
+/// Options that nearly all commands have, and that the man page explains only once. A command with its own meaning of `--node` still
+/// lists that option.
 pub(super) const COMMON_OPTIONS: [(&str, &str); 4] = [
     ("--json", "Print the answer as JSON"),
     ("--dry-run", "Only check and show what a command would change"),
@@ -55,7 +56,7 @@ pub(super) const EXIT_CODES: [(&str, &str); 5] = [
     ("4", "Permission denied"),
 ];
 
-/// The page, in roff.
+/// Renders the man page in roff format.
 pub(super) fn page(program: Command) -> anyhow::Result<String> {
     let mut program = without_common_options(program)
         .long_about(DESCRIPTION)
@@ -88,7 +89,7 @@ pub(super) fn page(program: Command) -> anyhow::Result<String> {
     Ok(String::from_utf8(page)?)
 }
 
-/// Hides in all commands below this one the options that the page explains once.
+/// Hides the common options in all subcommands, because the page explains them only once.
 pub(super) fn without_common_options(command: Command) -> Command {
     let hide = |option: Arg| {
         let about = option.get_help().map(ToString::to_string).unwrap_or_default();
@@ -102,9 +103,9 @@ pub(super) fn without_common_options(command: Command) -> Command {
     command.mut_subcommands(|below| without_common_options(below.disable_help_flag(true).mut_args(hide)))
 }
 
-/// Describes a command, and then those below it.
+/// Writes the section for a command, followed by the sections for its subcommands.
 fn write_command(page: &mut Vec<u8>, command: &Command) -> anyhow::Result<()> {
-    // Otherwise it only groups other commands.
+    // A command that requires a subcommand is only a group, and gets no section of its own.
     if !command.is_subcommand_required_set() {
         let usage = command.clone().render_usage().to_string();
         let usage = usage.lines().next().unwrap_or_default();
@@ -119,7 +120,7 @@ fn write_command(page: &mut Vec<u8>, command: &Command) -> anyhow::Result<()> {
         }
         text.to_writer(page)?;
 
-        // Without its heading, which would end the section of the task.
+        // Write the options without their `.SH` heading, which would end the enclosing section.
         let mut options = Vec::new();
         Man::new(command.clone()).render_options_section(&mut options)?;
         let options = String::from_utf8(options)?;

@@ -65,7 +65,7 @@ struct Restore {
     into_other_account: bool,
 }
 
-/// The `account restore` that `restore --account` stands for.
+/// Translates `restore --account` into the equivalent `account restore`. Returns `None` for a restore of the whole store.
 pub(super) fn of_account(invocation: &Invocation) -> anyhow::Result<Option<Invocation>> {
     let Restore {
         account,
@@ -101,7 +101,8 @@ pub(super) fn of_account(invocation: &Invocation) -> anyhow::Result<Option<Invoc
     Ok(Some(invocation))
 }
 
-/// Refuses a `restore` that names no place on a machine with the package, whose service would never find the store.
+/// Refuses a `restore` without a configuration or `--data` on a machine where the package is installed. The store would be written to
+/// a directory in which the service never looks.
 pub(super) fn refuse_unnamed_place(sources: &Sources, request: &Request) -> Option<Problem> {
     if request.operation != RESTORE.name || sources.names_server() {
         return None;
@@ -137,7 +138,7 @@ struct NewDataDirectory {
 }
 
 impl NewDataDirectory {
-    /// A restore that has lost something has failed in part. A salvage is expected to lose something.
+    /// The exit code. A restore that has lost something counts as failed. A salvage is expected to lose something, and succeeds.
     const fn exit(&self) -> Exit {
         if self.access.is_some() && !self.lost.is_empty() {
             Exit::FAILED
@@ -164,7 +165,7 @@ pub(super) static COMMANDS: &[CommandSchema] = &[
     cluster::RECOVER,
 ];
 
-/// Runs one of these operations, and records it in the audit log of the new store.
+/// Runs `restore`, `salvage` or `cluster recover`, and records the operation in the audit log of the new store.
 pub(super) async fn run(
     mut config: Config,
     mut call: Call,
@@ -345,7 +346,8 @@ fn restore(
         );
         let new_id = &|| ids.id();
         let bucket = bucket.as_ref().map(|bucket| RestoreBucket { bucket, new_id });
-        // Also without objects in the backup: the original may have uploaded some since, which `bucket clean` must not take for its own.
+        // Mark the bucket as restored even if the backup has no objects. The original server may have uploaded objects since the
+        // backup, and `bucket clean` must not mistake them for leftovers of this store.
         if let Some(target) = bucket
             && content == backup::BackupContent::Everything
         {
@@ -431,7 +433,7 @@ fn restore(
     Ok((answer, restored))
 }
 
-/// A warning if a backup was made under another host name than that of the configuration.
+/// Returns a warning if the backup was made under a host name other than `server.hostname`.
 fn describe_other_server(config: &Config, directory: &Path, backup: &Manifest) -> Option<String> {
     let own = config.server.hostname.to_string();
     let other = restored::hostname_in(directory, backup).filter(|name| *name != own)?;
@@ -455,7 +457,8 @@ fn salvage_to(new: &Path, damaged: &Path, call: &Call) -> anyhow::Result<(String
         SalvageEvent::Lost(what) => lost.borrow_mut().push(what.to_string()),
     })?;
 
-    // This process has loaded the expected time from the damaged directory.
+    // Carry the clock record, which detects clock jumps, over to the new directory. This process has loaded it from the damaged
+    // directory.
     if damaged.join(clock::record::FILE_NAME).exists() {
         clock::record::resume(Clock::system(), new);
     }

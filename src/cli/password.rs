@@ -9,23 +9,23 @@ use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tc
 /// The longest password or access token, in bytes.
 const MAX_PASSWORD: usize = 16_384;
 
-/// Ctrl-C
+/// The byte that a terminal sends for Ctrl-C.
 const INTERRUPT: u8 = 0x03;
 
-/// Reads a line; on a terminal after a prompt, and without showing what is typed.
+/// Reads a password as one line from standard input. On a terminal, prompts with `name` and hides the typing.
 ///
 /// # Errors
-/// When it is empty, interrupted, or standard input cannot be read.
+/// Fails if the password is empty, the user presses Ctrl-C, or standard input cannot be read.
 pub(super) fn ask(name: &str) -> anyhow::Result<String> {
     let password = read(name)?;
     ensure!(!password.is_empty(), "no {name} was given");
     Ok(password)
 }
 
-/// Asks on a terminal for a new password, until it is typed twice in the same way.
+/// Asks on a terminal for a new password and its confirmation, and repeats until both match.
 ///
 /// # Errors
-/// When the input is interrupted, or the terminal cannot be read.
+/// Fails if the user presses Ctrl-C, or the terminal cannot be read.
 pub(super) fn ask_twice() -> anyhow::Result<String> {
     loop {
         let password = read("password")?;
@@ -45,7 +45,7 @@ fn read(name: &str) -> anyhow::Result<String> {
     if input.is_terminal() {
         eprint!("{name}: ");
         let hidden = EchoOff::new(&input)?;
-        // A terminal returns one line, already edited.
+        // One read is enough: a terminal in canonical mode returns a whole line.
         line.resize(MAX_PASSWORD, 0);
         let length = input.lock().read(&mut line)?;
         line.truncate(length);
@@ -59,7 +59,8 @@ fn read(name: &str) -> anyhow::Result<String> {
             .read_until(b'\n', &mut line)?;
     }
 
-    // UTF-16 cannot be read up to a line end: other characters have that byte, too.
+    // Refuse UTF-16, which shows as NUL bytes. It cannot be read line by line, because the newline byte also occurs inside other
+    // characters.
     let password = String::from_utf8(line).ok().filter(|text| !text.contains('\0'));
     let password = password.with_context(|| format!("the {name} is not text in UTF-8"))?;
     let password = password
@@ -68,8 +69,8 @@ fn read(name: &str) -> anyhow::Result<String> {
     Ok(password.to_owned())
 }
 
-/// Hides what is typed until it is dropped. Ctrl-C ends the line instead of the program, so that the terminal is always
-/// restored.
+/// Turns off the terminal's echo until this guard is dropped. Ctrl-C ends the line instead of the program, so that the terminal is
+/// always restored.
 struct EchoOff<'t>(&'t io::Stdin, Termios);
 
 impl<'t> EchoOff<'t> {

@@ -16,12 +16,12 @@ use serde_json::Value;
 use super::{arguments::Invocation, progress::ProgressLine};
 use crate::legacy::OldJson;
 
-/// Prints an answer, in parts or at its end.
+/// Prints the answer of one operation, either part by part or all at once at the end.
 pub(super) struct Printer<'i> {
     invocation: &'i Invocation,
-    /// The title of an answer that replaces the screen.
+    /// If set, the screen is cleared and this title is printed above the answer, as for `watch` and `top`.
     title: Option<&'i str>,
-    /// Whether parts are printed as they come.
+    /// Whether each part of the answer is printed as soon as it arrives.
     follows: bool,
     has_heading: bool,
     progress: ProgressLine,
@@ -50,7 +50,7 @@ impl<'i> Printer<'i> {
         Ok(())
     }
 
-    /// Prints rows as they come: JSON objects one a line, or text with one heading.
+    /// Prints a part of the answer at once: as one JSON object per line, or as rows of a table whose heading is printed only once.
     fn follow(&mut self, part: &Value) -> io::Result<()> {
         self.progress.clear();
         if let Some(old) = self.invocation.old_json {
@@ -63,7 +63,7 @@ impl<'i> Printer<'i> {
             let rows = part.as_array().into_iter().flatten();
             return rows.into_iter().try_for_each(|row| print(&format!("{row}\n")));
         }
-        // The end of the answer has no rows, which must not be printed as "none" below those before.
+        // Skip an empty final part, which would be printed as "none" below the earlier rows.
         if self.has_heading && part.as_array().is_some_and(Vec::is_empty) {
             return Ok(());
         }
@@ -112,14 +112,14 @@ impl<'i> Printer<'i> {
             return Ok(end.exit);
         }
         let rows = self.answer.get("items").unwrap_or(&self.answer).as_array();
-        // A page can have further lists.
+        // A page of results can have other lists besides `items`. The answer is empty only if all of them are.
         let members = self.answer.as_object().into_iter().flatten();
         let mut lists = members.filter_map(|(_, member)| member.as_array());
         let is_empty = rows.is_some_and(Vec::is_empty) && lists.all(Vec::is_empty);
         let text = match self.answer.as_f64() {
             None if style() != Style::Plain && is_empty => "none\n".to_owned(),
             Some(number) if style() != Style::Plain => format!("{number:.4}\n"),
-            // Scripts that rank messages need all digits, and not all of them read an exponent.
+            // In a pipe, print the score with all digits and without an exponent, for scripts that rank messages.
             Some(number) => format!("{number}\n"),
             None => text::answer_with_exit(
                 &self.answer,
@@ -133,7 +133,7 @@ impl<'i> Printer<'i> {
             if let Some(next) = self.answer.get("next").filter(|next| next.is_string()) {
                 let mut more = self.invocation.clone();
                 more.request.request.insert("after".to_owned(), next.clone());
-                // On standard error, because scripts read rows from standard output.
+                // The hint about the next page goes to standard error, because scripts read rows from standard output.
                 eprintln!("there may be more: {}", more.line());
             }
             return Ok(end.exit);
@@ -160,14 +160,14 @@ impl<'i> Printer<'i> {
     }
 }
 
-/// Unlike `print!`, this does not panic if standard output is closed.
+/// Writes text to standard output. Unlike `print!`, this function returns an error instead of panicking if standard output is closed.
 pub(super) fn print(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     out.flush()
 }
 
-/// The style for standard output.
+/// Chooses plain output for pipes and files, and the width and colour for a terminal.
 fn style() -> Style {
     let out = io::stdout();
     if !out.is_terminal() {

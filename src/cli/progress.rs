@@ -1,4 +1,4 @@
-//! The progress of long work, with its rate and the time left, in one line of the terminal. Pipes and files get nothing.
+//! A progress bar for long operations, with the rate and the time left. It is shown only on a terminal.
 
 use std::fmt::Write;
 
@@ -7,13 +7,13 @@ use indicatif::{
 };
 use operation_schema::protocol::Progress;
 
-/// What operations call a count that is printed in KiB, MiB and GiB.
+/// The unit name with which an operation reports a byte count. Such progress is printed in KiB, MiB and GiB.
 const BYTES: &str = "bytes";
 
-/// How often the line is drawn in a second.
+/// How many times per second the progress bar is redrawn.
 const DRAWS: u8 = 4;
 
-/// The line on standard error. It is removed when this is dropped.
+/// The progress bar on standard error. Dropping this value erases the bar.
 #[derive(Default)]
 pub(super) struct ProgressLine {
     bar: Option<ProgressBar>,
@@ -21,7 +21,7 @@ pub(super) struct ProgressLine {
 
 impl ProgressLine {
     pub(super) fn show(&mut self, progress: &Progress) {
-        // Another stage of the work has another rate.
+        // Start a new bar when the operation enters another stage, because each stage has its own rate.
         let continues = |bar: &ProgressBar| {
             bar.prefix() == progress.what && bar.length().is_some() == progress.total.is_some()
         };
@@ -58,19 +58,19 @@ fn new_bar(first: &Progress) -> ProgressBar {
         .with_position(first.done)
         .with_finish(ProgressFinish::AndClear);
 
-    // What was done before the first report must not count for the rate.
+    // Reset the estimate, so that work done before the first progress report does not inflate the rate.
     bar.tick();
     bar.reset_eta();
     bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(DRAWS));
     bar
 }
 
-/// Without a rate, the library would say that no time is left.
+/// Writes the estimated time left, or "?" while the rate is unknown. indicatif itself would print zero in that case.
 fn time_left(state: &ProgressState, line: &mut dyn Write) {
     let mut left = "?".to_owned();
     if state.per_sec() > 0.0 {
         left = format!("{:#}", HumanDuration(state.eta()));
     }
-    // It writes to a string.
+    // The write cannot fail, because `line` is a string.
     let _ = line.write_str(&left);
 }

@@ -1,5 +1,5 @@
-//! Generates the manual's pages of settings and of commands. Only tests have this module: they compare the pages with the
-//! files, or write the files if `UPDATE_DOCS` is set.
+//! Generates the manual's reference pages for settings and commands. This module is compiled only for tests, which compare the
+//! generated pages with the files in docs/, or rewrite the files if `UPDATE_DOCS` is set.
 
 mod commands;
 mod settings;
@@ -28,7 +28,7 @@ fn compare_or_update(file: &str, page: &str) {
     assert!(is_current, "{file} is out of date; run: {UPDATE}");
 }
 
-/// Plain text as Markdown. What is between backticks stays code.
+/// Escapes plain text for Markdown. Text between backticks is left unchanged, as code.
 fn escape(text: &str) -> String {
     let mut escaped = String::new();
     let mut is_code = false;
@@ -43,7 +43,7 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-/// A table whose cells are Markdown, after an empty line.
+/// Formats a Markdown table, preceded by an empty line. The cells must already be Markdown.
 fn table<const N: usize>(head: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
     let mut text = format!("\n| {} |\n|{}\n", head.join(" | "), "---|".repeat(N));
     for row in rows {

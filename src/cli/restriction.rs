@@ -1,7 +1,7 @@
 //! Keeps a request for a restricted password or token away from a server that does not know restrictions.
 //!
-//! Between an upgrade of the package and the restart, this program talks to the older server. That server ignores the options that
-//! it does not know, so it would make a credential that opens the whole account.
+//! Between an upgrade of the package and the restart, this program talks to the older server. That server ignores unknown options, so
+//! it would create a credential with full access to the account.
 
 use std::io;
 

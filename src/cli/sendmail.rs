@@ -1,5 +1,5 @@
-//! `angarium sendmail`, `mailq` and `newaliases`: the commands that programs expect of the mail server of a Unix system. The
-//! message is given to the server as it is, or written to the spool; the crate `sendmail` does the rest.
+//! `angarium sendmail`, `mailq` and `newaliases`: the commands that programs expect of a Unix mail server. A message is passed to the
+//! server unchanged, or written to the spool if the server is down. The crate `sendmail` does all further processing.
 
 mod client;
 mod options;
@@ -23,14 +23,14 @@ use sendmail::{
 
 use self::options::{Invocation, Mode};
 
-/// The variable that also sets `server.sendmail`.
+/// The environment variable that overrides the path of the sendmail socket. The server reads the same variable as `server.sendmail`.
 const SOCKET_VARIABLE: &str = "ANGARIUM__SERVER__SENDMAIL";
 
-/// Bytes of the longest message that the settings can allow.
+/// The largest message size that the settings can allow, in bytes.
 const MAX_MESSAGE: u64 = 2 << 30;
 
 #[derive(Args)]
-// Only --help, because -h is an option of sendmail.
+// Help is only `--help`, because `-h` is an option of the traditional sendmail.
 #[command(disable_help_flag = true, arg = clap::arg!(--help "Print help").action(clap::ArgAction::Help))]
 pub(super) struct Sendmail {
     /// -t (recipients from To, Cc and Bcc), -i (a dot does not end the message), -f ADDRESS (sender), -F NAME (its name),
@@ -61,7 +61,8 @@ impl Sendmail {
 
 fn run(socket: &Path, invocation: Invocation) -> Answer {
     let no_answer = |why: io::Error| client::no_answer(socket, &why);
-    // Scripts of packages and of log rotation call these, also while the server is down.
+    // Listing and flushing the queue exit with success even if the server is down, because package scripts and log rotation call them
+    // at any time.
     let is_down = |why: io::Error| Answer {
         exit: exit::OK,
         ..no_answer(why)
@@ -80,7 +81,7 @@ fn run(socket: &Path, invocation: Invocation) -> Answer {
             ..is_down(why)
         }),
         Mode::Flush => client::ask(socket, &Request::Flush, &[]).unwrap_or_else(is_down),
-        // Other packages call it after they have changed /etc/aliases. Debian Policy §11.6
+        // Other packages run `newaliases` after they have changed /etc/aliases, so the command must succeed. Debian Policy §11.6
         Mode::Aliases => Answer::failure(
             exit::OK,
             "Angarium does not read /etc/aliases: use \"angarium alias add\"",
@@ -116,7 +117,8 @@ fn send(socket: &Path, invocation: Invocation) -> Answer {
         let path = spool.path().display();
         match spool.add(&submission, &text) {
             Ok(()) => {
-                // Waiting is no error: cron would make another message of it.
+                // A spooled message is reported as output and not as an error, because cron would mail the error as yet another
+                // message.
                 let why = answer.errors.pop().unwrap_or_default();
                 answer.output.push(format!("the message waits in {path}: {why}"));
                 answer.exit = exit::OK;
@@ -133,7 +135,7 @@ fn send(socket: &Path, invocation: Invocation) -> Answer {
     answer
 }
 
-/// Reads to the end, or to a line with only a dot.
+/// Reads the message until the end of input or, unless `ignores_dots` is set, until a line with only a dot.
 fn read_text(input: impl BufRead, ignores_dots: bool) -> io::Result<Vec<u8>> {
     let mut input = input.take(MAX_MESSAGE + 1);
     let mut text = Vec::new();
@@ -149,7 +151,7 @@ fn read_text(input: impl BufRead, ignores_dots: bool) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Adds what the server cannot find out in its sandbox.
+/// Builds the submission, with facts that the sandboxed server cannot look up: the user's full name and the machine's host name.
 fn submission(mut options: Options, text: &[u8]) -> Submission {
     let full_name = || {
         let user = User::from_uid(geteuid()).ok()??;

@@ -1,4 +1,4 @@
-//! `angarium serve`.
+//! `angarium serve`: sets up the process, runs the server, and handles the signals for reloading and stopping.
 
 use std::{
     io::{self, Write as _},
@@ -54,7 +54,7 @@ impl Serve {
             return check::check_config(config);
         }
 
-        // Before the log and the store are opened, so that their files belong to that user.
+        // Drop root privileges before the log and the store are opened, so that their files belong to the unprivileged user.
         let has_changed_user = match &self.user {
             Some(user) => {
                 privileges::become_user(user, &config.server.data)?;
@@ -104,13 +104,13 @@ impl Serve {
             drop(logging);
             return launch.repeat(has_changed_user);
         }
-        // It is also printed on standard error, which may not be kept.
+        // Log the error too: the caller prints it only on standard error, which may not be recorded anywhere.
         tracing::error!(target: "angarium", why = format!("{why:#}"), "the server has failed");
         served
     }
 }
 
-/// Opens the store. A member of a cluster may first have to copy that of another node.
+/// Opens the store. A cluster member may first have to copy the store from another node.
 async fn open(config: &Config, clock: Clock) -> anyhow::Result<(Store, OpenReport)> {
     if config.store.postgres.is_some() {
         return crate::database::wait_and_open(config).await;
@@ -155,11 +155,12 @@ async fn serve(setup: Setup) -> anyhow::Result<ExitCode> {
         "store opened",
     );
 
-    // An earlier start may have been killed before it printed the password. Of several nodes, none is the first.
+    // The store counts as new until its first write, because an earlier start may have been killed before it printed the password.
+    // Nodes that share a database never count as new, because none of them is the first.
     let is_new = report.sequence == 0 && config.cluster.address.is_none();
     let is_first_start = is_new && config.server.profile == Profile::Development;
     if is_first_start {
-        // Before anything can fail, because the password is printed only once.
+        // Print the password before any later step can fail, because it is shown only once.
         eprintln!("{}", create_account(config, &store).await?);
     }
 
@@ -188,7 +189,7 @@ async fn run_until_stopped(server: Server, mut signals: Signals) -> anyhow::Resu
     let mut requested = pin!(server.stop_requested());
     let watchdog = systemd::watchdog(&server.tree);
 
-    // One reload at a time; signals that come meanwhile lead to one further reload.
+    // Only one reload runs at a time. Any number of SIGHUPs during a reload cause exactly one more reload.
     let mut reloads = Tasks::nested();
     let mut must_reload_again = false;
     loop {
@@ -229,7 +230,8 @@ async fn run_until_stopped(server: Server, mut signals: Signals) -> anyhow::Resu
     Ok(ExitCode::SUCCESS)
 }
 
-/// Stops without telling systemd. Returns the reason as an error, unless a signal has asked for a real stop meanwhile.
+/// Stops the server for a restart within this process, without notifying systemd. Returns `reason` as an error, so that the caller
+/// restarts, unless SIGTERM or SIGINT has arrived in the meantime.
 async fn stop_for_restart(
     server: Server,
     mut signals: Signals,
@@ -239,7 +241,7 @@ async fn stop_for_restart(
         tracing::warn!(target: "angarium", why = format!("{why:#}"), "cannot stop gracefully");
     }
 
-    // Does not wait: only a signal that has come already counts.
+    // Poll without waiting: only a signal that has already arrived cancels the restart.
     tokio::select! {
         biased;
         () = signals.stop() => Ok(ExitCode::SUCCESS),
@@ -286,7 +288,7 @@ async fn reload(reloads: Reloads) {
     tracing::info!(target: "angarium", "reloading the configuration after SIGHUP");
     systemd::reloading();
 
-    // No actor owns this task, and the server can go on with its old configuration.
+    // Catch a panic here, because no actor supervises this task, and the server can continue with its old configuration.
     match catching(pin!(reloads.reload("SIGHUP"))).await {
         Ok(Ok(_)) => {}
         Ok(Err(why)) => tracing::error!(target: "angarium", %why, "configuration not reloaded"),
@@ -295,7 +297,7 @@ async fn reload(reloads: Reloads) {
     systemd::ready(&reloads.ready_line());
 }
 
-/// Creates the account of a new development server. Returns what to print about it.
+/// Creates the postmaster account of a new development server. Returns the text to print: the password and example commands.
 async fn create_account(config: &Config, store: &Store) -> anyhow::Result<String> {
     let address = EmailAddress::parse(format!("postmaster@{}", config.server.hostname).as_bytes())?;
     let password = random_password();
@@ -323,7 +325,8 @@ async fn create_account(config: &Config, store: &Store) -> anyhow::Result<String
     ))
 }
 
-/// With port 0 the system has not chosen yet; the line `ready` will have the port.
+/// Formats a listener's address for an example command. Port 0 is shown as `PORT`, because the real port is known only when the
+/// `ready` line is printed.
 fn example_address(bind: &SocketAddr) -> String {
     let address = bind.to_string();
     match address.strip_suffix(":0") {
@@ -332,7 +335,7 @@ fn example_address(bind: &SocketAddr) -> String {
     }
 }
 
-/// 20 letters and digits that are not easily confused: 100 bits.
+/// Generates a password of 20 letters and digits that are not easily confused, with 100 bits of entropy.
 pub(super) fn random_password() -> String {
     const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
     let letters = (0..20).filter_map(|_| ALPHABET.get(usize::from(rand::random::<u8>() % 32)));

@@ -1,5 +1,6 @@
-//! `angarium setup`: from an installed program to a server with one account. Steps that are done already are skipped, so it
-//! can be repeated after a failure, also with `corrections`. With a backup, `restoring` takes the place of most steps.
+//! `angarium setup`: takes an installed program to a running server with one account. Completed steps are skipped, so the command can
+//! be repeated after a failure; the module `corrections` applies changed options then. With `--restore`, the module `restoring`
+//! replaces most steps.
 
 mod addresses;
 mod alerts;
@@ -46,7 +47,7 @@ use crate::{
     sources::{INSTALLED, Overrides, Sources},
 };
 
-/// The user in the packaged service.
+/// The Unix user as whom the packaged systemd service runs.
 pub(super) const SERVICE_USER: &str = "angarium";
 
 const TEMPLATE: &str = include_str!("../../config/production.toml");
@@ -125,7 +126,7 @@ impl FirstSetup {
             |name| parse_account(name, domain),
         )?;
 
-        // Wrong options are named before anything is written.
+        // Check the options before anything is written.
         self.publishing.check(domain)?;
         self.alerting.check(domain)?;
 
@@ -142,7 +143,7 @@ impl FirstSetup {
             start_service()?;
         }
 
-        // As early as there is a store, so that the keys of the domain are never on the disk in clear.
+        // Turn on encryption as soon as a store exists, so that the domain's DKIM keys are never on disk unencrypted.
         let target = Installation::of(overrides(file));
         let had_store = has_store(&config);
         if encrypts && had_store {
@@ -165,7 +166,7 @@ impl FirstSetup {
         }
 
         let exit = if self.publishing.is_wanted() {
-            // SPF depends on it.
+            // Publish nothing if setting up outgoing mail has failed, because the SPF record depends on how mail leaves.
             sending?;
             self.publishing.publish(
                 &target,
@@ -175,7 +176,7 @@ impl FirstSetup {
                 self.sending.probe.as_deref(),
             )?
         } else {
-            // Incoming mail can work without it, so the records are printed in any case.
+            // Print the DNS records even if setting up outgoing mail has failed, because incoming mail can still work.
             let exit = show(&target, &["domain", "dns", domain])?;
             print(&next_steps(&config, domain, edge::has_any(&target)?))?;
             sending?;
@@ -184,10 +185,11 @@ impl FirstSetup {
         Ok(ExitCode::from(exit.0))
     }
 
-    /// Asks what is needed for the configuration, and writes the file. Returns the proxy in front of the server.
+    /// Asks the questions for a new configuration, and writes the file. Returns the name of the reverse proxy, if the server runs
+    /// behind one.
     fn write_first_configuration(&self, domain: &str, encrypts: bool) -> anyhow::Result<Option<String>> {
         if let Err(error) = proxy::check_mail_ports() {
-            // The other server may be stopped before Angarium is started.
+            // With --no-start, a port in use is only a warning: the other mail server may be stopped before Angarium starts.
             ensure!(self.no_start, error);
             eprintln!("angarium: warning: {error}");
         }
@@ -206,7 +208,7 @@ impl FirstSetup {
         Ok(proxy)
     }
 
-    /// The template with the answers in it. Its comments stay.
+    /// Fills the user's answers into the configuration template, and keeps the template's comments.
     fn configuration(&self, domain: &str, has_proxy: bool) -> anyhow::Result<String> {
         let usual = format!("mail.{domain}");
         let given = self.hostname.as_deref();
@@ -224,7 +226,7 @@ impl FirstSetup {
             }
         }
         if !self.no_start && has_systemd() {
-            // The unit creates this directory.
+            // The systemd unit creates /run/angarium.
             settings.push(("sendmail", "/run/angarium/sendmail.sock".into()));
         }
         let has_ipv6 = TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
@@ -241,7 +243,7 @@ impl FirstSetup {
                 settings.iter().find(|it| Some(it.0) == key),
                 line.split_once(", \"[::]"),
             ) {
-                // These values in JSON are also TOML.
+                // The value is printed as JSON, which for strings and booleans is also valid TOML.
                 (Some((key, value)), _) => format!("{key} = {value}\n"),
                 (None, Some((ipv4, _))) if !has_ipv6 => format!("{ipv4}]\n"),
                 _ => format!("{line}\n"),
@@ -255,7 +257,8 @@ fn parse_domain(text: &str) -> anyhow::Result<DomainName> {
     DomainName::parse_utf8(text.trim_end_matches('.')).with_context(|| format!("{text:?} is not a domain"))
 }
 
-/// Other servers refuse a name without a domain in EHLO (RFC 5321 §2.3.5), and no authority certifies such a name.
+/// Parses the server's host name, which must be fully qualified: other servers refuse a bare name in EHLO (RFC 5321 §2.3.5), and no CA
+/// issues a certificate for it.
 fn parse_hostname(text: &str) -> anyhow::Result<DomainName> {
     let name = DomainName::parse_utf8(text.trim_end_matches('.'))
         .with_context(|| format!("{text:?} is not a host name"))?;
@@ -266,7 +269,7 @@ fn parse_hostname(text: &str) -> anyhow::Result<DomainName> {
     Ok(name)
 }
 
-/// The address of an account, which is named with or without its domain.
+/// Returns the address of the first account. `name` may be given with or without `@DOMAIN`.
 fn parse_account(name: &str, domain: &str) -> anyhow::Result<String> {
     let name = name.strip_suffix(&format!("@{domain}")).unwrap_or(name);
     let address = format!("{name}@{domain}");
@@ -299,7 +302,7 @@ fn next_steps(config: &Config, domain: &str, has_edge: bool) -> String {
     )
 }
 
-/// Adds the account and the alias for mail from cron. An existing account is only given the display name, if there is one.
+/// Adds the first account, and the alias root@DOMAIN for mail from cron. If the account exists, only its display name is updated.
 fn populate(target: &Installation, address: &str, name: Option<&str>, domain: &str) -> anyhow::Result<Exit> {
     let shown = ask(target, &operation(&["account", "show", "--", address])?)?;
     if shown.exit == Exit::DONE {
@@ -318,7 +321,7 @@ fn populate(target: &Installation, address: &str, name: Option<&str>, domain: &s
 
     let root = format!("root@{domain}");
     let mut alias = operation(&["alias", "add", "--dry-run", "--", &root, address])?;
-    // The address of the alias may be taken.
+    // Try a dry run first, and skip the alias if root@DOMAIN is already in use.
     if succeeds(target, &alias)? {
         alias.request.dry_run = false;
         perform(target, &alias)?;
@@ -332,7 +335,7 @@ fn add_account(target: &Installation, address: &str, name: Option<&str>) -> anyh
         let mut trial = with_name(name)?;
         trial.request.dry_run = true;
         let end = ask(target, &trial)?;
-        // Only a usage error means that the answer is wrong. Other failures end the command below.
+        // Only a usage error means that the typed name is wrong. Any other failure is reported when the account is added below.
         ensure!(end.exit != Exit::USAGE, "{}", end.error.unwrap_or_default());
         with_name(name)
     })?;
@@ -360,14 +363,15 @@ fn overrides(file: &Path) -> Overrides {
     }
 }
 
-/// Sets a setting in the text of a configuration. Strings, lists, numbers and switches in JSON are also TOML.
+/// Sets a setting in the text of a configuration file. The value is written as JSON, which for strings, lists, numbers and booleans is
+/// also valid TOML.
 fn set(text: &mut ConfigText, key: &str, value: impl Into<Value>) -> anyhow::Result<()> {
     let value = value.into().to_string();
     text.set(key, &value)
         .with_context(|| format!("cannot set {key} in {INSTALLED}"))
 }
 
-/// Like [`apply`], but the old configuration stays if the running server refuses the new one.
+/// Like [`apply`], but restores the old configuration file if the running server refuses the new configuration.
 fn apply_or_undo(target: &Installation, text: &str) -> anyhow::Result<()> {
     let before = fs::read_to_string(INSTALLED)?;
     let applied = apply(target, text);
@@ -377,7 +381,7 @@ fn apply_or_undo(target: &Installation, text: &str) -> anyhow::Result<()> {
     applied
 }
 
-/// Replaces the configuration, also in a running server.
+/// Replaces the configuration file, and reloads the server if it is running.
 fn apply(target: &Installation, text: &str) -> anyhow::Result<()> {
     write_checked(Path::new(INSTALLED), text)?;
     if Client::connect(&target.data).is_ok() {
@@ -392,7 +396,8 @@ fn apply(target: &Installation, text: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Creates the file only if it is complete and valid, because a later run would keep it.
+/// Writes the configuration to a draft, checks the draft, and only then renames it to `file`. An invalid file must never be installed,
+/// because a later run of `setup` would keep it.
 fn write_checked(file: &Path, text: &str) -> anyhow::Result<()> {
     let draft = file.with_extension("new");
     write_configuration(&draft, text)?;
@@ -405,12 +410,12 @@ fn write_checked(file: &Path, text: &str) -> anyhow::Result<()> {
     Ok(file.parent().map_or(Ok(()), disk::sync_dir)?)
 }
 
-/// Replaces the configuration file. After a kill the file is complete, or unchanged.
+/// Replaces the configuration file atomically: after a crash, the file is either complete or unchanged.
 fn write_configuration(file: &Path, text: &str) -> anyhow::Result<()> {
     let write = || {
         create_parent(file)?;
 
-        // The server runs as another user, whatever the umask is. Secrets are never in this file.
+        // The file gets mode 0644 regardless of the umask, because the server runs as another user. It contains no secrets.
         let mut unfinished = file.as_os_str().to_owned();
         unfinished.push(".unfinished");
         let mut out = fs::File::create(&unfinished)?;
@@ -462,7 +467,7 @@ fn restart_service() -> anyhow::Result<()> {
     Ok(print(&format!("done: restart {UNIT}\n"))?)
 }
 
-/// Enables the service and waits until it is ready.
+/// Enables and starts the systemd service, and waits until the server is ready.
 pub(super) fn start_service() -> anyhow::Result<()> {
     ensure!(
         has_systemd(),
@@ -481,12 +486,14 @@ pub(super) fn start_service() -> anyhow::Result<()> {
     if systemctl(&["is-active"], Stdio::null())? && systemctl(&["is-enabled"], Stdio::null())? {
         return Ok(());
     }
-    // Earlier failures count towards the limit of starts. This fails if there were none.
+    // Reset earlier failures, which count towards systemd's start limit. The result is ignored, because the command fails if there
+    // were none.
     systemctl(&["reset-failed"], Stdio::null())?;
     if !systemctl(&["enable", "--now"], Stdio::inherit())? {
         let log = ["--no-pager", "--output=cat", "--lines=10", "--unit", UNIT];
         drop(Command::new("journalctl").args(log).stdout(io::stderr()).status());
-        // Otherwise systemd keeps trying, and the next run could wait for an attempt that has already failed.
+        // Stop the unit, or systemd keeps restarting it, and the next run of `setup` could wait for an attempt that has already
+        // failed.
         systemctl(&["stop"], Stdio::inherit())?;
         bail!("the server has not started: remove the cause, and run this command again");
     }

@@ -1,4 +1,4 @@
-//! A POP3 client.
+//! A minimal POP3 client (RFC 1939) for the load generator and for tests.
 
 use std::{net::SocketAddr, str::FromStr};
 
@@ -7,15 +7,15 @@ use auth::Secret;
 
 use super::{Connection, Trust};
 
-/// Messages that are requested at once.
+/// How many RETR commands are pipelined at once.
 const PIPELINED: usize = 32;
 
-/// A message in a mailbox.
+/// A message that was downloaded from a POP3 mailbox.
 #[derive(Clone, Debug)]
 pub struct Stored<U> {
-    /// The unique id.
+    /// The unique ID of the message, as UIDL lists it.
     pub uid: U,
-    /// The content.
+    /// The raw message, without dot-stuffing.
     pub octets: Vec<u8>,
 }
 
@@ -49,7 +49,7 @@ impl Pop3 {
         Ok(pop3)
     }
 
-    /// Starts TLS (RFC 2595 §4).
+    /// Upgrades the connection to TLS with STLS (RFC 2595 §4).
     pub async fn start_tls(mut self, trust: &Trust) -> anyhow::Result<Self> {
         self.command("STLS").await?;
         let connection = self.connection.secure(trust).await?;
@@ -63,14 +63,14 @@ impl Pop3 {
         self.command(&format!("PASS {password}")).await.map(drop)
     }
 
-    /// The number of messages.
+    /// Asks for the number of messages in the mailbox, with STAT.
     pub async fn count(&mut self) -> anyhow::Result<usize> {
         let status = self.command("STAT").await?;
         let count = status.split(' ').next().and_then(|count| count.parse().ok());
         count.with_context(|| format!("STAT was answered {status:?}"))
     }
 
-    /// The unique ids in the order of the message numbers.
+    /// Lists the unique IDs of all messages with UIDL, in the order of the message numbers.
     pub async fn uids<U: FromStr>(&mut self) -> anyhow::Result<Vec<U>> {
         self.command("UIDL").await?;
         let text = String::from_utf8(self.connection.text().await?)?;
@@ -80,13 +80,13 @@ impl Pop3 {
             .collect()
     }
 
-    /// The message with a number, from 1.
+    /// Downloads a message with RETR. Message numbers start at 1.
     pub async fn retrieve(&mut self, number: usize) -> anyhow::Result<Vec<u8>> {
         self.command(&format!("RETR {number}")).await?;
         self.connection.text().await
     }
 
-    /// All messages.
+    /// Downloads all messages of the mailbox, each with its unique ID.
     pub async fn all<U: FromStr + Clone>(&mut self) -> anyhow::Result<Vec<Stored<U>>> {
         let uids: Vec<U> = self.uids().await?;
         let mut all = Vec::with_capacity(uids.len());
@@ -106,12 +106,12 @@ impl Pop3 {
         Ok(all)
     }
 
-    /// Marks a message as deleted.
+    /// Marks a message as deleted with DELE. The server deletes it at QUIT.
     pub async fn delete(&mut self, number: usize) -> anyhow::Result<()> {
         self.command(&format!("DELE {number}")).await.map(drop)
     }
 
-    /// Does nothing.
+    /// Sends NOOP, and waits for `+OK`.
     pub async fn noop(&mut self) -> anyhow::Result<()> {
         self.command("NOOP").await.map(drop)
     }

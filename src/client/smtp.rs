@@ -12,9 +12,9 @@ use super::{Connection, Trust};
 /// The result of sending a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sent {
-    /// The server answered 250.
+    /// The server has accepted the message with a 250 reply.
     Accepted,
-    /// The first negative reply.
+    /// The server has refused the message. This is the first negative reply of the transaction.
     Refused(ServerReply),
 }
 
@@ -62,18 +62,18 @@ impl Smtp {
         Ok(secured)
     }
 
-    /// The address of the client.
+    /// The local IP address and port of the connection.
     #[must_use]
     pub const fn local(&self) -> SocketAddr {
         self.connection.local
     }
 
-    /// Sends data.
+    /// Sends raw bytes, without waiting for a reply.
     pub async fn write(&mut self, data: &[u8]) -> anyhow::Result<()> {
         self.connection.write(data).await
     }
 
-    /// Reads a reply.
+    /// Reads one SMTP reply, which may have several lines.
     pub async fn reply(&mut self) -> anyhow::Result<ServerReply> {
         let mut reader = ReplyReader::default();
         loop {
@@ -96,11 +96,11 @@ impl Smtp {
         Ok(())
     }
 
-    /// Sends a message. The commands are those of [`commands`]; dots in the message must be doubled, and it must end with a
-    /// dot.
+    /// Sends a message. `commands` comes from the function [`commands`]. `message` must already be dot-stuffed, and must end with the
+    /// terminating dot.
     ///
     /// # Errors
-    /// When the connection fails. It is then unknown whether the message was accepted.
+    /// Fails if the connection fails. It is then unknown whether the message was accepted.
     pub async fn send(&mut self, commands: &str, message: &[u8]) -> anyhow::Result<Sent> {
         self.write(commands.as_bytes()).await?;
         let (mail, recipient, data) = (self.reply().await?, self.reply().await?, self.reply().await?);
@@ -117,14 +117,14 @@ impl Smtp {
         Ok(Sent::Refused(first.unwrap_or(data)))
     }
 
-    /// Ends the session.
+    /// Sends QUIT, and waits until the server closes the connection.
     pub async fn quit(mut self) -> anyhow::Result<()> {
         self.expect("QUIT", 221).await?;
         self.connection.end().await
     }
 }
 
-/// The commands before a message, which are sent together.
+/// The commands MAIL FROM, RCPT TO and DATA as one string, to be pipelined before a message.
 #[must_use]
 pub fn commands(from: &str, to: &str) -> String {
     format!("MAIL FROM:<{from}>\r\nRCPT TO:<{to}>\r\nDATA\r\n")

@@ -1,4 +1,5 @@
-//! Rewrites old commands and options. One that only has a new name is replaced silently, because cron mails whatever a job prints.
+//! Rewrites commands and options from before version 1.0. A command that was only renamed is replaced without a warning, because cron
+//! mails whatever a job prints.
 
 use std::{
     ffi::OsString,
@@ -22,27 +23,27 @@ If there are findings, stop the server, and copy what can be read with \"salvage
 /// A command line in today's spelling.
 pub(crate) struct Translation {
     pub(crate) words: Vec<OsString>,
-    /// The JSON that the caller expects.
+    /// The JSON format that the caller expects: the current format, or the format of an old command.
     pub(crate) json: JsonVersion,
 }
 
-/// What has become of a command line.
+/// The result of rewriting a command line. The first string of a variant is the name of the old command.
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
-    /// It has no old spelling.
+    /// The line uses no old spelling, and is unchanged.
     Current,
-    /// It was a form of this old command, and does what it did.
+    /// The line used an old spelling, and the new command behaves in the same way.
     Renamed(&'static str),
-    /// It was a form of this old command, and does something else now, which the note explains.
+    /// The line used an old command whose replacement behaves differently. The second string explains the difference to the user.
     Changed(&'static str, &'static str),
-    /// Nothing can stand in for this old command. The note says what to do.
+    /// The old command has no replacement. The second string tells the user what to do instead.
     Gone(&'static str, &'static str),
 }
 
-/// Translates the words from the name of a command on, and prints what the user must know about that.
+/// Translates a command line, starting at the name of the command, into today's spelling. Prints a note if the behaviour has changed.
 ///
 /// # Errors
-/// The exit code, if the command cannot run.
+/// Returns the exit code if the line uses an old command that has no replacement.
 pub(crate) fn translate(words: Vec<OsString>) -> Result<Translation, Exit> {
     let mut words = Words(words);
     let json = match rewrite(&mut words) {
@@ -55,7 +56,7 @@ pub(crate) fn translate(words: Vec<OsString>) -> Result<Translation, Exit> {
         Outcome::Gone(verb, note) => {
             if words.has("--json") {
                 let refusal = json::envelope(verb, Vec::new(), None, Exit::USAGE, Some(note));
-                // The exit code reports the failure if standard output is closed.
+                // A write error is ignored: if standard output is closed, the exit code still reports the failure.
                 drop(writeln!(io::stdout(), "{refusal}"));
             }
             eprintln!("angarium: {note}");
@@ -106,13 +107,13 @@ fn rewrite(words: &mut Words) -> Outcome {
     }
 }
 
-/// Returns whether there were any.
+/// Removes `--reason` and `--dry-run`, which read-only commands no longer take. Returns whether either was present.
 fn remove_options_of_changes(words: &mut Words) -> bool {
     let had_reason = words.remove("--reason");
     words.remove("--dry-run") || had_reason
 }
 
-/// A store is converted whenever it is opened, and `check store` opens it.
+/// Rewrites `migrate` to `check store`. That command opens the store, and opening a store converts it.
 fn migrate(words: &mut Words) -> Outcome {
     words.remove("--reason");
     if !words.remove("--dry-run") {
@@ -159,7 +160,7 @@ fn actor(words: &mut Words, arguments: &[&str]) -> Outcome {
     Outcome::Renamed("actor")
 }
 
-/// The watched command may have an old spelling, too. It gets the `--json` of `watch`.
+/// Rewrites the command that follows `watch`, which may have an old spelling too, and moves `--json` from `watch` to that command.
 fn watch(words: &mut Words) -> Outcome {
     let mut watched = words.split_off(1);
     // `watch watch …` is refused later; it must not lead to a deep recursion here.

@@ -1,12 +1,13 @@
-//! The blocks of the old JSON, made from today's answers: `{"table": [rows]}`, `{"fields": row}` and `{"text": "…"}`.
+//! Converts today's answers into the blocks of the pre-1.0 JSON: `{"table": [rows]}`, `{"fields": row}` and `{"text": "…"}`.
 //!
-//! A list of columns has their old names, as `old=new` if today's differs. A column without a successor is null.
+//! A list of columns is a string of old column names, with `old=new` where today's field has another name. A column that no longer
+//! exists is null.
 
 use serde_json::{Map, Value, json};
 
 const ACTOR: &str = "path class phase since restarts depth oldest handled mean longest last_failure";
 
-/// Changes whose answer is a receipt and notes.
+/// The operations whose answer consists only of a receipt and notes.
 const CHANGES: [&str; 28] = [
     "account add",
     "account app-password remove",
@@ -38,7 +39,7 @@ const CHANGES: [&str; 28] = [
     "tenant limit",
 ];
 
-/// The blocks for an answer; `None` if the operation did not exist.
+/// Converts an answer into the blocks of the old JSON. Returns `None` if the operation did not exist before 1.0.
 pub(super) fn of(operation: &str, answer: &Value) -> Option<Vec<Value>> {
     if CHANGES.contains(&operation) {
         return Some(texts(answer, "notes"));
@@ -234,7 +235,7 @@ fn reload(answer: &Value) -> Vec<Value> {
     blocks
 }
 
-/// The member of an object, or null.
+/// The value of a JSON object's field, or null if the field is missing.
 pub(super) fn member<'v>(object: &'v Value, name: &str) -> &'v Value {
     object.get(name).unwrap_or(&Value::Null)
 }
@@ -259,13 +260,13 @@ fn table_if_any(objects: &Value, columns: &str) -> Vec<Value> {
     vec![table(objects, columns)]
 }
 
-/// A table of one column, from a list of texts.
+/// A table block with one column, from a list of strings.
 fn column(values: &Value, name: &str) -> Value {
     let rows: Vec<_> = items(values).iter().map(|value| json!({name: value})).collect();
     json!({"table": rows})
 }
 
-/// A page of a long list, and where the next begins.
+/// The blocks for one page of a long list: the table, and the cursor of the next page if there is one.
 fn page(answer: &Value, columns: &str) -> Vec<Value> {
     let mut blocks = vec![table(member(answer, "items"), columns)];
     if !member(answer, "next").is_null() {
@@ -274,7 +275,7 @@ fn page(answer: &Value, columns: &str) -> Vec<Value> {
     blocks
 }
 
-/// A block for each text in these members, which are texts or lists of them.
+/// A text block for each string in the named fields of `object`. A field may be a string or a list of strings.
 fn texts(object: &Value, members: &str) -> Vec<Value> {
     let mut blocks = Vec::new();
     for value in members.split(' ').map(|name| member(object, name)) {
@@ -293,7 +294,7 @@ fn row(object: &Value, columns: &str) -> Map<String, Value> {
     row
 }
 
-/// The old value of a column. Cells were never lists, and some had other words.
+/// Converts a value to the form that its column had before 1.0. Cells were never lists then, and some states had other names.
 fn cell(column: &str, value: &Value) -> Value {
     let joined = |separator| {
         let texts: Vec<&str> = items(value).iter().filter_map(Value::as_str).collect();

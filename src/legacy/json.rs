@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 
 use super::blocks::{self, member};
 
-/// With the value 1, all commands that had the old JSON print it.
+/// If this environment variable is 1, all commands that existed before version 1.0 print their old JSON.
 const VARIABLE: &str = "ANGARIUM_JSON_VERSION";
 
 /// Which JSON a caller expects.
 #[derive(Clone, Copy)]
 pub(crate) enum JsonVersion {
     Current,
-    /// The old one, because the environment asks for it.
+    /// The pre-1.0 JSON, because `ANGARIUM_JSON_VERSION` asks for it.
     Old,
-    /// The old one, because the command line was an old form of this command.
+    /// The pre-1.0 JSON, because the command line used an old spelling. The string is the old name of the command.
     OfVerb(&'static str),
 }
 
@@ -29,7 +29,7 @@ impl JsonVersion {
         }
     }
 
-    /// How to print the answers of an operation; `None` for today's JSON.
+    /// Returns the converter to the old JSON for an operation, or `None` if the operation prints today's JSON.
     pub(crate) fn of(self, operation: &'static str) -> Option<OldJson> {
         let verb = match self {
             Self::Current => return None,
@@ -41,16 +41,16 @@ impl JsonVersion {
     }
 }
 
-/// Converts the answers of an operation.
+/// Converts the answers of one operation to the pre-1.0 JSON.
 #[derive(Clone, Copy)]
 pub(crate) struct OldJson {
     operation: &'static str,
-    /// Its old name.
+    /// The name that the command had before 1.0.
     verb: &'static str,
 }
 
 impl OldJson {
-    /// The blocks of an answer, or of a part of it. Commands that follow something print each in a line.
+    /// Converts an answer, or a part of one, into blocks. Streaming commands such as `trace` print one block per line.
     pub(crate) fn blocks(self, answer: &Value) -> Vec<Value> {
         if answer.is_null() {
             return Vec::new();
@@ -58,7 +58,7 @@ impl OldJson {
         blocks::of(self.operation, answer).unwrap_or_default()
     }
 
-    /// The whole answer, which is null after an error.
+    /// Converts a complete answer into the old JSON object. `answer` is null after an error.
     pub(crate) fn answer(self, answer: &Value, exit: Exit, error: Option<&str>) -> Value {
         let mut receipt = member(answer, "receipt").as_object().cloned();
         if let Some(receipt) = &mut receipt {
@@ -73,7 +73,7 @@ impl OldJson {
             error,
         );
 
-        // For a time `upkeep` had its old name and today's JSON, so it gets the members of both.
+        // Some versions printed today's JSON under the old name `upkeep`, so that command gets the fields of both formats.
         if self.verb.starts_with("upkeep")
             && let Some(whole) = whole.as_object_mut()
         {

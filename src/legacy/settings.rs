@@ -1,6 +1,7 @@
-//! Takes old settings out of the sources of a configuration, and gives their values to their successors.
+//! Removes the settings from before version 1.0 from the sources of a configuration, and passes their values to the settings that
+//! replace them (their successors).
 //!
-//! If a source sets a successor itself, that counts, wherever the old setting is.
+//! If any source sets a successor explicitly, the successor wins, whichever source has the old setting.
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
@@ -23,7 +24,7 @@ const WARN_AFTER: &str = "outbound.warn_after";
 const TRAIL: &str = "store.trail_retention";
 const SUCCESSORS: [&str; 4] = [RETRY, EXPIRE, WARN_AFTER, TRAIL];
 
-/// A route of the kind "local" changed nothing, and "mx" is today's kind for "as without a route".
+/// The warning for a route of the old kind "local". That kind meant "deliver as if there were no route", which is called "mx" today.
 const LOCAL_ROUTE: &str = "is of the old kind \"local\", which is now \"mx\", as without a route; remove it";
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -31,10 +32,10 @@ const MINUTE: Duration = Duration::from_mins(1);
 const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = Duration::from_hours(24);
 
-/// A setting as a source has it.
+/// The value of a setting, and the source that has set it.
 #[derive(Clone)]
 struct Given {
-    /// Empty if it is not a text.
+    /// The value, or an empty string if the value is not a TOML string.
     value: String,
     origin: SettingOrigin,
 }
@@ -44,26 +45,27 @@ struct Given {
 pub(crate) struct OldSettings {
     /// Old settings and their successors, each from the last source that has it.
     given: BTreeMap<&'static str, Given>,
-    /// The empty tables below `routes` in the file. The default of `kind` was "local".
+    /// The empty tables below `routes` in the file. They were local routes, because the default of `kind` used to be "local".
     empty_routes: Vec<(String, SettingOrigin)>,
     translated: Translated,
 }
 
-/// What the old settings mean today.
+/// The result of translating the old settings: replacement values, warnings and errors.
 #[derive(Default)]
 pub(crate) struct Translated {
-    /// To be applied after all others.
+    /// Sources that set the successors. They must be applied after all other sources.
     pub(crate) sources: Vec<Source>,
-    /// One for each old setting.
+    /// One warning for each old setting that was found.
     pub(crate) warnings: Vec<String>,
     /// Old settings with wrong values.
     pub(crate) errors: Vec<ConfigError>,
 }
 
 impl OldSettings {
-    /// Overwrites old settings with spaces, so that errors in the others keep their lines and columns.
+    /// Collects the old settings of a configuration file, and overwrites them with spaces in `content`, so that errors in other
+    /// settings keep their line and column numbers.
     pub(crate) fn take_from_file(&mut self, name: &str, content: &mut [u8]) {
-        // The parser of the configuration reports what is wrong with a file.
+        // Ignore a file that cannot be parsed here: the real configuration parser reports the error later.
         let Ok(text) = String::from_utf8(content.to_vec()) else {
             return;
         };
@@ -90,7 +92,7 @@ impl OldSettings {
 
         for (route, settings) in section("routes").into_iter().flatten() {
             let origin = place(name, &text, route.span().start);
-            // A text in JSON is also one in TOML.
+            // Quote the route's name as a JSON string, which is also a valid TOML string.
             let route = format!("routes.{}", Value::from(route.get_ref().as_ref()));
             let settings = settings.get_ref();
 
@@ -133,7 +135,8 @@ impl OldSettings {
         });
     }
 
-    /// Notes a setting that is not in a file, and replaces an old value. Returns whether the setting itself is an old one.
+    /// Records a setting from the environment or the command line, and rewrites the route kind "local" in `value`. Returns whether the
+    /// setting is an old one that the caller must remove.
     fn take(&mut self, key: &str, value: &mut String, origin: SettingOrigin) -> bool {
         // The value may be quoted as in TOML.
         let parsed = DeValue::parse(value.trim()).ok();
@@ -142,7 +145,7 @@ impl OldSettings {
         drop(parsed);
 
         if key.starts_with("routes") {
-            // It may complete a table that is empty in the file.
+            // This setting may fill a route table that is empty in the file, so empty tables no longer count as old local routes.
             self.empty_routes.clear();
             if let Some(route) = key.strip_suffix(".kind")
                 && unquoted == "local"
@@ -165,7 +168,7 @@ impl OldSettings {
         OLD.contains(&setting)
     }
 
-    /// Translates what was taken.
+    /// Translates the collected old settings into their successors.
     pub(crate) fn translate(mut self) -> Translated {
         self.translate_waits();
         self.translate_expiry();
@@ -180,7 +183,7 @@ impl OldSettings {
         self.translated
     }
 
-    /// The wait doubled from `retry_first` up to `retry_longest`.
+    /// Translates the old exponential backoff, which doubled from `retry_first` up to `retry_longest`, into the list `queue.retry`.
     fn translate_waits(&mut self) {
         let first = self.duration(RETRY_FIRST, SECOND, DAY);
         let longest = self.duration(RETRY_LONGEST, SECOND, DAY);
@@ -220,14 +223,15 @@ impl OldSettings {
         let note = " (mail is returned to its sender after that time, no longer held)";
         self.replace(RETRY_FOR, EXPIRE, &value, note);
 
-        // The warning to the sender must not be due after the expiry.
+        // Lower `outbound.warn_after` too, so that the delay warning to the sender is not due after the message has expired.
         let is_free = |key: &str| !self.given.contains_key(key);
         if time < OutboundConfig::default().warn_after && is_free(EXPIRE) && is_free(WARN_AFTER) {
             self.replace(RETRY_FOR, WARN_AFTER, &value, "");
         }
     }
 
-    /// Repeated deliveries are recognised by the trail of a message. The old setting may prolong that, but never shortens it.
+    /// Translates `store.idempotence_retention` into `store.trail_retention`, because duplicate deliveries are now detected by a
+    /// message's trail. The old setting can lengthen the retention, but never shortens it.
     fn translate_retention(&mut self) {
         let Some(time) = self.duration(IDEMPOTENCE, HOUR, 3_650 * DAY) else {
             return;
@@ -236,7 +240,7 @@ impl OldSettings {
         self.replace(IDEMPOTENCE, TRAIL, &print_duration(time).into(), "");
     }
 
-    /// The value of an old setting, if it is set and within these limits.
+    /// Parses an old setting as a duration. Records an error, and returns `None`, if the value is not between `least` and `most`.
     fn duration(&mut self, key: &str, least: Duration, most: Duration) -> Option<Duration> {
         let duration = parse_duration(&self.given.get(key)?.value);
         let duration = duration.filter(|duration| (least..=most).contains(duration));
@@ -247,7 +251,7 @@ impl OldSettings {
         duration
     }
 
-    /// Sets the successor of an old setting, if that is set and the successor is not.
+    /// Sets the successor `new` of the setting `old`, unless a source sets the successor explicitly. Warns in both cases.
     fn replace(&mut self, old: &str, new: &str, value: &Value, note: &str) {
         if self.given.contains_key(new) {
             return self.warn(
@@ -287,7 +291,7 @@ impl OldSettings {
     }
 }
 
-/// One setting from the same kind of source as an old one, and in a file from the same line.
+/// Builds a source that sets one successor, with the origin of the old setting, so that errors point to the right option or line.
 fn source(origin: &SettingOrigin, key: &str, value: &Value) -> Source {
     match origin {
         SettingOrigin::File(name, Some((line, _))) => {
@@ -305,7 +309,8 @@ fn place(file: &str, text: &str, at: usize) -> SettingOrigin {
     SettingOrigin::File(file.into(), Some((line, column)))
 }
 
-/// Overwrites `key = value` in a table, as `section.key = value`, or with its comma in `{ … }`.
+/// Overwrites a setting with spaces. The setting may be `key = value` in a table, `section.key = value`, or an entry of an inline
+/// table with its comma.
 fn blank(content: &mut [u8], setting: Range<usize>) {
     let before = content.get(..setting.start).unwrap_or_default();
     let separator = before.iter().rposition(|byte| b"\n{,".contains(byte));
@@ -328,7 +333,7 @@ mod tests {
 
     use super::*;
 
-    /// The configuration and the warnings, or the errors.
+    /// Parses a configuration file and `--set` options. Returns the configuration with its warnings, or the errors.
     fn read(file: &str, set: &[&str]) -> Result<(Config, String), String> {
         let mut content = file.as_bytes().to_vec();
         let mut set: Vec<String> = set.iter().map(|setting| (*setting).to_owned()).collect();

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-/// The options with a value, of all commands whose arguments are rewritten.
+/// The options that take a value, for all commands whose arguments are rewritten.
 const WITH_VALUE: [&str; 9] = [
     "--config",
     "--data",
@@ -15,17 +15,17 @@ const WITH_VALUE: [&str; 9] = [
     "--name",
 ];
 
-/// The words from the name of a command on.
+/// The words of a command line, starting at the name of the command.
 pub(super) struct Words(pub(super) Vec<OsString>);
 
 impl Words {
-    /// The words that are neither options nor their values. The first ones name the command.
+    /// The positional words: all words except options and their values. The first of them name the command.
     pub(super) fn arguments(&self) -> Vec<String> {
         let words = self.positions().into_iter().filter_map(|at| self.0.get(at));
         words.map(|word| word.to_string_lossy().into_owned()).collect()
     }
 
-    /// The index of each of these words.
+    /// The indexes of the positional words in the command line.
     fn positions(&self) -> Vec<usize> {
         let mut positions = Vec::new();
         let mut words = self.0.iter().map(|word| word.to_string_lossy()).enumerate();
@@ -41,14 +41,14 @@ impl Words {
         positions
     }
 
-    /// Replaces an argument, counted from 0, by any number of words.
+    /// Replaces the positional word `number`, counted from 0, by any number of words.
     pub(super) fn replace_argument(&mut self, number: usize, words: &[&str]) {
         if let Some(&at) = self.positions().get(number) {
             self.0.splice(at..=at, words.iter().map(OsString::from));
         }
     }
 
-    /// Makes an argument the value of an option.
+    /// Turns the positional word `number` into the value of `option`.
     pub(super) fn argument_to_option(&mut self, number: usize, option: &str) {
         if let Some(&at) = self.positions().get(number) {
             let mut word = OsString::from(format!("{option}="));
@@ -67,7 +67,7 @@ impl Words {
         self.find(option).is_some()
     }
 
-    /// Removes an option with its value. Returns whether it was there.
+    /// Removes an option with its value. Returns whether the option was present.
     pub(super) fn remove(&mut self, option: &str) -> bool {
         let Some(at) = self.find(option) else {
             return false;
@@ -80,7 +80,7 @@ impl Words {
         true
     }
 
-    /// Gives an option another name. Returns whether it was there.
+    /// Renames an option. Returns whether the option was present.
     pub(super) fn rename(&mut self, old: &str, new: &str) -> bool {
         let Some(word) = self.find(old).and_then(|at| self.0.get_mut(at)) else {
             return false;
@@ -90,14 +90,15 @@ impl Words {
         true
     }
 
-    /// Adds a switch, unless it is there.
+    /// Adds an option without a value, unless it is already present.
     pub(super) fn add(&mut self, switch: &str) {
         if !self.has(switch) {
             self.0.insert(self.end_of_options(), switch.into());
         }
     }
 
-    /// The index of `--name` or `--name=value`. The value of another option cannot look like these: clap refuses that.
+    /// Finds the index of an option, written as `--name` or `--name=value`. The value of another option cannot be mistaken for it,
+    /// because clap refuses values that look like options.
     fn find(&self, option: &str) -> Option<usize> {
         let mut words = self.0.iter().take(self.end_of_options());
         words.position(|word| word.to_string_lossy().split('=').next() == Some(option))
@@ -109,7 +110,7 @@ impl Words {
     }
 }
 
-/// Whether the next word is the value of this one. Options may be abbreviated.
+/// Whether `word` is an option that takes the next word as its value. Options may be abbreviated.
 fn takes_value(word: &str) -> bool {
     let is_long = word.len() > 2 && WITH_VALUE.iter().any(|option| option.starts_with(word));
     is_long || word == "-c"

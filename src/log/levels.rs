@@ -1,4 +1,4 @@
-//! The log levels: those of the configuration, and those that an administrator sets while the server runs.
+//! The log levels from the configuration, and the overrides that an administrator sets while the server runs.
 
 use std::{
     collections::BTreeMap,
@@ -32,12 +32,12 @@ pub struct Levels {
 #[derive(Default)]
 struct State {
     configured: BTreeMap<String, LogLevel>,
-    /// Set by an administrator; these override the configuration.
+    /// The levels that an administrator has set with `log level`, by target. They override the configuration.
     set: BTreeMap<String, LogLevel>,
 }
 
 impl Levels {
-    /// The filter for the log. The first of a process is the one that [`levels`] changes.
+    /// Creates the level filter for the log. [`levels`] controls only the first filter that a process creates.
     pub(super) fn start(log: &LogConfig) -> reload::Layer<Targets, Registry> {
         let state = State::of(log);
         let (layer, handle) = reload::Layer::new(state.filter());
@@ -46,7 +46,7 @@ impl Levels {
         layer
     }
 
-    /// Uses the levels of another configuration, and forgets those that an administrator has set.
+    /// Switches to the levels of a new configuration, and discards the administrator's overrides.
     pub fn configure(&self, log: &LogConfig) {
         let mut state = self.state();
         *state = State::of(log);
@@ -100,20 +100,22 @@ impl State {
         all
     }
 
-    /// The longest matching target decides. Libraries log only warnings unless they have a level of their own.
+    /// Builds the filter, in which the longest matching target decides. Libraries log only warnings and errors, unless a level is set
+    /// for them.
     fn filter(&self) -> Targets {
         let mut all = self.all();
         let level = all.remove(EVERYTHING).map_or(LevelFilter::INFO, filter);
-        // It logs whole messages between nodes, and so mail and keys. The actors of the peers report failed connections.
+        // ractor_cluster is always off, because it logs whole messages between nodes, including mail and keys. Our peer actors report
+        // failed connections.
         all.retain(|target, _| !target.starts_with("ractor_cluster"));
         Targets::new()
             .with_target("ractor_cluster", LevelFilter::OFF)
             .with_default(LevelFilter::WARN.min(level))
-            // Its warnings are dumps of whole DNS packets. The queue reports what a failed validation means for mail.
+            // hickory's DNSSEC warnings are dumps of whole DNS packets. The queue reports what a failed validation means for mail.
             .with_target("hickory_net::dnssec", LevelFilter::ERROR)
-            // It logs each failed heartbeat as an error. The cluster reports elections and failures itself.
+            // openraft logs each failed heartbeat as an error. Our cluster code reports elections and failures itself.
             .with_target("openraft", LevelFilter::OFF)
-            // It warns of each mistake of a client, in the client's words. The client gets the error.
+            // rmcp warns of each mistake of an MCP client, and quotes the client's input. The client gets the error anyway.
             .with_target("rmcp", LevelFilter::OFF)
             .with_targets(LogTarget::OWN.map(|target| (target, level)))
             .with_targets(all.into_iter().map(|(target, level)| (target, filter(level))))

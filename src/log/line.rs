@@ -1,7 +1,7 @@
-//! Formats events. Values may come from a client, so they are cut, and control characters are escaped: an event is always
-//! one line, and cannot control a terminal.
+//! Formats log events as lines. Values may come from a client, so they are truncated, and control characters are escaped: an event is
+//! always one line, and cannot send escape sequences to a terminal.
 //!
-//! The text of an event is in the field `text`; a field `message` is the id of a mail.
+//! The text of an event is in the field `text`. A field named `message` holds the ID of a mail message.
 
 use std::{
     fmt::{self, Write as _},
@@ -14,24 +14,24 @@ use tracing::{
     field::{Field, Visit},
 };
 
-/// The longest value, in bytes.
+/// Field values are truncated to this many bytes.
 const MAX_VALUE: usize = 2 * 1024;
-/// The longest name of a field in journald.
+/// The longest field name that journald accepts, in bytes.
 const MAX_JOURNAL_NAME: usize = 64;
-/// Names of a JSON line that are not fields of the event.
+/// The keys that every JSON log line has. An event's field with such a name gets an underscore appended.
 const RESERVED: [&str; 4] = ["time", "level", "target", "text"];
 
 const DIM: &str = "\x1b[2m";
 const PLAIN: &str = "\x1b[0m";
 
-/// The format of a line.
+/// The format in which an output writes log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {
     /// `2026-11-28T17:00:00.123Z  INFO angarium::message: accepted message=01m9… size=5`
     Text { colour: bool },
-    /// An object.
+    /// One JSON object per line.
     Json,
-    /// An entry of journald.
+    /// An entry in journald's native protocol.
     Journal,
 }
 
@@ -41,7 +41,7 @@ pub(super) fn line(format: Format, time: SystemTime, event: &Event<'_>) -> Strin
     fields.line(time, *event.metadata().level(), event.metadata().target())
 }
 
-/// The line that says how many are missing before it.
+/// Formats the warning that says how many log lines were dropped before it.
 pub(super) fn dropped_line(format: Format, time: SystemTime, dropped: u64) -> String {
     let mut fields = LogFields::new(format);
     "log lines were dropped because they could not be written fast enough".clone_into(&mut fields.text);
@@ -49,12 +49,12 @@ pub(super) fn dropped_line(format: Format, time: SystemTime, dropped: u64) -> St
     fields.line(time, Level::WARN, "angarium::log")
 }
 
-/// The fields of an event, in the format of the line.
+/// Collects the fields of a log event, already formatted for one output.
 struct LogFields {
     format: Format,
     text: String,
     fields: String,
-    /// Each field once more, in a line of its own.
+    /// For journald only: each field again, as an `ANGARIUM_NAME=value` line.
     journal: String,
     value: String,
 }
@@ -72,7 +72,7 @@ impl LogFields {
 
     fn add(&mut self, name: &str, value: fmt::Arguments<'_>, is_text: bool) {
         self.value.clear();
-        // Writing to a string cannot fail, and a long value is cut.
+        // The result is ignored: the only error is that a long value was truncated.
         let _ = Truncating(&mut self.value).write_fmt(value);
         let _ = match self.format {
             Format::Json if RESERVED.contains(&name) => write!(self.fields, ",\"{name}_\":"),
@@ -153,7 +153,7 @@ impl Visit for LogFields {
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        // The text of an event is its first field, also called `message`.
+        // tracing passes the text of an event as its first field, named `message`. A later field of that name is a message ID.
         if field.index() == 0 && field.name() == "message" {
             let _ = write!(Truncating(&mut self.text), "{value:?}");
         } else {
@@ -162,7 +162,7 @@ impl Visit for LogFields {
     }
 }
 
-/// A string that takes at most [`MAX_VALUE`] bytes.
+/// A writer that appends to a string, and truncates it at [`MAX_VALUE`] bytes.
 struct Truncating<'a>(&'a mut String);
 
 impl fmt::Write for Truncating<'_> {
@@ -175,7 +175,7 @@ impl fmt::Write for Truncating<'_> {
         let start = text.get(..text.floor_char_boundary(room)).unwrap_or_default();
         self.0.push_str(start);
         self.0.push('…');
-        // The rest of the value is not formatted.
+        // Returning an error stops the formatting of the rest of the value.
         Err(fmt::Error)
     }
 }
@@ -197,7 +197,7 @@ fn escape(line: &mut String, text: &str, is_quoted: bool) {
     }
 }
 
-/// Marks of direction, zero-width characters, and line ends of Unicode.
+/// Whether a character is a Unicode direction mark, a zero-width character, or a line or paragraph separator.
 const fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
@@ -212,7 +212,7 @@ const fn colour(level: Level) -> &'static str {
     }
 }
 
-/// RFC 5424 §6.2.1
+/// The syslog severity of a log level. RFC 5424 §6.2.1
 const fn priority(level: Level) -> u8 {
     match level {
         Level::ERROR => 3,

@@ -1,5 +1,5 @@
-//! Outputs of the log. Each has a thread that writes lines from a queue. If the queue is full, lines are dropped, and a line
-//! says how many.
+//! The outputs of the log: standard error, a file and journald. Each output has a thread that writes lines from a queue. If the queue
+//! is full, lines are dropped, and a later line says how many.
 
 use std::{
     ffi::OsString,
@@ -16,19 +16,19 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::line::{Format, dropped_line};
 
-/// Bytes that may wait for an output: about 40,000 lines.
+/// The capacity of an output's queue in bytes, which is about 40,000 lines.
 const MAX_WAITING: usize = 8 << 20;
 
-/// Memory that an output keeps for its queue.
+/// After a burst, an output's buffer shrinks back to this many bytes.
 const USUAL_SIZE: usize = 64 << 10;
 
 /// How long lines are collected before they are written together, because waking a thread for each line is expensive.
 const COLLECT: Duration = Duration::from_millis(10);
 
-/// How long the end of the process waits for an output.
+/// How long the exiting process waits for an output to write its queued lines.
 const FINISH_LIMIT: Duration = Duration::from_secs(2);
 
-/// An output. Its thread writes what waits and ends when this is dropped.
+/// One output of the log. When this value is dropped, its thread writes the queued lines and ends.
 pub(super) struct LogOutput {
     pub(super) format: Format,
     queue: Arc<LineQueue>,
@@ -55,7 +55,7 @@ impl LineQueue {
 }
 
 impl LogOutput {
-    /// Starts the thread. The writer gets one or more whole lines at a time.
+    /// Starts the output's thread. Each write to `writer` consists of one or more whole lines.
     pub(super) fn start(name: &str, format: Format, writer: impl Write + Send + 'static) -> io::Result<Self> {
         let queue = Arc::<LineQueue>::default();
         let its = Arc::clone(&queue);
@@ -69,7 +69,7 @@ impl LogOutput {
         Ok(Self { format, queue })
     }
 
-    /// Adds a line to the queue.
+    /// Adds a line to the queue, or counts it as dropped if the queue is full.
     pub(super) fn write(&self, line: &str) {
         let mut state = self.queue.lock();
         if state.lines.len() + line.len() > MAX_WAITING {
@@ -89,7 +89,7 @@ impl LogOutput {
         self.queue.changed.notify_all();
     }
 
-    /// Writes what waits, but not longer than [`FINISH_LIMIT`].
+    /// Closes the output, and waits up to [`FINISH_LIMIT`] for the queued lines to be written.
     pub(super) fn finish(&self) {
         self.close();
         let is_busy = |state: &mut State| !state.is_finished;
@@ -140,13 +140,13 @@ fn run(queue: &LineQueue, format: Format, mut writer: impl Write) {
     }
 }
 
-/// The log file. If it is full, it is renamed to `FILE.1`, `FILE.1` to `FILE.2`, and so on.
+/// A log file that is rotated by size: a full `FILE` is renamed to `FILE.1`, `FILE.1` to `FILE.2`, and so on.
 pub(super) struct LogFile {
     path: PathBuf,
     file: File,
     size: u64,
     max_size: u64,
-    /// Renamed files that are kept.
+    /// How many rotated files are kept.
     count: u32,
 }
 
@@ -183,7 +183,7 @@ impl LogFile {
     }
 }
 
-/// Others may not read the log, because it contains addresses.
+/// Opens the log file for appending. A new file gets mode 0640, because the log contains addresses that other users must not read.
 fn append_to(path: &Path) -> io::Result<File> {
     OpenOptions::new()
         .append(true)
@@ -195,7 +195,7 @@ fn append_to(path: &Path) -> io::Result<File> {
 impl Write for LogFile {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         if self.size > 0 && self.size.saturating_add(lines.len() as u64) > self.max_size {
-            // If it fails, the file grows until it has this size again.
+            // If the rotation fails, it is retried only after the file has grown by `max_size` again.
             self.size = 0;
             drop(self.rotate());
         }
@@ -232,7 +232,7 @@ impl Journal {
 impl Write for Journal {
     fn write(&mut self, entries: &[u8]) -> io::Result<usize> {
         for entry in String::from_utf8_lossy(entries).split_terminator("\n\n") {
-            // By path, because the socket is another one after a restart of journald.
+            // Send to the path instead of connecting once, because a restart of journald replaces its socket.
             self.socket.send_to(format!("{entry}\n").as_bytes(), &self.path)?;
         }
         Ok(entries.len())
@@ -251,7 +251,7 @@ mod tests {
 
     use super::*;
 
-    /// Writes nothing until it is told to, and then passes everything on.
+    /// A writer that blocks until the test releases it, and then forwards all lines to a channel.
     struct Slow(mpsc::Receiver<()>, mpsc::Sender<String>);
 
     impl Write for Slow {
@@ -343,7 +343,7 @@ mod tests {
         let mut received = [0; 64];
         let mut ours = None;
         for _ in 0..2 {
-            // The second one after a restart of journald.
+            // The second round binds a new socket, as after a restart of journald.
             let journal = UnixDatagram::bind(&path).unwrap();
             let ours = ours.get_or_insert_with(|| Journal::open(&path).unwrap());
             ours.write_all(b"MESSAGE=one\nA=b\n\nMESSAGE=two\n\n").unwrap();

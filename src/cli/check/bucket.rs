@@ -1,6 +1,6 @@
-//! Whether `bucket.url` leads to the objects of the store. Nothing is written to the bucket.
+//! Checks that `bucket.url` points to the bucket that holds this store's objects. Nothing is written to the bucket.
 //!
-//! Only the store knows whether it has objects. Opening it could convert it, so a running server is asked instead.
+//! Only the store knows whether it has objects. Opening the store could convert its format, so a running server is asked instead.
 
 use std::time::Duration;
 

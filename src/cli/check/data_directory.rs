@@ -1,4 +1,5 @@
-//! Whether `serve` would take the data directory. Nothing is locked or written, and the store is not opened, so a server may run.
+//! Checks that `serve` could use the data directory. Nothing is locked or written, and the store is not opened, so the check is safe
+//! while a server runs.
 
 use std::{fs, io::ErrorKind, os::unix::fs::MetadataExt as _, path::Path};
 
@@ -27,7 +28,8 @@ pub(super) fn check(config: &Config) -> anyhow::Result<Checked> {
     checked.with_context(|| format!("server.data: cannot use {}", data.display()))
 }
 
-/// `serve` creates a missing directory, and so does its systemd unit, which may have more rights than this user.
+/// Checks a data directory that does not exist yet. `serve` creates it, and so does the systemd unit, which may have more permissions
+/// than this user.
 fn check_missing(data: &Path) -> anyhow::Result<Checked> {
     ensure!(!data.is_symlink(), "it is a link to nothing");
 
@@ -45,7 +47,7 @@ fn check_missing(data: &Path) -> anyhow::Result<Checked> {
 fn check_existing(config: &Config, directory: &fs::Metadata) -> anyhow::Result<Checked> {
     ensure!(directory.is_dir(), "it is not a directory");
 
-    // The rights of another user say nothing about those of the server.
+    // If an unrelated user runs the check and cannot write, that says nothing about the permissions of the server.
     let data = &config.server.data;
     let user = geteuid();
     let is_foreign = !user.is_root() && user.as_raw() != directory.uid();
@@ -53,7 +55,7 @@ fn check_existing(config: &Config, directory: &fs::Metadata) -> anyhow::Result<C
         return Ok(not_checked(data));
     }
 
-    // Started as root, `serve` becomes the owner too.
+    // Check as the owner of the directory, because `serve` also switches to that user when root starts it.
     privileges::as_owner(data, || {
         check_writable(data)?;
         check_format(config)
@@ -87,7 +89,7 @@ fn check_format(config: &Config) -> anyhow::Result<()> {
 
     match open::needs_conversion(data) {
         Ok(_) => Ok(()),
-        // A member of a cluster replaces a damaged store by a copy.
+        // Damage does not prevent the start of a cluster member, which replaces its store by a copy from another node.
         Err(OpenError::Damaged { .. }) if is_member(data) => Ok(()),
         Err(error) => Err(error.into()),
     }

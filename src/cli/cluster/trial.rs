@@ -1,5 +1,5 @@
-//! `angarium cluster try`: three nodes on one machine. It writes a configuration for each, and runs the commands that an
-//! administrator would. Steps that are done are skipped, so the same command starts the cluster again.
+//! `angarium cluster try`: runs a cluster of three nodes on one machine. It writes a configuration for each node, and runs the
+//! commands that an administrator would run. Completed steps are skipped, so repeating the command restarts the same cluster.
 
 use std::{
     env,
@@ -32,9 +32,9 @@ use crate::{
 
 const NAMES: [&str; 3] = ["one", "two", "three"];
 const ACCOUNT: &str = "postmaster@localhost";
-/// Below the ports that Linux chooses for outgoing connections.
+/// The first port of the trial cluster. It is below Linux's range of ephemeral ports, so outgoing connections do not occupy it.
 const FIRST_PORT: u16 = 24800;
-/// One for the other nodes, and those of the listeners.
+/// The ports reserved for each node: one for cluster traffic, and the rest for its listeners.
 const PORTS_PER_NODE: u16 = 10;
 const STATUS_LIMIT: Duration = Duration::from_secs(5);
 
@@ -47,11 +47,11 @@ pub(in crate::cli) struct Trial {
     address: Option<SocketAddr>,
 }
 
-/// A node. Its server is stopped when it is dropped.
+/// One node of the trial cluster. Dropping this value stops the node's server process.
 struct TrialNode {
     name: &'static str,
     file: PathBuf,
-    /// The content of the file, which may not be written yet.
+    /// The content of the node's configuration file, which may not have been written yet.
     text: String,
     config: Config,
     address: SocketAddr,
@@ -88,7 +88,7 @@ impl Trial {
         })
     }
 
-    /// Writes the configurations that are missing, but nothing unless all ports are free.
+    /// Writes the missing configuration files of the nodes. Writes nothing unless all ports are free.
     fn prepare(self) -> Result<Vec<TrialNode>> {
         let directory = self.directory.unwrap_or_else(|| "angarium-cluster".into());
         let mut address = self.address.unwrap_or((Ipv4Addr::LOCALHOST, FIRST_PORT).into());
@@ -114,7 +114,7 @@ impl Trial {
     }
 }
 
-/// Starts the nodes, and waits until any of them may fail.
+/// Starts the nodes, joins them into a cluster, and waits until the cluster tolerates the failure of any one node.
 async fn form(nodes: &mut [TrialNode]) -> Result<()> {
     let (first, others) = nodes.split_first_mut().context("there are no nodes")?;
     if !has_store(&first.config) {
@@ -128,7 +128,7 @@ async fn form(nodes: &mut [TrialNode]) -> Result<()> {
         first.enter(&["cluster", "init"])?;
     }
 
-    // Members first: a join needs a majority of them.
+    // Start the existing members first, because a new node can join only while a majority of them runs.
     first.start()?;
     for node in others.iter_mut().filter(|node| node.is_member()) {
         node.start()?;
@@ -142,7 +142,7 @@ async fn form(nodes: &mut [TrialNode]) -> Result<()> {
         node.start()?;
     }
 
-    // Each node must run before any can count three.
+    // Wait until every node answers, because no node can report fault tolerance before all three run.
     for node in nodes.iter_mut() {
         node.wait_for("node", Value::is_string).await?;
     }
@@ -172,7 +172,7 @@ fn describe(nodes: &[TrialNode]) -> String {
     text + "The cluster is ready. Kill a node to see the others go on. Ctrl-C stops all.\n"
 }
 
-/// Says when a node ends. It is not started again, because seeing it fail is the purpose.
+/// Prints a message whenever a node exits. The node is not restarted, because the purpose of the trial is to watch a failure.
 async fn watch(nodes: &mut [TrialNode]) -> Result<ExitCode> {
     while nodes.iter().any(|node| node.server.is_some()) {
         sleep(POLL).await;
@@ -189,7 +189,8 @@ async fn watch(nodes: &mut [TrialNode]) -> Result<ExitCode> {
     bail!("all nodes that this command started have ended")
 }
 
-/// The development profile, with its listeners on the ports after `address`.
+/// The configuration file of a node: the development profile, with cluster traffic on `address` and the listeners on the following
+/// ports.
 fn configuration(data: &Path, mut address: SocketAddr) -> Result<String> {
     let data = path::absolute(data)?;
     let data = Value::from(data.to_str().context("the name of the directory is not UTF-8")?);
@@ -204,7 +205,7 @@ fn configuration(data: &Path, mut address: SocketAddr) -> Result<String> {
 }
 
 impl TrialNode {
-    /// A file that exists is used as it is.
+    /// Reads the node's configuration file if it exists, and otherwise prepares a new configuration.
     fn new(directory: &Path, name: &'static str, address: SocketAddr) -> Result<Self> {
         let data = directory.join(name);
         let file = data.with_extension("toml");
@@ -262,7 +263,7 @@ impl TrialNode {
             .arg("--config")
             .arg(path::absolute(&self.file)?);
 
-        // Variables override the file, and could name the data directory of a real server.
+        // Remove our environment variables: they override the configuration file, and could name the data directory of a real server.
         for (name, _) in env::vars_os() {
             let text = name.to_string_lossy();
             if text.starts_with("ANGARIUM_") || text.starts_with("SMTP_") {
@@ -281,7 +282,7 @@ impl TrialNode {
             .stderr(Stdio::piped());
         let mut child = command.spawn()?;
         if let Some(mut stdin) = child.stdin.take() {
-            // A command that has ended already says why.
+            // A write error is ignored: it means that the command has already exited, and the command's output gives the reason.
             drop(stdin.write_all(input.as_bytes()));
         }
 
@@ -326,7 +327,7 @@ impl TrialNode {
         Ok(has_ended)
     }
 
-    /// Waits until a field of its `cluster status` meets a condition.
+    /// Waits until the predicate `holds` is true for a field of this node's `cluster status`.
     async fn wait_for(&mut self, field: &str, holds: fn(&Value) -> bool) -> Result<()> {
         let start = Instant::now();
         while start.elapsed() < RESTART_LIMIT && !self.has_just_ended()? {

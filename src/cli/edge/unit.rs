@@ -1,4 +1,4 @@
-//! The service of systemd that runs an edge.
+//! Installs, starts and removes the systemd service that runs an edge.
 
 use std::{
     env, fs,
@@ -15,21 +15,21 @@ use crate::cli::setup::has_systemd;
 
 pub(super) const NAME: &str = "angarium-edge.service";
 
-/// With this the status of the service begins while its link works.
+/// The start of the service's status text while the link to the home server is up.
 pub(super) const CONNECTED: &str = "connected to";
 
 const FILE: &str = "/etc/systemd/system/angarium-edge.service";
 const TEMPLATE: &str = include_str!("../../../packaging/angarium-edge.service");
 const POLL: Duration = Duration::from_millis(200);
 
-/// The unit for this program and the file of the edge. Fails if it could not run here.
+/// The text of the systemd unit, for this executable and the edge's key file. Fails if the service could not run on this machine.
 pub(super) fn text(file: &Path) -> anyhow::Result<String> {
     ensure!(
         has_systemd(),
         "systemd is not running: add --no-start, and run `angarium edge serve` yourself"
     );
 
-    // The service has a user of its own, who sees neither homes nor /tmp.
+    // The service runs as its own user, and can see neither home directories nor /tmp.
     let program = env::current_exe()?;
     ensure!(
         program.starts_with("/usr") || program.starts_with("/opt"),
@@ -53,7 +53,7 @@ fn as_word(path: &Path) -> anyhow::Result<&str> {
     })
 }
 
-/// Installs and starts it, and waits until home has connected to it. Returns its status.
+/// Installs and starts the service, and waits until the home server has connected. Returns the status text of the service.
 pub(super) fn start(text: &str) -> anyhow::Result<String> {
     disk::write_file(Path::new(FILE), 0o644, text.as_bytes())
         .with_context(|| format!("cannot write {FILE}"))?;
@@ -75,7 +75,7 @@ pub(super) fn start(text: &str) -> anyhow::Result<String> {
     }
 }
 
-/// Stops and deletes the service, if it uses this `edge.json`. Returns whether it did.
+/// Stops and deletes the service if it uses `file` as its `edge.json`. Returns whether the service was deleted.
 pub(super) fn remove(file: &Path) -> anyhow::Result<bool> {
     let ending = format!(":{}", file.display());
     let installed = fs::read_to_string(FILE).unwrap_or_default();
@@ -89,7 +89,7 @@ pub(super) fn remove(file: &Path) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Returns its output.
+/// Runs systemctl with these arguments, and returns its standard output.
 fn systemctl(words: &[&str]) -> anyhow::Result<String> {
     let output = Command::new("systemctl")
         .args(words)

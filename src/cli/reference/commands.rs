@@ -1,4 +1,4 @@
-//! The page of commands, from the command line that also makes the help and the man page.
+//! Generates docs/reference/commands.md from the same clap definitions as the help and the man page.
 
 use clap::{Arg, ArgAction, Command};
 
@@ -43,14 +43,14 @@ pub(super) fn page() -> String {
     text
 }
 
-/// A command, and then those below it. `above` has the words before its name, each with a space after it.
+/// Describes a command and its subcommands in Markdown. `above` has the names of the parent commands, each followed by a space.
 fn describe(command: &Command, above: &str) -> String {
     let name = format!("{above}{}", command.get_name());
     let level = if above.is_empty() { "###" } else { "####" };
     let about = command.get_long_about().or(command.get_about()).unwrap();
     let mut text = format!("\n{level} {name}\n\n{}\n", escape(&about.to_string()));
 
-    // Otherwise it only groups other commands.
+    // A command that requires a subcommand is only a group, and has no synopsis of its own.
     if !command.is_subcommand_required_set() {
         text += &usage(command);
     }
@@ -86,7 +86,7 @@ fn usage(command: &Command) -> String {
     text
 }
 
-/// The row of an argument or option.
+/// The table row for an argument or option: its name and its meaning.
 fn argument(arg: &Arg) -> [String; 2] {
     let name = match arg.get_short() {
         Some(short) if arg.get_long().is_some() => format!("`-{short}`, `{arg}`"),
@@ -118,7 +118,8 @@ fn term((name, meaning): (&str, &str)) -> [String; 2] {
     [format!("`{name}`"), escape(meaning)]
 }
 
-/// The notes after the help of a command: a sentence on each line, or text that is laid out with spaces.
+/// Formats the notes that follow the help of a command. Notes with indented lines become a code block; otherwise each line is a
+/// sentence.
 fn paragraph(notes: &str) -> String {
     if notes.is_empty() {
         return String::new();

@@ -1,11 +1,12 @@
-//! The page of settings, from the sample that `config` generates. The sample has the values of the development profile, so the
-//! defaults of production come from parsing a minimal configuration.
+//! Generates docs/reference/settings.md from the sample configuration that the crate `config` generates. The sample has the values of
+//! the development profile, so the production defaults come from parsing a minimal configuration.
 
 use config::{Explained, Profile, SettingOrigin, Source};
 
 use super::{UPDATE, escape, table};
 
-/// What production requires, and a named section of each kind that the sample shows with the values of a profile.
+/// The minimal production configuration: the required settings, plus an example of each named section for which the sample shows only
+/// a profile's values.
 const MINIMAL: &str = r#"
 server.hostname = "mail.example.org"
 tls = { certificate = "chain.pem", key = "key.pem" }
@@ -13,18 +14,18 @@ listeners.example = { protocol = "smtp", bind = "0.0.0.0:25" }
 tiers.example = {}
 "#;
 
-/// The sample adds these lines to the description of a setting.
+/// Sentences that the sample configuration appends to the description of a setting.
 const RESTART: &str = "A change takes effect after a restart.";
 const NOT_SET: &str = "Not set by default.";
 
-/// A table of the sample.
+/// A TOML table of the sample configuration.
 struct Section<'s> {
     name: &'s str,
-    /// The `mx` of `[listeners.mx]`.
+    /// The user-chosen part of the table's name, such as `mx` in `[listeners.mx]`.
     instance: Option<&'s str>,
-    /// Whether the profile has it, and it is no mere example.
+    /// Whether the development profile really has this table. Otherwise the table is a commented-out example.
     is_active: bool,
-    /// Only the first table of a name has it.
+    /// The description of the section. Of several tables with one name, only the first has a description.
     about: Vec<&'s str>,
     settings: Vec<Setting<'s>>,
 }
@@ -69,7 +70,8 @@ pub(super) fn page() -> String {
     text
 }
 
-/// Splits the sample into its tables. A comment belongs to the line below it; `#` without a space marks what is not set.
+/// Splits the sample configuration into its tables. A comment describes the line below it. A `#` without a following space marks a
+/// commented-out setting or table.
 fn read_sample(sample: &str) -> Vec<Section<'_>> {
     let mut sections: Vec<Section<'_>> = Vec::new();
     let mut comment = Vec::new();
@@ -148,7 +150,7 @@ fn default(section: &Section<'_>, setting: &Setting<'_>, production: &[Explained
     };
     let key = format!("{}{instance}.{}", section.name, setting.name);
 
-    // What `MINIMAL` sets is no default.
+    // A value that `MINIMAL` sets is not a default.
     let is_default = |it: &&Explained| it.key == key && !matches!(it.origin, SettingOrigin::File(..));
     let Some(found) = production.iter().find(is_default) else {
         return show(in_sample);
@@ -162,7 +164,7 @@ fn default(section: &Section<'_>, setting: &Setting<'_>, production: &[Explained
     }
 }
 
-/// The named sections that a profile brings, such as the listeners for development.
+/// Describes the named sections that a profile predefines, such as the listeners for development.
 fn predefined(kind: &[Section<'_>], production: &[Explained]) -> String {
     let first = &kind[0];
     let Some(instance) = first.instance.filter(|_| first.is_active) else {
@@ -188,7 +190,7 @@ fn predefined(kind: &[Section<'_>], production: &[Explained]) -> String {
     )
 }
 
-/// The lines of a description as one paragraph, in which the pages of the manual are links.
+/// Joins the lines of a description into one paragraph, and turns paths of manual pages into links.
 fn prose(lines: &[&str]) -> String {
     let lines = lines.iter().filter(|line| ![RESTART, NOT_SET].contains(line));
     let text = escape(&Vec::from_iter(lines.copied()).join(" "));

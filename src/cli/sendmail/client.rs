@@ -14,13 +14,14 @@ use sendmail::{
     spool::Spool,
 };
 
-/// The longest wait for the server: the time for storing a message. RFC 5321 §4.5.3.2.6
+/// The timeout for the server's reply: the 10 minutes that SMTP allows for storing a message. RFC 5321 §4.5.3.2.6
 const REPLY_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// The same if the message can wait in the spool: a server that hangs must not hold up the program.
+/// The shorter timeout that applies if the message can go to the spool instead, so that a hung server does not hold up the calling
+/// program.
 const SHORT_LIMIT: Duration = Duration::from_secs(20);
 
-/// Gives the server a request, and waits for its answer.
+/// Sends a request and the message text to the server, and waits for the answer.
 pub(super) fn ask(socket: &Path, request: &Request, text: &[u8]) -> io::Result<Answer> {
     let mut stream = shell::socket::connect_to(&sendmail::request_socket(socket))?;
     let can_wait = matches!(request, Request::Send(_)) && Spool::of(socket).is_usable();
@@ -28,7 +29,7 @@ pub(super) fn ask(socket: &Path, request: &Request, text: &[u8]) -> io::Result<A
     stream.set_read_timeout(Some(limit))?;
     stream.set_write_timeout(Some(limit))?;
 
-    // The server answers without reading all of a text that is too long.
+    // A write error is reported only if no answer follows: the server refuses an oversized message without reading all of it.
     let written = stream
         .write_all(request.head().as_bytes())
         .and_then(|()| stream.write_all(text));
@@ -40,7 +41,7 @@ pub(super) fn ask(socket: &Path, request: &Request, text: &[u8]) -> io::Result<A
     Ok(serde_json::from_str(&line)?)
 }
 
-/// The answer if the server has given none.
+/// The temporary failure to report when the server is unreachable or does not answer.
 pub(super) fn no_answer(socket: &Path, why: &io::Error) -> Answer {
     let path = socket.display();
     Answer::failure(
@@ -52,7 +53,7 @@ pub(super) fn no_answer(socket: &Path, why: &io::Error) -> Answer {
 /// `-bs`: connects standard input and output with an SMTP session.
 pub(super) fn speak_smtp(socket: &Path) -> io::Result<Answer> {
     let mut stream: UnixStream = shell::socket::connect_to(socket).inspect_err(|_| {
-        // The caller reads replies, not errors.
+        // Report the failure as an SMTP reply, because the calling program reads replies and not standard error.
         drop(io::stdout().write_all(b"421 4.3.2 The mail server is not running\r\n"));
     })?;
 
@@ -62,7 +63,7 @@ pub(super) fn speak_smtp(socket: &Path) -> io::Result<Answer> {
         reason = "a command has no actors, and reading standard input blocks"
     )]
     thread::spawn(move || {
-        // The server ends the session when the client has gone.
+        // Close the write side after the end of input, so that the server ends the session.
         drop(io::copy(&mut io::stdin().lock(), &mut to_server));
         drop(to_server.shutdown(Shutdown::Write));
     });

@@ -1,41 +1,41 @@
-//! The options of Postfix's `sendmail`.
+//! Parses the options of `sendmail`, as Postfix's `sendmail` accepts them.
 
 use std::ffi::OsString;
 
 use sendmail::request::Options;
 
-/// Options with a value, which follows at once or as the next argument.
+/// The letters of the options that take a value, either attached (`-fVALUE`) or as the next argument.
 const WITH_VALUE: &str = "ABCFLNORVXbefhopr";
 /// Options that are accepted and have no effect: a message is always queued, and errors are always printed.
 const WITHOUT_EFFECT: &str = "ABCGLOUXcehmnopsx";
 
-/// What the command does.
+/// The mode of operation of the `sendmail` command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// -bm
+    /// `-bm`: send the message from standard input.
     #[default]
     Send,
-    /// -bs
+    /// `-bs`: speak SMTP on standard input and output.
     Smtp,
-    /// -bv
+    /// `-bv`: only verify the recipients.
     Verify,
-    /// -bp
+    /// `-bp`: list the queue, like `mailq`.
     List,
-    /// -q
+    /// `-q`: try to deliver the queued mail now.
     Flush,
-    /// -bi, -I
+    /// `-bi` or `-I`: rebuild the alias database, like `newaliases`. Angarium only prints a hint.
     Aliases,
 }
 
-/// A command line.
+/// A parsed `sendmail` command line.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Invocation {
     pub(super) mode: Mode,
-    /// -i
+    /// `-i`: a line with only a dot does not end the message.
     pub(super) ignores_dots: bool,
-    /// -v
+    /// `-v`: print what has happened to the message.
     pub(super) is_verbose: bool,
-    /// What the server is told.
+    /// The options that are passed on to the server.
     pub(super) options: Options,
 }
 
@@ -57,7 +57,7 @@ impl Invocation {
             let mut rest = letters.chars();
             while let Some(letter) = rest.next() {
                 let mut value = String::new();
-                // -q has a value only if it follows at once.
+                // -q takes only an attached value, never the next argument.
                 if WITH_VALUE.contains(letter) || letter == 'q' {
                     value = rest.by_ref().collect();
                 }
@@ -84,7 +84,7 @@ impl Invocation {
             ('b', "p") => self.mode = Mode::List,
             ('b', "i") | ('I', _) => self.mode = Mode::Aliases,
             ('b', "d" | "l") => return Err("to start the server use: systemctl start angarium".to_owned()),
-            // An interval, as in -q30m, is for the daemon of Sendmail.
+            // Ignore an interval, as in -q30m: it sets the queue runs of Sendmail's daemon.
             ('q', interval) if interval.starts_with(|first: char| first.is_ascii_digit()) => {}
             ('q', "" | "v") => self.mode = Mode::Flush,
             ('q', _) => return Err("to try a part of the queue use: angarium queue retry".to_owned()),
@@ -104,7 +104,7 @@ impl Invocation {
     }
 }
 
-/// An argument that is not UTF-8 is read as Latin-1.
+/// Converts an argument to text. An argument that is not UTF-8 is read as Latin-1.
 fn text(argument: &OsString) -> String {
     let latin = || {
         argument

@@ -1,4 +1,4 @@
-//! The part of `angarium setup` that looks where the host name leads, and whether another mail server runs there.
+//! The part of `angarium setup` that resolves the host name, and checks whether another mail server runs at its addresses.
 
 use std::{
     io::Read as _,
@@ -11,13 +11,14 @@ use directory::dns::Lookups;
 
 use crate::cli::runtime;
 
-/// Many providers block port 25 to other machines, so the port for mail clients is tried too.
+/// The ports on which to look for an SMTP greeting. Many providers block outgoing connections to port 25, so the submission port is
+/// tried too.
 const GREETING_PORTS: [u16; 2] = [25, 587];
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-/// Servers delay their greeting to catch spammers.
+/// The timeout for the SMTP greeting. It is long because some servers delay their greeting to catch spammers.
 const GREETING_LIMIT: Duration = Duration::from_secs(15);
 
-/// The addresses of the host name, as its name servers give them.
+/// Looks up the IP addresses of the host name at its authoritative name servers.
 pub(super) fn in_dns(config: &Config) -> anyhow::Result<Vec<IpAddr>> {
     let hostname = &config.server.hostname;
     runtime()?.block_on(async {
@@ -26,14 +27,16 @@ pub(super) fn in_dns(config: &Config) -> anyhow::Result<Vec<IpAddr>> {
     })
 }
 
-/// The addresses of the host name that this machine does not have, and that the operator has not `named` as its public addresses.
+/// The IP addresses of the host name that belong to other machines: they are neither local, nor among the public addresses that the
+/// operator has given in `named`.
 pub(super) fn of_other_machines(config: &Config, named: &[IpAddr]) -> anyhow::Result<Vec<IpAddr>> {
     let mut addresses = in_dns(config)?;
     addresses.retain(|address| !net::is_local(*address) && !named.contains(address));
     Ok(addresses)
 }
 
-/// Whether a mail server greets at this address. An edge whose server is gone may accept the connection, but does not greet.
+/// Whether a mail server sends an SMTP greeting at this address. A successful connection is not enough: an edge whose home server is
+/// gone may accept it.
 pub(super) fn has_mail_server(address: IpAddr) -> bool {
     GREETING_PORTS.into_iter().any(|port| {
         let mut code = [0; 3];

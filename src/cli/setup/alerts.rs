@@ -1,4 +1,5 @@
-//! The part of `angarium setup` that lets somebody hear of problems, also when this server cannot deliver mail or is down.
+//! The part of `angarium setup` that configures an outside alert address and a heartbeat URL, so that problems are noticed even when
+//! this server is down or cannot deliver mail.
 
 use std::{fs, path::Path};
 
@@ -34,7 +35,7 @@ impl Alerting {
         Ok(())
     }
 
-    /// These options, with the answers of a terminal for the options that were not given.
+    /// Returns these options, completed by asking on a terminal for each option that was not given.
     pub(super) fn ask(&self, domain: &str) -> anyhow::Result<Self> {
         let question = "For alerts, an address on another mail server";
         let alert_address =

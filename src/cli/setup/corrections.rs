@@ -1,7 +1,7 @@
-//! The part of `angarium setup` that applies the options of a later run to the configuration that exists.
+//! The part of `angarium setup` that applies the options of a repeated run to the existing configuration.
 //!
-//! An option is applied, or refused with the reason; none is ignored. Settings that no option names stay. The smart host and the DNS
-//! provider are corrected where they are tried: in `sending` and `publishing`.
+//! Each option is either applied or refused with a reason; none is ignored. Settings that no option names are kept. The smart host and
+//! the DNS provider are corrected in the modules that test them: `sending` and `publishing`.
 
 use std::{fs, path};
 
@@ -15,7 +15,7 @@ use super::{
 use crate::{boot::has_store, privileges::check_readable};
 
 impl FirstSetup {
-    /// Changes the configuration, also in a running server, where it differs from the options.
+    /// Changes the settings that differ from the options, and reloads the server if it is running.
     pub(super) fn correct(&self, target: &Installation, config: &Config, domain: &str) -> anyhow::Result<()> {
         let before = ConfigText::parse(&fs::read_to_string(INSTALLED)?)?.to_string();
         let mut text = before.clone();
@@ -59,8 +59,8 @@ impl FirstSetup {
         Ok(())
     }
 
-    /// A host name that is in DNS may be in use. Such a name must be replaced in steps, and never by a script that repeats an old
-    /// option.
+    /// Applies `--hostname`, unless the old host name is in DNS and so may be in use. Such a name must be replaced in steps, and never
+    /// by a script that repeats an outdated option.
     fn correct_hostname(&self, text: &mut ConfigText, config: &Config) -> anyhow::Result<()> {
         let old = &config.server.hostname;
         let new = self.hostname.as_deref().map(parse_hostname).transpose()?;
@@ -93,7 +93,7 @@ impl FirstSetup {
         Ok(())
     }
 
-    /// Returns whether the configuration gets its first master key.
+    /// Applies `--encrypt` and `--master-key`. Returns true if a master key was added to a configuration that had none.
     fn correct_master_key(&self, text: &mut ConfigText, config: &Config) -> anyhow::Result<bool> {
         if !self.encrypt {
             return Ok(false);

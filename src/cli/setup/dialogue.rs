@@ -1,4 +1,5 @@
-//! The questions of `angarium setup`. An option answers its question; without a terminal, the default does.
+//! The interactive questions of `angarium setup`. A question is skipped if its option was given. Without a terminal, the default
+//! answer is used.
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 

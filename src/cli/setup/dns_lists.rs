@@ -1,4 +1,5 @@
-//! The part of `angarium setup` that offers DNS lists. None is chosen for the operator, because all have terms.
+//! The part of `angarium setup` that offers DNS blocklists (DNSBLs). No list is enabled by default, because each has terms of use that
+//! the operator must accept.
 
 use std::io::{self, IsTerminal as _};
 
@@ -26,7 +27,7 @@ impl Preset {
         }
     }
 
-    /// What it lists, and its terms in short.
+    /// What the provider's lists cover, and a summary of its terms of use.
     const fn about(self) -> &'static str {
         match self {
             Self::Spamhaus => {
@@ -76,7 +77,7 @@ points = 3
     }
 }
 
-/// The sections of the configuration for the given presets, or for those that are chosen on a terminal.
+/// The `[dns_lists]` sections for the given presets. If no preset is given, asks on a terminal.
 pub(super) fn sections(given: &[Preset]) -> anyhow::Result<String> {
     let mut chosen = given.to_vec();
     if chosen.is_empty() && io::stdin().is_terminal() {
@@ -85,7 +86,7 @@ pub(super) fn sections(given: &[Preset]) -> anyhow::Result<String> {
     Ok(sections_of(chosen))
 }
 
-/// The sections for those of the presets that the configuration lacks.
+/// The `[dns_lists]` sections for the given presets that are not in the configuration yet.
 pub(super) fn missing_sections(given: &[Preset], config: &Config) -> String {
     let mut missing = given.to_vec();
     missing.retain(|preset| !config.dns_lists.contains_key(preset.name()));

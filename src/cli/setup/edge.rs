@@ -1,4 +1,5 @@
-//! The part of `angarium setup` that adds an edge, and waits until it has joined.
+//! The part of `angarium setup` that adds an edge (a rented server that lends its public address), and waits until the edge has
+//! joined.
 
 use std::{net::IpAddr, thread::sleep, time::Duration};
 
@@ -11,7 +12,7 @@ use super::{Client, Installation, ask, operation, optional_answer, print, show};
 
 const POLL: Duration = Duration::from_secs(1);
 
-/// The address of a rented server, if somebody at a terminal names one.
+/// Asks on a terminal for the IP address of a rented server to use as an edge. `None` if the user names none.
 pub(super) fn ask_for_address() -> anyhow::Result<Option<IpAddr>> {
     let question = "Or the IP address of a rented server, which lends its port 25 as an edge";
     optional_answer(None, "edge", question, |text| {
@@ -21,7 +22,7 @@ pub(super) fn ask_for_address() -> anyhow::Result<Option<IpAddr>> {
     })
 }
 
-/// What is needed here of a row of `edge list`.
+/// The fields of a row of `edge list` that `setup` uses.
 #[derive(Default, Deserialize)]
 struct Row {
     edge: String,
@@ -30,7 +31,8 @@ struct Row {
     error: Option<String>,
 }
 
-/// Prints the token, unless the edge has joined. A running server is watched until it has.
+/// Adds an edge and prints its join token, unless the edge has already joined. If the server is running, waits until the edge is
+/// connected.
 pub(super) fn add(target: &Installation, address: IpAddr) -> anyhow::Result<()> {
     let name = address.to_canonical().to_string();
     let has_joined =
@@ -54,7 +56,8 @@ pub(super) fn add(target: &Installation, address: IpAddr) -> anyhow::Result<()> 
     loop {
         let row = find(target, &name)?.context("the edge was removed")?;
         match (&*row.state, &row.error) {
-            // The link of `edge join` itself ends at once, and that of the service follows.
+            // Require the same connection in two polls: the trial connection of `edge join` ends at once, and the edge's service
+            // connects after it.
             ("connected", None) if before.state == row.state && before.since == row.since => {
                 return Ok(print(&format!("done: connect to the edge {name}\n"))?);
             }
@@ -69,7 +72,7 @@ pub(super) fn add(target: &Installation, address: IpAddr) -> anyhow::Result<()> 
     }
 }
 
-/// Whether an edge was added.
+/// Whether the server has at least one edge.
 pub(super) fn has_any(target: &Installation) -> anyhow::Result<bool> {
     Ok(!list(target)?.is_empty())
 }

@@ -11,7 +11,7 @@ use super::{Installation, Sources, operation, overrides, parsed_answer, perform,
 
 const USUAL_KEY_FILE: &str = "/etc/angarium/master-key";
 
-/// Offers encryption on a terminal, unless the configuration exists and has no master key.
+/// Asks on a terminal whether to encrypt the store. Does not ask if the configuration file already exists without a master key.
 pub(super) fn ask(file: &Path) -> anyhow::Result<bool> {
     if file.exists()
         && Sources::from(overrides(file))
@@ -34,7 +34,7 @@ pub(super) fn ask(file: &Path) -> anyhow::Result<bool> {
     })
 }
 
-/// Creates the master key unless it exists, and returns the reference to its file.
+/// Creates the master key file unless it exists, and returns the `file:PATH` reference for the configuration.
 pub(super) fn master_key(given: Option<&Path>) -> anyhow::Result<String> {
     if let Some(file) = given {
         return key_in(file);

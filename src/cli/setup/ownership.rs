@@ -1,6 +1,6 @@
-//! The part of `angarium setup --restore` that gives the user of the service what root has copied or written.
+//! The part of `angarium setup --restore` that changes the owner of the files that root has copied or written to the service user.
 //!
-//! Unless this process is root and that user exists, nothing is changed.
+//! Nothing is changed unless this process runs as root and the service user exists.
 
 use std::{
     fs::{self, Permissions},
@@ -30,7 +30,7 @@ pub(super) fn create_data_directory(data: &Path) -> anyhow::Result<()> {
         return Ok(());
     };
 
-    // The server must be able to pass through the directories above, whatever the umask is.
+    // Create missing parent directories with mode 0755 regardless of the umask, so that the server can reach its data directory.
     let missing = Vec::from_iter(data.ancestors().skip(1).take_while(|path| !path.exists()));
     for path in missing.into_iter().rev() {
         fs::create_dir(path)
@@ -57,8 +57,8 @@ pub(super) fn share_configuration() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Lets the server read a file that a setting names, if the file lies in `/etc/angarium`. The setting comes from a backup, which
-/// the server's user could write. So the setting must not make root give away any other file.
+/// Makes the service user the owner of a file that a setting names, but only if the file is below `/etc/angarium`. The setting comes
+/// from a backup, which the service user could have modified, so it must not make root change the owner of any other file.
 pub(super) fn give_named_file(file: &Path) -> anyhow::Result<()> {
     let (Some(user), Ok(file)) = (service_user()?, file.canonicalize()) else {
         return Ok(());
@@ -77,7 +77,8 @@ pub(super) fn give_named_file(file: &Path) -> anyhow::Result<()> {
     ))?)
 }
 
-/// Lets the next backup continue in this directory, if the directory is in the usual place. A disk or a copy elsewhere is only read.
+/// Makes the service user the owner of the backup directory, so that the next backup can be written there. A directory outside
+/// /var/backups/angarium, such as a mounted disk, is left unchanged.
 pub(super) fn give_backups(directory: &Path) -> anyhow::Result<()> {
     let directory = directory.canonicalize()?;
     let Some(user) = service_user()?.filter(|_| directory.starts_with(BACKUPS)) else {
@@ -90,7 +91,8 @@ pub(super) fn give_backups(directory: &Path) -> anyhow::Result<()> {
     give_directory(&directory)
 }
 
-/// Gives away a directory with all its content. No server may be running: a server could put a link into the way.
+/// Makes the service user the owner of a directory and all its content. The server must be stopped, because it could swap in a
+/// symbolic link during the walk.
 pub(super) fn give_directory(directory: &Path) -> anyhow::Result<()> {
     let Some(user) = service_user()? else {
         return Ok(());
@@ -99,7 +101,7 @@ pub(super) fn give_directory(directory: &Path) -> anyhow::Result<()> {
         .with_context(|| format!("cannot give {} to {SERVICE_USER}", directory.display()))
 }
 
-/// Gives a file or a whole directory to `user`. Follows no links.
+/// Makes `user` the owner of a file or a whole directory tree. Does not follow symbolic links.
 fn give_tree(path: &Path, user: &User) -> io::Result<()> {
     if fs::symlink_metadata(path)?.is_dir() {
         for entry in fs::read_dir(path)? {
@@ -109,7 +111,7 @@ fn give_tree(path: &Path, user: &User) -> io::Result<()> {
     give(path, user)
 }
 
-/// Gives one file to `user`, whoever owns the file: a copy from another machine may have the user id of that machine.
+/// Makes `user` the owner of one file, whatever its current owner is: a copy from another machine may carry that machine's user ID.
 fn give(path: &Path, user: &User) -> io::Result<()> {
     if fs::symlink_metadata(path)?.uid() == user.uid.as_raw() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The part of `angarium setup` that notices taken ports, and puts the server behind a web server.
+//! The part of `angarium setup` that detects ports in use, and configures the server to run behind a reverse proxy.
 
 use std::{
     io::{self, ErrorKind, IsTerminal as _},
@@ -12,18 +12,19 @@ use super::parsed_answer;
 /// The programs for which `proxy config` has a file.
 pub(super) const PROXIES: [&str; 4] = ["nginx", "caddy", "apache", "traefik"];
 
-/// How the server gets its own certificate behind a proxy.
+/// The `[acme]` settings for a server behind a proxy, which gets its own certificate with the HTTP challenge.
 pub(super) const BY_HTTP: &str = "# The proxy forwards the challenges, and has the certificates of the other names.\nchallenge = \"http-01\"\nsubdomains = [\"mail\"]\n";
-/// The same with a DNS provider. Mail then works before the proxy is configured.
+/// The `[acme]` settings for a server behind a proxy that has a DNS provider. With the DNS challenge, mail works even before the proxy
+/// is configured.
 pub(super) const BY_DNS: &str =
     "# The proxy has the certificates of the other names.\nchallenge = \"dns-01\"\nsubdomains = []\n";
 
 const MAIL_PORTS: [u16; 4] = [25, 465, 587, 993];
 const HTTPS_PORT: u16 = 443;
-/// The web listener takes the first of these that is free.
+/// Behind a proxy, the web listener takes the first free port of this range.
 const BACKEND_PORTS: std::ops::Range<u16> = 2080..2100;
 
-/// Names the ports of mail that another program has. The server could not start.
+/// Fails if another program listens on one of the mail ports, because the server could not start. The error names the ports.
 pub(super) fn check_mail_ports() -> anyhow::Result<()> {
     let taken = Vec::from_iter(
         MAIL_PORTS
@@ -39,7 +40,7 @@ pub(super) fn check_mail_ports() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The proxy that was named, or that is asked for because port 443 is taken.
+/// Returns the reverse proxy from `--proxy`. Without that option, asks for the proxy if port 443 is in use.
 pub(super) fn choose(given: Option<&str>) -> anyhow::Result<Option<String>> {
     if given.is_some() || !is_taken(HTTPS_PORT) {
         return Ok(given.map(str::to_owned));
@@ -57,7 +58,8 @@ pub(super) fn choose(given: Option<&str>) -> anyhow::Result<Option<String>> {
     })
 }
 
-/// The template of the configuration, or a file that was made from the template, with the web listener on loopback.
+/// Rewrites a configuration for use behind a proxy, with the web listener on loopback. `usual` is the template, or a file that was
+/// made from the template.
 pub(super) fn template(usual: &str, hostname: &str) -> anyhow::Result<String> {
     let port = BACKEND_PORTS
         .into_iter()

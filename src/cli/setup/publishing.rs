@@ -23,7 +23,7 @@ use super::{
 use crate::{cli::domain_check::Codes, privileges::check_readable};
 
 const DNS_PORT: u16 = 53;
-/// For the name servers, and then for the certificates.
+/// How long `setup` waits for the name servers to have the records, and then again for the certificates.
 const PATIENCE: Duration = Duration::from_secs(180);
 const POLL: Duration = Duration::from_secs(2);
 
@@ -81,7 +81,7 @@ impl Publishing {
             .collect()
     }
 
-    /// The settings with which the provider is reached, and their values.
+    /// The settings for access to the DNS provider (kind, secret and server), as pairs of key and value.
     fn access(&self) -> anyhow::Result<Vec<(&'static str, String)>> {
         let Some(kind) = self.dns.as_deref() else {
             return Ok(Vec::new());
@@ -105,8 +105,8 @@ impl Publishing {
         Ok(settings)
     }
 
-    /// The configuration in which the provider of the options has the zone of the domain; `None` if nothing must change.
-    /// The other zones of a provider keep their settings.
+    /// Returns the configuration text in which the DNS provider from the options manages the domain's zone, or `None` if nothing needs
+    /// to change. A provider's other zones keep their settings.
     fn with_provider(&self, config: &Config, domain: &str) -> anyhow::Result<Option<String>> {
         let current = config.dns_provider(domain);
         let zone = match (&self.dns_zone, current) {
@@ -124,7 +124,7 @@ impl Publishing {
             }
         }
 
-        // The closest zone above a name counts, so a wrong zone between the domain and the right zone must go.
+        // The most specific configured zone wins, so remove any wrong zone that lies between the domain and the right zone.
         let kind = self.dns.as_deref().unwrap_or_default();
         let mut text = before;
         let mut corrected = None;
@@ -159,7 +159,7 @@ impl Publishing {
         Ok(())
     }
 
-    /// The words of `domain publish` with these options.
+    /// The command line of `domain publish`, with `--address` and `--mx` passed on.
     pub(super) fn command<'w>(&'w self, domain: &'w str) -> Vec<&'w str> {
         let mut words = vec!["domain", "publish", domain];
         if let Some(address) = &self.address {
@@ -171,7 +171,8 @@ impl Publishing {
         words
     }
 
-    /// On a running server, it ends with `domain check`.
+    /// Configures the DNS provider and publishes the records. If the server is running, also waits for the certificates and runs
+    /// `domain check`.
     pub(super) fn publish(
         &self,
         target: &Installation,
@@ -236,7 +237,8 @@ fn unused_name(config: &Config, kind: &str) -> String {
     name
 }
 
-/// The server itself reads the zone, as its own user. If that fails, the configuration is put back.
+/// Installs the configuration with the new DNS provider, and tests it with a dry run of `domain publish`, in which the server reads
+/// the zone as its own user. If the test fails, the old configuration is restored.
 fn add_provider(target: &Installation, text: &str, publish: &[&str]) -> anyhow::Result<()> {
     let before = fs::read_to_string(INSTALLED)?;
     let mut trial = operation(publish)?;
@@ -253,14 +255,15 @@ fn add_provider(target: &Installation, text: &str, publish: &[&str]) -> anyhow::
     bail!("the DNS provider was not added: {error}")
 }
 
-/// What is still missing when the patience ends is left to the check.
+/// Waits until the name servers have the published records and the certificates are issued. A timeout is not an error: the following
+/// `domain check` reports what is missing.
 pub(super) fn await_certificates(
     target: &Installation,
     config: &Config,
     domain: &str,
     publish: &[&str],
 ) -> anyhow::Result<()> {
-    // Records that were kept will never match.
+    // If `domain publish` has kept any conflicting records, DNS will never match completely, so do not wait for all records.
     let mut trial = operation(publish)?;
     trial.request.dry_run = true;
     let plan = ask(target, &trial)?.answer.unwrap_or_default();
@@ -280,16 +283,16 @@ pub(super) fn await_certificates(
         return Ok(());
     }
 
-    // Publishing again has the names looked up at once, so no name still counts as missing in DNS.
+    // Publishing again makes the server look up its names at once, so that no name still counts as missing in DNS.
     ask(target, &operation(publish)?)?;
     wait_for(target, &["certificate", "list"], |row| row["state"] != "pending")?;
 
-    // Now with TLSA.
+    // Publish once more, to add the TLSA records for the new certificates.
     ask(target, &operation(publish)?)?;
     Ok(())
 }
 
-/// Repeats a command until all its rows are ready, and returns the last rows.
+/// Repeats a command until `is_ready` holds for all its rows or [`PATIENCE`] has passed, and returns the last rows.
 pub(super) fn wait_for(
     target: &Installation,
     words: &[&str],

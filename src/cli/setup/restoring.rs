@@ -1,8 +1,8 @@
 //! `angarium setup --restore`: from a backup to a working server on a new machine.
 //!
-//! The steps are: configuration, a look for the old server, the files that settings name, the store, the start, DNS, the check.
-//! A step that is done is skipped, so the command can be repeated after a failure or a kill. The store appears together with a file
-//! that names its backup, so another store is never taken for the restored store.
+//! The steps are: write the configuration, check that the old server is down, check the files that settings name, restore the store,
+//! start the server, publish DNS, and check the domains. A completed step is skipped, so the command can be repeated after a failure
+//! or a kill. The restored store appears together with a file that names its backup, so another store is never mistaken for it.
 //!
 //! Nothing is started while the old server answers. A second server would take the old server's DNS records and edges, send
 //! the queue again, and fetch the mail of the connected accounts.
@@ -118,7 +118,7 @@ impl FirstSetup {
 
         let is_restored = is_restored(&config, &backup)?;
         let is_running = Client::connect(&target.data).is_ok();
-        // Through an edge, the running server of this machine would answer.
+        // Skip the search for the old server if this machine's own server is running behind an edge, because that server would answer.
         let would_answer_itself = is_running && edge::has_any(&target)?;
         if !self.publishing.mx && !would_answer_itself {
             self.refuse_live_server(&config)?;
@@ -207,7 +207,8 @@ impl FirstSetup {
 
         if let Some(saved) = saved {
             require_usual_data_directory(&saved, directory, backup)?;
-            // The file is written before its other settings are checked, so that the operator can edit those that do not suit this machine.
+            // The file is written before its other settings are checked, so that the operator can edit settings that do not suit this
+            // machine.
             write_configuration(file, &saved)?;
             return Ok(print(&format!("done: write {INSTALLED} from the backup\n"))?);
         }
@@ -238,7 +239,7 @@ impl FirstSetup {
         Ok(())
     }
 
-    /// Publishes the records that the server has published before, and checks the domains.
+    /// Points DNS to this machine, for the records that the old server had published, and then checks the domains.
     fn move_and_check(
         &self,
         target: &Installation,
@@ -254,7 +255,7 @@ impl FirstSetup {
             }
         }
 
-        // All domains share the addresses of the host, so publishing one domain moves all domains.
+        // All domains share the address records of the host name, so publishing one domain moves all domains.
         let domains = domains(target, config)?;
         let mut published = None;
         for domain in &domains {
@@ -311,8 +312,8 @@ impl FirstSetup {
         Ok(())
     }
 
-    /// Names the addresses of other machines to which the host name still leads. `domain check` cannot notice those addresses while
-    /// the old server runs, because both servers have the same keys.
+    /// Reports the addresses of other machines to which the host name still resolves. `domain check` cannot notice them while the old
+    /// server runs, because both servers have the same TLS keys.
     fn describe_old_addresses(&self, config: &Config) -> anyhow::Result<Option<String>> {
         let hostname = &config.server.hostname;
         let others = match addresses::of_other_machines(config, &self.publishing.addresses()?) {
@@ -327,8 +328,8 @@ impl FirstSetup {
     }
 }
 
-/// The backup with this name, or the newest backup. Fails if the newest is in doubt, because the server would start at once with
-/// the wrong mail.
+/// Finds the backup with this name, or else the newest backup. Fails if it is unclear which backup is the newest, because the server
+/// would start at once with the wrong mail.
 fn find_backup(directory: &Path, name: Option<&str>) -> anyhow::Result<Manifest> {
     let (intact, damaged) = backup_choice::list(directory)?;
     for file in &damaged {
@@ -397,7 +398,7 @@ fn is_of_installed_server(text: &str) -> bool {
     config.server.profile != Profile::Development && config.server.data.is_absolute()
 }
 
-/// Fails if the configuration of a backup names another data directory than the package's.
+/// Fails if the configuration in a backup names a data directory other than /var/lib/angarium.
 ///
 /// The server's user can write backups. Root creates the data directory and gives it to that user, and runs the configuration's
 /// programs as its owner. So only the operator may choose another directory, by installing the file by hand.
@@ -498,7 +499,8 @@ fn require_files_and_addresses(config: &Config) -> anyhow::Result<()> {
     )
 }
 
-/// Fails if the master key does not open the store. The server would wait for the key, and `systemctl` for the server.
+/// Fails if the master key does not open the store. Otherwise the server would wait for the key forever, and `systemctl start` would
+/// hang.
 fn require_master_key(target: &Installation) -> anyhow::Result<()> {
     let status = ask(target, &operation(&["encryption", "status"])?)?.answer;
     ensure!(
@@ -509,7 +511,7 @@ fn require_master_key(target: &Installation) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Says why the running server cannot use its bucket. After a backup of records only, the bucket has the only copy of old mail.
+/// Says why the running server cannot use its bucket. After restoring a records-only backup, the bucket has the only copy of old mail.
 fn describe_bucket_problem(target: &Installation) -> anyhow::Result<Option<String>> {
     let end = ask(target, &operation(&["bucket", "status"])?)?;
     let status = end.answer.with_context(|| end.error.unwrap_or_default())?;
@@ -532,7 +534,8 @@ fn domains(target: &Installation, config: &Config) -> anyhow::Result<Vec<String>
     Ok(domains.iter().map(|domain| domain.as_str().to_owned()).collect())
 }
 
-/// Whether the operator has let the server publish the records of a domain. Only such a domain can be released.
+/// Whether the server manages the DNS records of a domain. The test is a dry run of `domain release`, which succeeds only for such a
+/// domain.
 fn is_published(target: &Installation, config: &Config, domain: &str) -> anyhow::Result<bool> {
     if config.dns_provider(domain).is_none() {
         return Ok(false);

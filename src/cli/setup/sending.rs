@@ -1,4 +1,5 @@
-//! The part of `angarium setup` that tries port 25, and adds an edge, or a smart host once that has worked.
+//! The part of `angarium setup` for outgoing mail: it tests port 25, and adds an edge or a smart host. A smart host is kept only if a
+//! test of it succeeds.
 
 use std::{
     fs,
@@ -23,7 +24,7 @@ use crate::{
 
 const PASSWORD_FILE: &str = "/etc/angarium/smart-host.password";
 const SUBMISSION_PORT: u16 = 587;
-/// The section of the route for all mail.
+/// The configuration section of the default route, which applies to all outgoing mail.
 const ROUTE: &str = "routes.\"*\"";
 
 #[derive(clap::Args)]
@@ -49,7 +50,7 @@ pub(super) struct Sending {
 }
 
 impl Sending {
-    /// Fails if it was seen that mail cannot leave.
+    /// Sets up outgoing mail: directly, through an edge, or through a smart host. Fails if a test shows that mail cannot be sent.
     pub(super) fn arrange(&self, target: &Installation, config: &Config, domain: &str) -> anyhow::Result<()> {
         if let Some(address) = self.edge {
             edge::add(target, address)?;
@@ -106,7 +107,7 @@ impl Sending {
     }
 }
 
-/// Prints what `domain check` says about outgoing mail. False if that fails.
+/// Prints what `domain check` says about outgoing mail. Returns false if that check fails.
 fn may_leave(target: &Installation, domain: &str, probe: Option<&str>) -> anyhow::Result<bool> {
     let mut words = vec!["domain", "check", domain];
     if let Some(probe) = probe {
@@ -126,7 +127,7 @@ fn may_leave(target: &Installation, domain: &str, probe: Option<&str>) -> anyhow
     Ok(Codes::of(row).result != Some(CheckResult::Fails))
 }
 
-/// The configuration with the smart host that somebody at a terminal names.
+/// Asks on a terminal for a smart host, and returns the configuration text with that smart host. `None` if the user names none.
 fn ask_for_route(config: &Config) -> anyhow::Result<Option<ConfigText>> {
     let question = "Smart host, as HOST or HOST:PORT";
     let server = optional_answer(None, "smart-host", question, |text| {
@@ -154,11 +155,11 @@ fn split_port(server: &str) -> anyhow::Result<(&str, u16)> {
         None => (server, SUBMISSION_PORT),
     };
 
-    // Postfix writes its relayhost in brackets.
+    // Accept brackets around the host, as in Postfix's `relayhost`.
     Ok((host.trim_matches(['[', ']']), port))
 }
 
-/// The configuration with this smart host in its route for all mail.
+/// Returns the configuration text with this smart host as the default route.
 fn with_route(config: &Config, server: &str, login: Option<(&str, &Path)>) -> anyhow::Result<ConfigText> {
     let (host, port) = split_port(server)?;
     let mut text = ConfigText::parse(&fs::read_to_string(INSTALLED)?)?;
@@ -184,7 +185,8 @@ fn with_route(config: &Config, server: &str, login: Option<(&str, &Path)>) -> an
     Ok(text)
 }
 
-/// The server itself tries the route, as its own user. If that fails, the configuration is put back.
+/// Installs the configuration with the new route, and lets the server test the route as its own user. If the test fails, the old
+/// configuration is restored.
 fn add_route(target: &Installation, domain: &str, text: &ConfigText) -> anyhow::Result<()> {
     let before = fs::read_to_string(INSTALLED)?;
     let tried = apply(target, &text.to_string()).and_then(|()| may_leave(target, domain, None));

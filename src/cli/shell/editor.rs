@@ -1,4 +1,4 @@
-//! Reads lines with history and completion.
+//! The line editor of the admin shell, with history and tab completion.
 
 use std::{
     env, fs,
@@ -15,7 +15,7 @@ use rustyline::{
 use super::completion::{complete, values};
 use crate::cli::arguments::of_shell;
 
-/// Lines in the history.
+/// The maximum number of lines in the shell's history.
 const HISTORY: usize = 5000;
 
 pub(super) struct Editor {
@@ -38,7 +38,7 @@ impl Editor {
         }));
         let history = history();
         if let Some(history) = &history {
-            // It may not exist yet.
+            // An error is ignored, because the history file may not exist yet.
             drop(editor.load_history(history));
         }
         Ok(Self { editor, history })
@@ -50,14 +50,14 @@ impl Editor {
         if self.editor.add_history_entry(line.as_str())?
             && let Some(history) = &self.history
         {
-            // The home directory may be full or read-only.
+            // An error is ignored, because the home directory may be full or read-only.
             drop(self.editor.append_history(history));
         }
         Ok(line)
     }
 }
 
-/// The history file, which other users cannot read; `None` without a home directory.
+/// Creates the history file so that other users cannot read it, and returns its path. `None` without a usable home directory.
 fn history() -> Option<PathBuf> {
     let named = |name: &str| {
         env::var_os(name)
@@ -99,7 +99,7 @@ impl Completer for Candidates {
         if let Some((format, beginning)) = found.value {
             let values = values(&self.data, &format, &beginning);
             candidates.extend(values.iter().map(|value| quoted(value)));
-            // It may have children.
+            // Append no space after an actor path, because the user may go on to a child actor.
             is_whole = format != "actor";
         }
         if let ([candidate], true) = (candidates.as_mut_slice(), is_whole) {
