@@ -1,4 +1,5 @@
-//! The end of a message: its last checks, its signatures, and the command that makes it durable. Only then is the reply 250.
+//! Handles the end of a message: runs the last checks, adds DKIM signatures, and commits the message to the store. The reply 250
+//! is sent only after that commit.
 
 use std::collections::HashSet;
 
@@ -32,14 +33,15 @@ use supervision::ActorError;
 
 use super::{
     SmtpSession,
-    body::{Body, Writing, refusal},
+    body::{Body, IncomingMessage},
     masks::mask_envelope,
-    new_recipients::{MAX_HELD, hold},
-    quota::not_sent,
+    new_recipients::{MAX_HELD, hold_commands},
+    quota::sending_refusal,
+    replies::blob_error_reply,
 };
 
-/// Gets a message that is about to be accepted. Returns the id of the command, and other changes that are made with the acceptance
-/// or not at all.
+/// A callback that adds store commands to the acceptance of a message. It gets the message just before the commit, and returns
+/// the id for the batch and the further commands. These commands are applied atomically with the acceptance.
 pub type ExtraCommands = Box<dyn FnOnce(&mut Spooled) -> (CommandId, Vec<Command>) + Send>;
 
 /// Another name for [`ExtraCommands`].
@@ -54,16 +56,16 @@ pub(super) enum Checked {
 /// A complete message as it enters the queue.
 pub(super) struct CheckedMessage {
     pub(super) spooled: Spooled,
-    /// Its text. It must be kept until the store has answered the command.
+    /// The message text. This handle must stay alive until the store has answered the command that accepts the message.
     blob: PendingBlob,
-    /// Recipients that are held, because forwarding would vouch for the author.
+    /// Recipients to be held in the queue, because forwarding to them would vouch for an author who is not authenticated.
     not_forwarded: Vec<RecipientNumber>,
-    /// What is stored about a message from a mask.
+    /// For a message from a masked address: the commands that record its conversation.
     mask_records: Vec<Command>,
 }
 
 impl SmtpSession {
-    /// Accepts the message. The reply is positive only if the message is durable.
+    /// Checks the complete message, and commits it to the queue. The reply is positive only if the message is durable.
     pub(super) async fn accept(
         &mut self,
         actor: String,
@@ -74,12 +76,14 @@ impl SmtpSession {
             blob,
             not_forwarded,
             mask_records,
-        } = match self.complete().await? {
+        } = match self.finish_and_check().await? {
             Checked::Passed(checked) => *checked,
             Checked::Refused(reply) => return Ok(reply),
         };
-        let maker_record = match spooled.arrival.login.filter(|_| spooled.options.hold.is_some()) {
-            Some(sender) => match Box::pin(self.record_maker(sender, &spooled)).await {
+
+        // Collect the commands that must be committed atomically with the message.
+        let credential_record = match spooled.arrival.login.filter(|_| spooled.options.hold.is_some()) {
+            Some(sender) => match Box::pin(self.record_scheduling_credential(sender, &spooled)).await {
                 Ok(record) => record,
                 Err(reply) => return Ok(reply),
             },
@@ -92,22 +96,23 @@ impl SmtpSession {
                 Err(reply) => return Ok(reply),
             }
         } else {
-            hold(
+            hold_commands(
                 &spooled,
                 not_forwarded,
                 &Reason::new(ReasonKind::Refused, HoldMark::UnprovenAuthor.to_string()),
                 &actor,
             )
         };
-        if !holds.is_empty() || !mask_records.is_empty() || maker_record.is_some() {
+        if !holds.is_empty() || !mask_records.is_empty() || credential_record.is_some() {
             let (_, commands) = extra.get_or_insert_with(|| (self.parts.node.ids.id(), Vec::new()));
             commands.extend(holds);
             commands.extend(mask_records);
-            commands.extend(maker_record);
+            commands.extend(credential_record);
         }
 
+        // Store the text, and then commit the command that accepts the message.
         let message = spooled.message;
-        let reply = accepted(message);
+        let reply = accepted_reply(message);
         let accept = Accept::new(spooled, blob.sealed.clone(), actor, reply.wire().trim_end());
         let node = &self.parts.node;
         let (id, mut command) = match extra {
@@ -122,33 +127,43 @@ impl SmtpSession {
             .store_direct_blob(&blob, &mut command, &|| node.ids.id())
             .await
         {
-            return Ok(refusal(error));
+            return Ok(blob_error_reply(error));
         }
         let proposal = Proposal::new(id, node.clock.timestamp(), command);
 
-        // Without a time limit: a client must not be told to try again while its message may still be accepted.
-        let Err(why) = node.store.propose(proposal).await else {
-            return Ok(reply);
-        };
-
-        if let ProposeError::Rejected(why) = &why
-            && let Some(reply) = not_sent(why)
-        {
-            return Ok(reply);
+        // This wait has no timeout, because a client must not be told to retry while its message may still be accepted.
+        match node.store.propose(proposal).await {
+            Ok(_) => Ok(reply),
+            Err(error) => Ok(self.reply_to_failed_commit(message, &error)),
         }
-        if why == ProposeError::Overloaded {
-            return Ok(table::OVERLOADED);
-        }
-        if why == ProposeError::Unknown && self.is_store_shared() {
-            tracing::warn!(target: "angarium::smtp", %message, "the store has not confirmed a message; it may still be delivered");
-            return Ok(table::UNCONFIRMED);
-        }
-        tracing::error!(target: "angarium::smtp", %message, %why, "a message was not accepted");
-        Ok(table::LOCAL_ERROR)
     }
 
-    /// The command that records which credential has scheduled a message. A relay presents none.
-    async fn record_maker(&self, sender: AccountId, spooled: &Spooled) -> Result<Option<Command>, SmtpReply> {
+    /// The reply for a message whose commit the store has refused or has not confirmed. Unexpected failures are logged.
+    fn reply_to_failed_commit(&self, message: MessageId, error: &ProposeError) -> SmtpReply {
+        if let ProposeError::Rejected(rejection) = error
+            && let Some(reply) = sending_refusal(rejection)
+        {
+            return reply;
+        }
+        if *error == ProposeError::Overloaded {
+            return table::OVERLOADED;
+        }
+        if *error == ProposeError::Unknown && self.is_store_shared() {
+            tracing::warn!(target: "angarium::smtp", %message, "the store has not confirmed a message; it may still be delivered");
+            return table::UNCONFIRMED;
+        }
+
+        tracing::error!(target: "angarium::smtp", %message, why = %error, "a message was not accepted");
+        table::LOCAL_ERROR
+    }
+
+    /// Builds the command that records which credential has scheduled a message for later sending. Returns `None` for a client
+    /// without a credential, such as a relay that is trusted by its IP address.
+    async fn record_scheduling_credential(
+        &self,
+        sender: AccountId,
+        spooled: &Spooled,
+    ) -> Result<Option<Command>, SmtpReply> {
         let credential = if self.parts.local_user.is_some() {
             Some(self.directory().credential_of(sender, CredentialSource::Local))
         } else {
@@ -167,8 +182,9 @@ impl SmtpSession {
         })
     }
 
-    /// Ends the text of the message and checks it. Nothing is accepted yet.
-    pub(super) async fn complete(&mut self) -> Result<Checked, ActorError> {
+    /// Writes the rest of the message text, and runs the final checks. The message is not committed yet, so a dry run can stop
+    /// here.
+    pub(super) async fn finish_and_check(&mut self) -> Result<Checked, ActorError> {
         self.end_text().await;
         if self.has_lost_login() {
             self.body = Some(Body::Failed(table::AUTH_REQUIRED));
@@ -189,13 +205,18 @@ impl SmtpSession {
         })
     }
 
-    /// The checks of a complete message, and its signatures.
+    /// Checks and signs a complete message, and builds its record for the queue. The order of the steps matters:
+    ///
+    /// 1. The sender's permissions, the authentication of the message and the external scanners are checked.
+    /// 2. The real address is removed from mail that is sent from a masked address.
+    /// 3. DKIM signs the text, which no longer changes after this.
+    /// 4. Quota, mailing lists and forwarding rules are checked.
     async fn check_message(
         &self,
         id: MessageId,
-        mut writing: Box<Writing>,
+        mut writing: Box<IncomingMessage>,
     ) -> Result<CheckedMessage, SmtpReply> {
-        // Since MAIL, the account can have been banned from sending, or have lost this address.
+        // Check the sender again: since MAIL, the account may have been banned from sending, or may have lost this address.
         self.check_sending_ban()?;
         if self
             .mail()
@@ -214,37 +235,40 @@ impl SmtpSession {
             None => false,
         };
 
-        // A scanner may have added the user's login to the header.
+        // Masking comes after the scanners, because a scanner may have added the user's login name to the header.
         let masked = match writing.authorship {
             Some(authorship) => Box::pin(self.apply_mask(authorship, &mut blob, &mut writing.signer)).await?,
             None => None,
         };
         if let Some(masked) = &masked {
             writing.author = masked.mask.domain().name().cloned();
-            // A mailing list judges the author that it will see.
-            if let Some(header) = &mut writing.post_header {
+            // A mailing list must check the masked author, because that is the author whom its members will see.
+            if let Some(header) = &mut writing.collected_header {
                 header.bytes.clone_from(&masked.header);
             }
         }
 
-        // After the scanners, which may change the message.
+        // DKIM signing comes after the scanners and the masking, because both may change the message.
         let signed = self.sign(writing.signer, writing.author.as_ref()).await;
-        let signatures = signed.map_err(|why| {
-            tracing::error!(target: "angarium::smtp", message = %id, %why, "a message cannot be signed");
+        let signatures = signed.map_err(|error| {
+            tracing::error!(target: "angarium::smtp", message = %id, why = %error, "a message cannot be signed");
             table::LOCAL_ERROR
         })?;
 
         let sealed = &mut blob.sealed;
         self.check_size(sealed.blob.octets).await?;
-        let spooled = self.spooled(id, sealed.blob.clone(), signatures, findings);
+        let spooled = self.build_queue_record(id, sealed.blob.clone(), signatures, findings);
         let mut spooled = spooled.ok_or(table::LOCAL_ERROR)?;
+
         let mut mask_records = Vec::new();
         if let Some(masked) = masked {
             mask_records = Box::pin(self.remember_masked(&masked, &spooled)).await?;
             mask_envelope(&mut spooled, masked.mask);
         }
-        sealed.headline.aliases = aliases(&spooled.recipients, &self.directory());
-        // A colleague can read the history of their own message, and must not learn who is behind a mask.
+
+        sealed.headline.aliases = recipients_by_alias(&spooled.recipients, &self.directory());
+        // A sender with an account here can read the delivery history of their own message, so that history must not show which
+        // account is behind a masked recipient.
         if spooled.arrival.login.is_some() {
             sealed
                 .headline
@@ -258,7 +282,7 @@ impl SmtpSession {
         }
 
         let mut not_forwarded = Vec::new();
-        if let Some(header) = &writing.post_header {
+        if let Some(header) = &writing.collected_header {
             Box::pin(self.check_post(&spooled, &header.bytes)).await?;
             not_forwarded = self.check_forwarding(&mut spooled, &header.bytes)?;
         }
@@ -270,7 +294,9 @@ impl SmtpSession {
         })
     }
 
-    /// Returns the recipients to hold. There is one reply for all, so the message is refused only if it could reach none.
+    /// Returns the recipients to hold because forwarding to them would vouch for an unauthenticated author. SMTP has one reply
+    /// for all recipients, so the message is refused only if it would reach nobody. If there are too many recipients to hold, the
+    /// whole message is quarantined instead.
     fn check_forwarding(
         &self,
         spooled: &mut Spooled,
@@ -280,19 +306,19 @@ impl SmtpSession {
             return Ok(Vec::new());
         }
 
-        let mut stopped = self.directory().avoid_vouching(spooled, header);
-        // Nobody would learn of a bounce that is refused.
-        if stopped.len() == spooled.recipients.len() && spooled.reverse_path != ReversePath::Null {
+        let mut held = self.directory().avoid_vouching(spooled, header);
+        // A bounce is held instead of refused, because nobody would be told of its refusal.
+        if held.len() == spooled.recipients.len() && spooled.reverse_path != ReversePath::Null {
             return Err(SmtpReply::new("550 5.7.26", &format!("Refused: {WOULD_VOUCH}")));
         }
-        if stopped.len() > MAX_HELD || spooled.screening.quarantine.is_some() {
+        if held.len() > MAX_HELD || spooled.screening.quarantine.is_some() {
             spooled
                 .screening
                 .quarantine
                 .get_or_insert_with(|| HoldMark::UnprovenAuthor.to_string());
-            stopped.clear();
+            held.clear();
         }
-        Ok(stopped)
+        Ok(held)
     }
 
     /// The DKIM-Signature fields of the message, with the keys of its author's domain.
@@ -315,26 +341,26 @@ impl SmtpSession {
     }
 
     /// The reply to a message during whose text the session has crashed: 250 if it had been accepted.
-    pub(super) async fn recall(&self) -> SmtpReply {
+    pub(super) async fn reply_after_crash(&self) -> SmtpReply {
         let Some(id) = self.message_id() else {
             return table::LOCAL_ERROR;
         };
 
-        // Queued behind the proposal, which was withdrawn with the session unless it had been applied.
+        // The store answers this lookup after the crashed session's proposal, which by then is either applied or withdrawn.
         match self.parts.node.store.recall(self.tenant(), id).await {
-            Ok(true) => accepted(id),
+            Ok(true) => accepted_reply(id),
             Err(_) if self.is_store_shared() => table::UNCONFIRMED,
             Ok(false) | Err(_) => table::LOCAL_ERROR,
         }
     }
 
-    /// Whether other machines may commit a message for which this one has no answer.
+    /// Whether the store is shared with other machines, which may still commit a message after this node has got no answer.
     fn is_store_shared(&self) -> bool {
         self.parts.node.cluster.is_some() || self.parts.node.store.is_remote()
     }
 
     /// The record of the message for the queue. `None` without a transaction.
-    fn spooled(
+    fn build_queue_record(
         &self,
         id: MessageId,
         blob: BlobRef,
@@ -396,7 +422,8 @@ impl SmtpSession {
 
             for (address, route) in &recipient.route {
                 let is_new = match route {
-                    // Merging a mask with another address of its owner would tell the sender whose mask it is.
+                    // Do not merge a masked address with another address of its owner: that would tell the sender who owns the
+                    // mask.
                     Route::Local(_) if directory.tenant_of_mask(address).is_some() => {
                         seen_addresses.insert(address.lookup_key())
                     }
@@ -404,7 +431,7 @@ impl SmtpSession {
                     Route::Tenant(_) | Route::List | Route::Members { .. } => {
                         seen_addresses.insert(address.lookup_key())
                     }
-                    // Only its own server knows whether upper case matters. RFC 5321 §2.4
+                    // Compare remote addresses exactly, because only their own server knows whether case matters. RFC 5321 §2.4
                     Route::Remote(_) | Route::Forward { .. } => seen_addresses.insert(address.to_string()),
                     Route::Discard | Route::Webhook(_) | Route::Archive(_) => true,
                 };
@@ -412,7 +439,8 @@ impl SmtpSession {
                     continue;
                 }
 
-                // Mail from outside that an alias sends on is forwarded mail.
+                // Mail from another server that an alias redirects counts as forwarded mail, whose return path may need rewriting
+                // (SRS).
                 let mut route = route.clone();
                 if is_from_outside && *address != named {
                     let sender = &transaction.mail.reverse_path;
@@ -425,7 +453,7 @@ impl SmtpSession {
                     options: options.clone(),
                 });
 
-                // One report for all to whom an address leads.
+                // An alias with several targets yields only one report of success, for its first target.
                 options.notify = options.notify.map(Notify::without_success);
             }
         }
@@ -433,43 +461,56 @@ impl SmtpSession {
     }
 }
 
-/// The recipients that the client has named by another address, for the history of the message.
-fn aliases(
+/// The recipients that the client has addressed through an alias, for the delivery history. Each entry holds the recipient's
+/// index, the address in RCPT, and the recipient's own address.
+fn recipients_by_alias(
     recipients: &[Addressee],
     directory: &DirectorySnapshot,
 ) -> Vec<(u16, EmailAddress, EmailAddress)> {
-    let alias = |(number, recipient): (u16, &Addressee)| {
-        let named = EmailAddress::parse_utf8(&recipient.original).ok()?;
-        let own = match recipient.route {
-            Route::Local(account) => directory.address(account)?,
-            _ => &recipient.address,
-        };
-        let is_alias = named != *own && named.lookup_key() != own.lookup_key();
-        is_alias.then(|| (number, named, own.clone()))
-    };
-
-    (0..)
-        .zip(recipients)
-        .take(MAX_TRAIL_RECIPIENTS)
-        .filter_map(alias)
-        .collect()
+    let mut aliases = Vec::new();
+    for (number, recipient) in (0..).zip(recipients).take(MAX_TRAIL_RECIPIENTS) {
+        if let Some((named, own)) = alias_and_own_address(recipient, directory) {
+            aliases.push((number, named, own));
+        }
+    }
+    aliases
 }
 
-fn accepted(message: MessageId) -> SmtpReply {
+/// The address in RCPT and the recipient's own address, if the two differ.
+fn alias_and_own_address(
+    recipient: &Addressee,
+    directory: &DirectorySnapshot,
+) -> Option<(EmailAddress, EmailAddress)> {
+    let named = EmailAddress::parse_utf8(&recipient.original).ok()?;
+    let own = match recipient.route {
+        Route::Local(account) => directory.address(account)?,
+        _ => &recipient.address,
+    };
+
+    if named == *own || named.lookup_key() == own.lookup_key() {
+        return None;
+    }
+    Some((named, own.clone()))
+}
+
+fn accepted_reply(message: MessageId) -> SmtpReply {
     SmtpReply::new("250 2.0.0", &format!("Ok, accepted as {message}"))
 }
 
-/// The time of a message's arrival, and when its delivery may begin. They are taken from different times while the clock is in doubt.
+/// The arrival time of a message, and the time at which its delivery may begin. While the system clock is in doubt, the two come
+/// from different estimates of the current time.
 fn arrival_and_due(clock: &Clock, hold: Option<Hold>) -> (Timestamp, Timestamp) {
     let Some(hold) = hold else {
-        // The mail is due at once, and a clock that is behind does not shorten its life in the queue.
+        // Unscheduled mail is due at once. Its arrival is the latest plausible time, so that a clock that is behind does not
+        // shorten the message's lifetime in the queue.
         let due = clock.timestamp();
         return (clock.latest().max(due), due);
     };
 
     let at = match hold {
         Hold::For(_) => clock.steady(),
-        // A hold never ends before the arrival, so a clock that is ahead would move the sender's date.
+        // Take the earliest plausible time. A message is never due before its arrival, so a clock that is ahead would postpone
+        // the date that the sender chose.
         Hold::Until(_) => clock.earliest(),
     };
     (at, hold.due(at))

@@ -25,49 +25,52 @@ use telemetry::SECURITY_SENDERS_FORGED;
 use super::{
     SmtpSession,
     masks::Authorship,
-    text::{Text, forged_author, unlisted_author},
+    replies::{blob_error_reply, still_loading},
+    text::{TextFilter, forged_author, unlisted_author},
 };
 
-/// The message that is arriving.
+/// The state of the message whose text is arriving.
 pub(super) enum Body {
-    /// It is written to the store.
-    Writing(Box<Writing>),
-    /// It is refused with this reply.
+    /// The text is being written to the store.
+    Writing(Box<IncomingMessage>),
+    /// The message will be refused with this reply, and the rest of its text is discarded.
     Failed(SmtpReply),
 }
 
-/// A message that is written to the store.
-pub(super) struct Writing {
+/// A message that is being written to the store, with the filters and checks that see its text on the way.
+pub(super) struct IncomingMessage {
     pub(super) writer: BlobWriter,
-    /// Comes first, so that all checks see the header that mail clients will see.
+    /// Repairs an irregular end of the header section. It runs first, so that all checks see the header that mail clients will
+    /// see.
     header_end: Option<HeaderEnd>,
-    text: Text,
-    /// For a submitted message that goes to other servers.
+    text: TextFilter,
+    /// Hashes the text for DKIM signing. Set for a submitted message that goes to another server or to a mailing list.
     pub(super) signer: Option<MessageSigner>,
-    /// For a message from a client that is not trusted.
+    /// Verifies the DKIM signatures of a message from an untrusted client.
     pub(super) verifier: Option<Box<MessageVerifier>>,
-    /// Finds the signals of spam in such a message.
+    /// Collects spam signals from a message of an untrusted client.
     pub(super) examiner: Option<Box<Examiner>>,
-    /// Removes forged header fields from such a message.
+    /// Removes forged header fields from a message of an untrusted client.
     cleaner: Option<HeaderCleaner>,
     /// The domain of From in a submitted message.
     pub(super) author: Option<DomainName>,
-    /// Decides whether a submitted message is sent from a mask.
+    /// The authors of a submitted message, which decide whether it is sent from a masked address.
     pub(super) authorship: Option<Authorship>,
-    /// For a post to a mailing list, and for mail from outside that is passed on.
-    pub(super) post_header: Option<PostHeader>,
-    /// Recorded in the history of the message.
+    /// A copy of the header section. It is kept only for a post to a mailing list, and for mail from an untrusted client that is
+    /// forwarded to another server.
+    pub(super) collected_header: Option<CollectedHeader>,
+    /// A note for the delivery history, such as that the message was converted from BINARYMIME.
     pub(super) verdict: Option<&'static str>,
 }
 
 /// The header section of a message, as far as it has arrived.
 #[derive(Default)]
-pub(super) struct PostHeader {
+pub(super) struct CollectedHeader {
     pub(super) bytes: Vec<u8>,
     is_complete: bool,
 }
 
-impl PostHeader {
+impl CollectedHeader {
     fn feed(&mut self, bytes: &[u8]) {
         if self.is_complete {
             return;
@@ -79,28 +82,33 @@ impl PostHeader {
     }
 }
 
-impl Writing {
-    /// Returns the addresses in From and Sender of a submitted message when they are known.
-    async fn write(&mut self, octets: &Bytes, hostname: &str) -> Result<Option<Claims>, Failure> {
+impl IncomingMessage {
+    /// Filters and stores the next piece of the text. For a submitted message, the call that completes the header returns the
+    /// addresses in From and Sender.
+    async fn write(&mut self, bytes: &Bytes, hostname: &str) -> Result<Option<Claims>, WriteFailure> {
         let repaired = self
             .header_end
             .as_mut()
-            .map(|header_end| header_end.repair(octets));
+            .map(|header_end| header_end.repair(bytes));
         match repaired {
             Some(Cow::Owned(repaired)) => self.write_repaired(&repaired.into(), hostname).await,
-            Some(Cow::Borrowed(_)) | None => self.write_repaired(octets, hostname).await,
+            Some(Cow::Borrowed(_)) | None => self.write_repaired(bytes, hostname).await,
         }
     }
 
-    async fn write_repaired(&mut self, octets: &Bytes, hostname: &str) -> Result<Option<Claims>, Failure> {
-        let (mut stored, claims) = self.text.feed(octets).map_err(Failure::Text)?;
+    async fn write_repaired(
+        &mut self,
+        bytes: &Bytes,
+        hostname: &str,
+    ) -> Result<Option<Claims>, WriteFailure> {
+        let (mut stored, claims) = self.text.feed(bytes).map_err(WriteFailure::TextFilter)?;
 
         // The sender has signed the text as it arrives, not as it is stored.
         if let Some(verifier) = &mut self.verifier {
-            verifier.feed(octets);
+            verifier.feed(bytes);
         }
         if let Some(examiner) = &mut self.examiner {
-            examiner.feed(octets);
+            examiner.feed(bytes);
         }
         if let Some(cleaner) = &mut self.cleaner {
             stored = cleaner.feed(stored, false, hostname);
@@ -109,8 +117,8 @@ impl Writing {
         self.push(&stored, claims).await
     }
 
-    async fn end(&mut self, hostname: &str) -> Result<Option<Claims>, Failure> {
-        let (mut rest, claims, verdict) = self.text.end().map_err(Failure::Text)?;
+    async fn end(&mut self, hostname: &str) -> Result<Option<Claims>, WriteFailure> {
+        let (mut rest, claims, verdict) = self.text.end().map_err(WriteFailure::TextFilter)?;
         self.verdict = verdict;
         if let Some(cleaner) = &mut self.cleaner {
             rest = cleaner.feed(rest, true, hostname);
@@ -118,31 +126,32 @@ impl Writing {
         self.push(&rest, claims).await
     }
 
-    /// Stores the next bytes, and shows them to all that need the text as it is stored.
-    async fn push(&mut self, octets: &Bytes, claims: Option<Claims>) -> Result<Option<Claims>, Failure> {
+    /// Stores filtered bytes, and passes them to the DKIM signer and to the copy of the header, which need the text as it is
+    /// stored.
+    async fn push(&mut self, bytes: &Bytes, claims: Option<Claims>) -> Result<Option<Claims>, WriteFailure> {
         if let Some(signer) = &mut self.signer {
-            signer.feed(octets);
+            signer.feed(bytes);
         }
-        if let Some(header) = &mut self.post_header {
-            header.feed(octets);
+        if let Some(header) = &mut self.collected_header {
+            header.feed(bytes);
         }
         if let Some(claims) = &claims {
-            // The claims come together with the whole header.
-            self.authorship = Some(Authorship::new(claims, octets));
+            // `claims` is set exactly when these bytes hold the whole header section.
+            self.authorship = Some(Authorship::new(claims, bytes));
             let author = claims.from.first();
             self.author = author.and_then(|author| author.domain().name().cloned());
         }
 
-        self.writer.push(octets).await.map_err(Failure::Blob)?;
+        self.writer.push(bytes).await.map_err(WriteFailure::Blob)?;
         Ok(claims)
     }
 }
 
 /// Why a message is refused.
-enum Failure {
-    /// Its content.
+enum WriteFailure {
+    /// The content of the message is unacceptable, for the reason in this reply.
     Text(SmtpReply),
-    /// It cannot be stored.
+    /// The text could not be written to the store.
     Blob(BlobError),
 }
 
@@ -158,18 +167,20 @@ impl SmtpSession {
 
         let parts = &self.parts;
         let id: MessageId = parts.node.ids.id();
-        let received = self.received(id, settings);
+        let received = self.compose_received_field(id, settings);
 
         let declared_size = self.mail().and_then(|mail| mail.declared_size);
         let blob = id.id().into();
         let mut writer = parts.node.store.direct_blob_writer(self.tenant(), blob);
-        writer.expect(declared_size.unwrap_or(0)).map_err(refusal)?;
-        writer.push(received.as_bytes()).await.map_err(refusal)?;
+        writer
+            .expect(declared_size.unwrap_or(0))
+            .map_err(blob_error_reply)?;
+        writer.push(received.as_bytes()).await.map_err(blob_error_reply)?;
 
-        let writing = Writing {
+        let writing = IncomingMessage {
             writer,
-            header_end: self.header_end(),
-            text: self.text(id),
+            header_end: self.new_header_repair(),
+            text: self.new_text_filter(id),
             signer: self.is_to_be_signed().then(MessageSigner::new),
             verifier: self
                 .screener()
@@ -182,8 +193,9 @@ impl SmtpSession {
             cleaner: self.screener().map(|_| HeaderCleaner::default()),
             author: None,
             authorship: None,
-            post_header: (self.is_post() || (self.screener().is_some() && self.has_remote_recipient()))
-                .then(PostHeader::default),
+            collected_header: (self.is_list_post()
+                || (self.screener().is_some() && self.has_remote_recipient()))
+            .then(CollectedHeader::default),
             verdict: None,
         };
         self.body = Some(Body::Writing(Box::new(writing)));
@@ -197,12 +209,12 @@ impl SmtpSession {
             .server
             .transaction()
             .into_iter()
-            .flat_map(|it| it.recipients.iter());
+            .flat_map(|transaction| transaction.recipients.iter());
         recipients.flat_map(|recipient| &recipient.route)
     }
 
     /// Whether the message is for a mailing list.
-    fn is_post(&self) -> bool {
+    fn is_list_post(&self) -> bool {
         self.routes()
             .any(|(address, route)| self.posted_to(address, route).is_some())
     }
@@ -211,15 +223,16 @@ impl SmtpSession {
     fn is_to_be_signed(&self) -> bool {
         self.state.server.settings().mode == Mode::Submission
             && self.state.provider.is_none()
-            && (self.has_remote_recipient() || self.is_post())
+            && (self.has_remote_recipient() || self.is_list_post())
     }
 
     fn has_remote_recipient(&self) -> bool {
         self.routes().any(|(_, route)| route.remote_domain().is_some())
     }
 
-    /// What repairs the end of the header section. Nothing does in strict mode, or in a binary message.
-    fn header_end(&self) -> Option<HeaderEnd> {
+    /// Creates the filter that repairs an irregular end of the header section. Strict mode and binary messages have no such
+    /// repair.
+    fn new_header_repair(&self) -> Option<HeaderEnd> {
         let settings = self.state.server.settings();
         if settings.strict || self.mail()?.body == BodyKind::BinaryMime {
             return None;
@@ -231,13 +244,13 @@ impl SmtpSession {
         }))
     }
 
-    /// How the text of the message is processed.
-    fn text(&self, id: MessageId) -> Text {
+    /// Creates the filter that limits the header, converts a binary message, and completes the header of a submitted message.
+    fn new_text_filter(&self, id: MessageId) -> TextFilter {
         let parts = &self.parts;
         let server = &self.state.server;
         let mail = self.mail();
 
-        let mut text = Text::begin(parts.header);
+        let mut text = TextFilter::begin(parts.header);
         if mail.is_some_and(|mail| mail.body == BodyKind::BinaryMime) {
             text = text.with_binary_conversion();
         }
@@ -245,10 +258,10 @@ impl SmtpSession {
         if server.settings().mode == Mode::Submission {
             let sender = match mail.map(|mail| &mail.reverse_path) {
                 Some(ReversePath::Address(address)) => Some(address.clone()),
-                // The address of the account can have changed since the login.
+                // Look up the account's current address, which may have changed since the login.
                 Some(ReversePath::Null) | None => server.login().and_then(|login| {
                     let directory = self.directory();
-                    // A user of this machine needs no account.
+                    // A local Unix user may have no account. The login name then serves as the address.
                     let of_user = || EmailAddress::parse_utf8(&parts.local_user.as_ref()?.name).ok();
                     directory.address(login.account).cloned().or_else(of_user)
                 }),
@@ -264,11 +277,11 @@ impl SmtpSession {
         text
     }
 
-    /// The trace field of RFC 5321 §4.4.
-    fn received(&self, id: MessageId, settings: impl FnOnce() -> Settings) -> String {
+    /// Composes the Received header field for this message. RFC 5321 §4.4
+    fn compose_received_field(&self, id: MessageId, settings: impl FnOnce() -> Settings) -> String {
         let server = &self.state.server;
 
-        // A recipient must not learn of the others. RFC 5321 §7.2
+        // The field names a recipient only if there is just one, so that blind copies stay hidden. RFC 5321 §7.2
         let recipients = server
             .transaction()
             .map(|transaction| transaction.recipients.as_slice());
@@ -277,7 +290,8 @@ impl SmtpSession {
             _ => None,
         };
 
-        // The address of a user tells where they are.
+        // On submission, the client's IP address is left out unless `smtp.reveal_clients` is set, because it shows where the user
+        // is.
         let names_client = server.settings().mode != Mode::Submission
             || settings().shared_of::<Config>().smtp.reveal_clients;
 
@@ -295,12 +309,12 @@ impl SmtpSession {
         .compose()
     }
 
-    pub(super) async fn write(&mut self, octets: &Bytes) {
+    pub(super) async fn write(&mut self, bytes: &Bytes) {
         let Some(Body::Writing(writing)) = &mut self.body else {
             return;
         };
 
-        let written = writing.write(octets, self.parts.home.as_str()).await;
+        let written = writing.write(bytes, self.parts.home.as_str()).await;
         self.check_written(written);
     }
 
@@ -323,63 +337,58 @@ impl SmtpSession {
     }
 
     /// Refuses the message if it could not be written, or if From or Sender belong to somebody else.
-    fn check_written(&mut self, written: Result<Option<Claims>, Failure>) {
+    fn check_written(&mut self, written: Result<Option<Claims>, WriteFailure>) {
         match written {
             Ok(None) => {}
             Ok(Some(claims)) if self.may_claim(&claims) => {}
             Ok(Some(_)) if !self.is_tenant_loaded() => {
-                self.fail_body(Failure::Text(super::loading::still_loading()));
+                self.fail_body(WriteFailure::Text(still_loading()));
             }
-            Ok(Some(claims)) => {
-                let access = self.access();
-                let mut authors = claims.from.iter().chain(&claims.sender);
-                let (reason, reply) = if authors.all(|author| access.may_send(author)) {
-                    ("From or Sender is not the account's", forged_author())
-                } else {
-                    (
-                        "From or Sender is outside the credential's restriction",
-                        unlisted_author(),
-                    )
-                };
-
-                let login = self.login();
-                tracing::warn!(
-                    target: "angarium::security",
-                    peer = %self.state.peer,
-                    account = login.map(|login| &*login.name),
-                    mechanism = login.map(|login| login.mechanism),
-                    reason,
-                    "a message was refused",
-                );
-                SECURITY_SENDERS_FORGED.count(1);
-                self.fail_body(Failure::Text(reply));
-            }
-            Err(why) => self.fail_body(why),
+            Ok(Some(claims)) => self.refuse_forged_author(&claims),
+            Err(error) => self.fail_body(error),
         }
     }
 
-    /// Whether From and Sender are addresses of the account.
+    /// Refuses a message whose From or Sender the client may not use, and logs this as a security event.
+    fn refuse_forged_author(&mut self, claims: &Claims) {
+        let access = self.access();
+        let mut authors = claims.from.iter().chain(&claims.sender);
+        let (reason, reply) = if authors.all(|author| access.may_send(author)) {
+            ("From or Sender is not the account's", forged_author())
+        } else {
+            (
+                "From or Sender is outside the credential's restriction",
+                unlisted_author(),
+            )
+        };
+
+        let login = self.login();
+        tracing::warn!(
+            target: "angarium::security",
+            peer = %self.state.peer,
+            account = login.map(|login| &*login.name),
+            mechanism = login.map(|login| login.mechanism),
+            reason,
+            "a message was refused",
+        );
+        SECURITY_SENDERS_FORGED.count(1);
+        self.fail_body(WriteFailure::Text(reply));
+    }
+
+    /// Whether the client may use every address in From and Sender.
     fn may_claim(&self, claims: &Claims) -> bool {
         let mut authors = claims.from.iter().chain(&claims.sender);
         authors.all(|author| self.may_send_as(&ReversePath::Address(author.clone())))
     }
 
-    fn fail_body(&mut self, why: Failure) {
-        let reply = match why {
-            Failure::Text(reply) => reply,
-            Failure::Blob(why) => {
-                tracing::warn!(target: "angarium::smtp", connection = %self.connection.id, %why, "a body cannot be written");
-                refusal(why)
+    fn fail_body(&mut self, error: WriteFailure) {
+        let reply = match error {
+            WriteFailure::Text(reply) => reply,
+            WriteFailure::Blob(error) => {
+                tracing::warn!(target: "angarium::smtp", connection = %self.connection.id, why = %error, "a body cannot be written");
+                blob_error_reply(error)
             }
         };
         self.body = Some(Body::Failed(reply));
-    }
-}
-
-pub(super) fn refusal(why: BlobError) -> SmtpReply {
-    match why {
-        BlobError::Overloaded => table::OVERLOADED,
-        BlobError::Full => table::STORE_FULL,
-        _ => table::LOCAL_ERROR,
     }
 }

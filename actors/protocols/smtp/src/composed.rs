@@ -1,5 +1,5 @@
-//! Gives mail that the server has composed for a user, such as an invitation, to the scanners of submission. They see it as coming
-//! from this machine, with the user's login.
+//! Passes mail that the server has composed for a user, such as an invitation, to the scanners that check submitted mail. The
+//! scanners see it as coming from localhost, with the user's login.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -12,18 +12,16 @@ use sender_checks::Findings;
 use smtp::SmtpReply;
 use store::{blob::SealedBlob, command::Spooled, record::spool::Route};
 
-use super::{
-    Parts, RefusedMail,
-    scan::{record, unreadable},
-};
+use super::{Parts, RefusedMail, replies::unreadable_reply, scan::record_findings};
 
-/// In place of a SASL mechanism.
+/// The name that scanners get in place of a SASL mechanism, since no AUTH has taken place.
 const MECHANISM: &str = "local";
 
-/// Records the verdicts in `spooled`. Returns the new text, if a scanner has changed it.
+/// Scans a composed message, and records the verdicts in `spooled`. Returns the new text if a scanner has changed it.
 ///
 /// # Errors
-/// When a scanner refuses the message or cannot be asked. That is logged like any refusal.
+/// Fails if the sender has no account, or if a scanner refuses the message or cannot be reached. A scanner's refusal or failure
+/// is logged like any refused mail.
 pub async fn scan(
     parts: &Parts,
     spooled: &mut Spooled,
@@ -32,10 +30,11 @@ pub async fn scan(
     let Some(chain) = &parts.scanners else {
         return Ok(None);
     };
-    let login = login(parts, spooled).ok_or_else(|| Problem::not_found("the sender has no account"))?;
-    let envelope = envelope(parts, spooled, &login);
+    let login =
+        sender_login(parts, spooled).ok_or_else(|| Problem::not_found("the sender has no account"))?;
+    let envelope = scan_envelope(parts, spooled, &login);
 
-    let reply = match ask(parts, chain, envelope.clone(), spooled, text).await {
+    let reply = match run_scanners(parts, chain, envelope.clone(), spooled, text).await {
         Ok(changed) => return Ok(changed),
         Err(reply) => reply,
     };
@@ -54,7 +53,7 @@ pub async fn scan(
     }
 }
 
-async fn ask(
+async fn run_scanners(
     parts: &Parts,
     chain: &ScannerChain,
     envelope: ScanEnvelope,
@@ -62,11 +61,11 @@ async fn ask(
     text: &SealedBlob,
 ) -> Result<Option<Vec<u8>>, SmtpReply> {
     let content = ScanContent::read(&parts.node, spooled.tenant, text).await;
-    let mut content = content.map_err(unreadable)?;
+    let mut content = content.map_err(unreadable_reply)?;
     let found = chain.scan(envelope, &mut content).await?;
 
     let mut findings = Findings::default();
-    record(&found, &mut findings);
+    record_findings(&found, &mut findings);
     (spooled.screening, spooled.arrival.verdicts) = findings.finish();
     if found.is_discarded {
         for recipient in &mut spooled.recipients {
@@ -79,12 +78,12 @@ async fn ask(
     }
     let mut changed = Vec::new();
     for number in 0..content.pieces() {
-        changed.extend_from_slice(&content.piece(number).await.map_err(unreadable)?);
+        changed.extend_from_slice(&content.piece(number).await.map_err(unreadable_reply)?);
     }
     Ok(Some(changed))
 }
 
-fn login(parts: &Parts, spooled: &Spooled) -> Option<Login> {
+fn sender_login(parts: &Parts, spooled: &Spooled) -> Option<Login> {
     let account = spooled.arrival.login?;
     let directory = parts.logins.directory.snapshot();
     Some(Login {
@@ -94,10 +93,10 @@ fn login(parts: &Parts, spooled: &Spooled) -> Option<Login> {
     })
 }
 
-fn envelope(parts: &Parts, spooled: &Spooled, login: &Login) -> ScanEnvelope {
+fn scan_envelope(parts: &Parts, spooled: &Spooled, login: &Login) -> ScanEnvelope {
     let directory = parts.logins.directory.snapshot();
     let has_filter = |tenant| directory.has(tenant, Feature::VirusFilter);
-    let mut routes = spooled.recipients.iter().map(|it| &it.route);
+    let mut routes = spooled.recipients.iter().map(|recipient| &recipient.route);
 
     ScanEnvelope {
         id: spooled.message,
@@ -114,7 +113,7 @@ fn envelope(parts: &Parts, spooled: &Spooled, login: &Login) -> ScanEnvelope {
         recipients: spooled
             .recipients
             .iter()
-            .map(|it| it.address.to_string())
+            .map(|recipient| recipient.address.to_string())
             .collect(),
         has_virus_filter: has_filter(spooled.tenant)
             || routes.any(|route| matches!(route, Route::Tenant(other) if has_filter(*other))),

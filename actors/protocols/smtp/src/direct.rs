@@ -1,4 +1,5 @@
-//! A session without a connection, for one message that is in memory. It makes all decisions that a session with a client makes.
+//! Submits a message from memory through an SMTP session that has no connection. So mail from JMAP, REST and other parts of the
+//! server passes the same checks as mail from an SMTP client.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -26,57 +27,59 @@ pub use super::{
     masks::{AnsweredMail, mask_of_draft},
 };
 
-/// Octets of the text that the session gets at once.
-const PIECE: usize = 64 << 10;
-/// The command of a [`Refused`] text.
-const TEXT: &str = "the message";
+/// The message text is fed to the session in pieces of this many bytes.
+const PIECE_BYTES: usize = 64 << 10;
+/// The value of [`Refused::command`] when the message text was refused, rather than a command.
+const MESSAGE_TEXT: &str = "the message";
 
-/// Makes what sessions share on the first listener with a protocol, if there is one.
+/// Builds the session [`Parts`] of the first listener for a protocol, or returns `None` if there is no such listener.
 type MakeParts = dyn Fn(&Config, Protocol) -> Option<Parts> + Send + Sync;
 
-/// What sessions of listeners share, for administrators.
+/// A service that builds the session [`Parts`] of a listener, so that administrative commands can run a session like that
+/// listener's.
 #[derive(Clone)]
 pub struct ListenerParts(pub Arc<MakeParts>);
 
 /// A message with its envelope.
 pub struct DirectMail {
-    /// Who has logged in.
+    /// The login as which the message is submitted, or `None` for mail from an unauthenticated client.
     pub login: Option<Login>,
     /// The address of the client, unless it is on this machine.
     pub peer: Option<IpAddr>,
     /// The name of the client, as after EHLO.
     pub client: &'static str,
-    /// The sender.
+    /// The envelope sender, as in MAIL FROM.
     pub from: ReversePath,
-    /// The recipients. If one is refused, none gets the message.
+    /// The envelope recipients. If one is refused, nobody gets the message, unless it is sent through a [`Transaction`].
     pub to: Vec<EmailAddress>,
-    /// Its text, with CRLF at the ends of lines.
+    /// The message text, with CRLF line ends.
     pub text: Bytes,
-    /// Further parameters of MAIL and then of each RCPT, each after a space. They must not contain control characters.
+    /// Further ESMTP parameters: the first string is for MAIL, and the following strings are for each RCPT in order. Each
+    /// parameter begins with a space. Control characters are not allowed.
     pub parameters: Vec<String>,
 }
 
-/// A command that is refused.
+/// The SMTP command at which a session has refused a [`DirectMail`], with the reply.
 pub struct Refused {
-    /// The command, or "the message".
+    /// The refused command line, or "the message" if the text was refused.
     pub command: String,
-    /// The reply.
+    /// The SMTP reply with its codes, without the final CRLF.
     pub reply: String,
 }
 
-/// A message whose envelope a session has answered. If it is dropped, nothing is sent.
+/// A message whose envelope a session has checked, and whose text is not sent yet. Dropping the transaction sends nothing.
 pub struct Transaction {
-    /// The recipients that do not get it.
+    /// The recipients that were refused permanently, each with its refusal.
     pub refused: Vec<(EmailAddress, Refused)>,
     mail: DirectMail,
     session: SmtpSession,
 }
 
 impl Transaction {
-    /// Accepts the message for the other recipients, as [`DirectMail::send_with`] does.
+    /// Commits the message for the recipients that were not refused, as [`DirectMail::send_with`] does.
     ///
     /// # Errors
-    /// The outer one is an error of this server.
+    /// The outer error is an internal failure of this server. The inner error is the session's refusal of the message.
     pub async fn send(
         mut self,
         settings: &Settings,
@@ -90,16 +93,16 @@ impl Transaction {
 }
 
 impl Refused {
-    /// Whether another attempt would be refused, too.
+    /// Whether the refusal is permanent (5xx), so that a retry would fail too.
     #[must_use]
     pub fn is_permanent(&self) -> bool {
         self.reply.starts_with('5')
     }
 
-    /// Whether the reply is to the text of the message, not to a command before it.
+    /// Whether the message text was refused, rather than a command of the envelope.
     #[must_use]
     pub fn is_of_text(&self) -> bool {
-        self.command == TEXT
+        self.command == MESSAGE_TEXT
     }
 
     /// Whether the message has to wait because a scanner has failed.
@@ -114,7 +117,8 @@ impl Refused {
         self.has_reply(&forged_author()) || self.has_reply(&unlisted_author())
     }
 
-    /// Replies with the same status codes differ only in their text, so this compares with the value that the session has sent.
+    /// Whether the session has sent exactly this reply. The whole line is compared, because different refusals share their status
+    /// codes.
     fn has_reply(&self, reply: &SmtpReply) -> bool {
         self.reply == reply.wire().trim_end()
     }
@@ -127,7 +131,7 @@ impl Refused {
     }
 }
 
-/// A message with any line ends, with CRLF after each line.
+/// Converts all line ends of a message to CRLF, and adds a final CRLF if the last line has none.
 #[must_use]
 pub fn with_crlf(text: &[u8]) -> Vec<u8> {
     let mut lines = message::line_ends::normalize(text).into_owned();
@@ -138,10 +142,10 @@ pub fn with_crlf(text: &[u8]) -> Vec<u8> {
 }
 
 impl DirectMail {
-    /// The message as it would be accepted into the queue.
+    /// Makes a dry run: checks the message, and returns the record that would enter the queue, without committing it.
     ///
     /// # Errors
-    /// The outer one is an error of this server.
+    /// The outer error is an internal failure of this server. The inner error is the session's refusal of the message.
     pub async fn try_on(
         self,
         parts: Parts,
@@ -153,7 +157,7 @@ impl DirectMail {
     /// Like [`Self::try_on`], for a client whose credential may be restricted.
     ///
     /// # Errors
-    /// The outer one is an error of this server.
+    /// The outer error is an internal failure of this server. The inner error is the session's refusal of the message.
     pub async fn try_by(
         mut self,
         credential: Option<CredentialRef>,
@@ -164,26 +168,28 @@ impl DirectMail {
         let screener = parts.screener.clone().filter(|_| self.peer.is_some());
         let mut session = self.start(parts);
         session.direct_credential = credential.map(Box::new);
-        // Of the checks of a stranger, only this one needs no lookup about the client.
+        // Of the checks for untrusted clients, a dry run applies only this check of the sender, which needs no DNS lookup about
+        // the client.
         if let Err(reply) = session.screen_sender_with(screener.as_deref(), &self.from) {
             return Ok(Err(Refused::new(
                 &format!("MAIL FROM:{}", self.from),
                 reply.wire(),
             )));
         }
+
         if let Err(refused) = self.transfer(&mut session, settings).await {
             return Ok(Err(refused));
         }
-        Ok(match session.complete().await? {
+        Ok(match session.finish_and_check().await? {
             Checked::Passed(checked) => Ok(checked.spooled),
-            Checked::Refused(reply) => Err(Refused::new(TEXT, reply.wire())),
+            Checked::Refused(reply) => Err(Refused::new(MESSAGE_TEXT, reply.wire())),
         })
     }
 
     /// Accepts the message into the queue. Returns when it is durable.
     ///
     /// # Errors
-    /// The outer one is an error of this server.
+    /// The outer error is an internal failure of this server. The inner error is the session's refusal of the message.
     pub async fn send(
         self,
         parts: Parts,
@@ -192,10 +198,11 @@ impl DirectMail {
         self.send_with(parts, settings, None).await
     }
 
-    /// The same in one command with other changes. A command with an id that the store knows is not applied again.
+    /// Like [`Self::send`], and commits `extra_commands` atomically with the message. If the store has already seen the id of
+    /// that batch, the batch is not applied again.
     ///
     /// # Errors
-    /// The outer one is an error of this server.
+    /// The outer error is an internal failure of this server. The inner error is the session's refusal of the message.
     pub async fn send_with(
         self,
         parts: Parts,
@@ -205,11 +212,11 @@ impl DirectMail {
         self.send_by(None, parts, settings, extra_commands).await
     }
 
-    /// The same for a client with a credential, whose restriction applies. A message that is to be sent later leaves only if that
-    /// credential still holds.
+    /// Like [`Self::send_with`], for a client with a credential, whose restriction applies to the message. A scheduled message is
+    /// sent only if that credential is still valid when the message is due.
     ///
     /// # Errors
-    /// The outer one is an error of this server.
+    /// The outer error is an internal failure of this server. The inner error is the session's refusal of the message.
     pub async fn send_by(
         self,
         credential: Option<CredentialRef>,
@@ -221,10 +228,11 @@ impl DirectMail {
             .await
     }
 
-    /// The same for a client that says which message it answers. If that came to a mask, the answer leaves from the mask.
+    /// Like [`Self::send_by`], for a client that says which message it is replying to. If that message came to a masked address,
+    /// the reply is sent from that address.
     ///
     /// # Errors
-    /// The outer one is an error of this server.
+    /// The outer error is an internal failure of this server. The inner error is the session's refusal of the message.
     pub async fn send_answer(
         mut self,
         answered: AnsweredMail,
@@ -242,21 +250,21 @@ impl DirectMail {
         self.accept(session, extra_commands).await
     }
 
-    /// Gives a session the envelope. Recipients that are refused for good are left out.
+    /// Starts a session and gives it the envelope. Permanently refused recipients are left out, and listed in the transaction.
     ///
     /// # Errors
-    /// When the sender is refused, or a recipient for the time being.
+    /// Fails if the sender is refused, or if a recipient is refused temporarily.
     pub async fn begin(self, parts: Parts, settings: &Settings) -> Result<Transaction, Refused> {
         let session = self.start(parts);
         // An 8-bit header alone must not keep the message from servers without SMTPUTF8.
-        let extensions = self.extensions(false);
+        let extensions = self.mail_parameters(false);
         self.begin_in(session, extensions, settings).await
     }
 
     /// Begins a transaction for a mail client, whose message is treated as by [`Self::send_answer`].
     ///
     /// # Errors
-    /// When the sender is refused, or a recipient for the time being.
+    /// Fails if the sender is refused, or if a recipient is refused temporarily.
     pub async fn begin_answer(
         mut self,
         answered: AnsweredMail,
@@ -281,19 +289,20 @@ impl DirectMail {
         extensions: &'static str,
         settings: &Settings,
     ) -> Result<Transaction, Refused> {
-        let (opening, recipients) = self.envelope(extensions);
+        let (opening, recipients) = self.envelope_commands(extensions);
         for command in opening {
-            session.command(settings, &command).await?;
+            session.run_command(settings, &command).await?;
         }
 
         let mut refused = Vec::new();
         for (to, command) in self.to.iter().zip(recipients) {
-            match session.command(settings, &command).await {
+            match session.run_command(settings, &command).await {
                 Ok(()) => {}
-                Err(why) if why.is_permanent() => refused.push((to.clone(), why)),
-                Err(why) => return Err(why),
+                Err(error) if error.is_permanent() => refused.push((to.clone(), error)),
+                Err(error) => return Err(error),
             }
         }
+
         Ok(Transaction {
             refused,
             mail: self,
@@ -313,8 +322,9 @@ impl DirectMail {
                 "the store has not confirmed the message; it may still be sent",
             ));
         }
+
         let accepted = session.message_id().filter(|_| reply.is_positive());
-        Ok(accepted.ok_or_else(|| Refused::new(TEXT, reply.wire())))
+        Ok(accepted.ok_or_else(|| Refused::new(MESSAGE_TEXT, reply.wire())))
     }
 
     fn start(&self, parts: Parts) -> SmtpSession {
@@ -324,17 +334,19 @@ impl DirectMail {
     fn start_with(&self, mut parts: Parts, adjust: impl FnOnce(&mut Arc<SmtpSettings>)) -> SmtpSession {
         let peer = SocketAddr::new(self.peer.unwrap_or(Ipv4Addr::LOCALHOST.into()), 0);
         let connection = Arc::new(ConnectionState::new(parts.node.ids.id(), peer));
-        // There is no client to check.
+
+        // Reputation and SPF checks are skipped, because there is no remote SMTP client to check.
         parts.screener = None;
         if self.peer.is_none() {
             parts.relays.clear();
         }
         let mut settings = parts.settings(peer.ip());
         adjust(&mut settings);
+
         let mut session = SmtpSession::start(Arc::new(parts), connection);
         let server = &mut session.state.server;
         server.restart(settings, peer.ip(), self.login.clone());
-        // Discards the greeting.
+        // Discard the session's 220 greeting, so that it is not taken for the reply to the first command.
         server.output();
         session.assume_relay_login();
         session
@@ -343,14 +355,14 @@ impl DirectMail {
     /// Gives the session the envelope and the text. The end of the text is not answered yet.
     async fn transfer(&mut self, session: &mut SmtpSession, settings: &Settings) -> Result<(), Refused> {
         let extensions = self.convert_header();
-        let (opening, recipients) = self.envelope(extensions);
+        let (opening, recipients) = self.envelope_commands(extensions);
         for command in opening.iter().chain(&recipients) {
-            session.command(settings, command).await?;
+            session.run_command(settings, command).await?;
         }
         self.transfer_text(session, settings).await
     }
 
-    /// Converts the header to ASCII where that is possible. Returns the parameters of MAIL that the message needs then.
+    /// Converts the header to ASCII if possible, and returns the parameters of MAIL that the converted message needs.
     fn convert_header(&mut self) -> &'static str {
         if let Some(converted) = message::ascii::with_ascii_header(&self.text) {
             self.text = converted.into();
@@ -358,38 +370,43 @@ impl DirectMail {
 
         let mut header = self
             .text
-            .split(|octet| *octet == b'\n')
+            .split(|byte| *byte == b'\n')
             .take_while(|line| *line != b"\r");
         let has_utf8_header = !header.all(<[u8]>::is_ascii);
-        self.extensions(has_utf8_header)
+        self.mail_parameters(has_utf8_header)
     }
 
-    /// EHLO and MAIL, and RCPT for each recipient.
-    fn envelope(&self, extensions: &str) -> ([String; 2], Vec<String>) {
+    /// The command lines of the envelope: EHLO and MAIL, and then one RCPT for each recipient.
+    fn envelope_commands(&self, extensions: &str) -> ([String; 2], Vec<String>) {
         let mut parameters = self.parameters.iter();
-        let mut more = || parameters.next().map_or("", String::as_str);
+        let mut next_parameters = || parameters.next().map_or("", String::as_str);
         let mail = format!(
             "MAIL FROM:{} SIZE={}{extensions}{}",
             self.from,
             self.text.len(),
-            more()
+            next_parameters()
         );
-        let recipients = self.to.iter().map(|to| format!("RCPT TO:<{to}>{}", more()));
+        let recipients = self
+            .to
+            .iter()
+            .map(|to| format!("RCPT TO:<{to}>{}", next_parameters()));
         ([format!("EHLO {}", self.client), mail], recipients.collect())
     }
 
     async fn transfer_text(&self, session: &mut SmtpSession, settings: &Settings) -> Result<(), Refused> {
         session
-            .command(settings, &format!("BDAT {} LAST", self.text.len()))
+            .run_command(settings, &format!("BDAT {} LAST", self.text.len()))
             .await?;
-        for piece in self.text.chunks(PIECE) {
-            session.feed(settings, &self.text.slice_ref(piece), TEXT).await?;
+        for piece in self.text.chunks(PIECE_BYTES) {
+            session
+                .feed(settings, &self.text.slice_ref(piece), MESSAGE_TEXT)
+                .await?;
         }
         Ok(())
     }
 
-    /// SMTPUTF8 only if it is needed, because many servers do not have it.
-    fn extensions(&self, has_utf8_header: bool) -> &'static str {
+    /// The BODY and SMTPUTF8 parameters for MAIL. SMTPUTF8 is added only if it is needed, because many servers do not support it.
+    fn mail_parameters(&self, has_utf8_header: bool) -> &'static str {
         if has_utf8_header
             || !self.from.to_string().is_ascii()
             || self.to.iter().any(EmailAddress::needs_utf8)
@@ -404,23 +421,23 @@ impl DirectMail {
 }
 
 impl SmtpSession {
-    async fn command(&mut self, settings: &Settings, command: &str) -> Result<(), Refused> {
+    async fn run_command(&mut self, settings: &Settings, command: &str) -> Result<(), Refused> {
         self.feed(settings, &format!("{command}\r\n").into(), command)
             .await
     }
 
     async fn feed(&mut self, settings: &Settings, input: &Bytes, command: &str) -> Result<(), Refused> {
-        let asked = self.note_input(input);
+        let input_kind = self.note_input(input);
         self.state.server.receive(input, self.parts.node.clock.tick());
         while let Some(event) = self.state.server.poll() {
-            // Its type is erased: the futures of the callers would be nested too deeply for the compiler.
+            // Box the future as a trait object. Otherwise the callers' future types would be nested too deeply for the compiler.
             let answer: Pin<Box<dyn Future<Output = ()> + Send + '_>> =
-                Box::pin(self.answer(|| settings.clone(), event));
+                Box::pin(self.handle_event(|| settings.clone(), event));
             answer.await;
         }
 
         let output = self.state.server.output();
-        self.log_reply(asked, &output);
+        self.log_reply(input_kind, &output);
         match &*output {
             [] | [b'2', ..] => Ok(()),
             reply => Err(Refused::new(command, &String::from_utf8_lossy(reply))),

@@ -25,6 +25,7 @@ mod provider;
 mod quota;
 mod recipient;
 mod relay;
+mod replies;
 mod restriction;
 mod scan;
 mod screening;
@@ -64,19 +65,40 @@ struct Checkpoint {
     server: SmtpServer<Routes>,
     /// The address of the client, or the one that a trusted proxy has given with XCLIENT.
     peer: SocketAddr,
-    /// Recipients of the transaction after the expansion of aliases.
+    /// The number of recipients in the transaction after the expansion of aliases.
     addressees: usize,
-    /// Whether the only recipient is one of our SRS return paths although the sender is not `<>`. DATA is then refused.
+    /// Whether this transaction is a sender verification probe: its only recipient is one of our SRS return paths, although the
+    /// sender is not `<>`. DATA is then refused.
     is_sender_probe: bool,
-    /// The tenant to which the message of the transaction will belong: that of its sender, who has logged in, or of its first
+    /// The tenant that will own the message of this transaction: the tenant of the logged-in sender, or else of the first
     /// recipient.
     tenant: Option<TenantId>,
-    /// Octets that the tenant of the last recipient with a quota had left.
+    /// The bytes of storage quota that the tenant had left at the last RCPT with a quota check.
     quota_left: Option<u64>,
-    /// Reputation and SPF in this transaction.
+    /// The results of the reputation and SPF checks in this transaction.
     checks: Option<Arc<ClientChecks>>,
     /// The connected account through which the message of the transaction is sent.
     provider: Option<Arc<provider::ProviderSender>>,
+}
+
+impl Checkpoint {
+    /// The state of a session whose client has just connected.
+    fn new(parts: &Parts, connection: &ConnectionState) -> Self {
+        let peer = connection.peer;
+        let now = parts.node.clock.tick();
+        let server = SmtpServer::new(parts.settings(peer.ip()), peer.ip(), connection.security(), now);
+
+        Self {
+            server: server.with_login(parts.local_user.clone()),
+            peer,
+            addressees: 0,
+            is_sender_probe: false,
+            tenant: None,
+            quota_left: None,
+            checks: None,
+            provider: None,
+        }
+    }
 }
 
 impl connection::Checkpoint for Checkpoint {
@@ -102,54 +124,57 @@ impl connection::Checkpoint for Checkpoint {
 /// What every SMTP session of a listener needs.
 #[derive(Clone)]
 pub struct Parts {
-    /// Limits and extensions.
+    /// The SMTP limits and the extensions that the listener offers.
     pub settings: SessionSettings<SmtpSettings>,
     /// The trusted proxies, which may use XCLIENT.
     pub proxies: Vec<Network>,
-    /// How long submitted messages can be held; 0 if they cannot.
+    /// The longest time for which a client may schedule a message ahead (FUTURERELEASE). Zero turns scheduling off.
     pub max_hold: Duration,
     /// The limits of header sections.
     pub header: HeaderLimits,
     /// The name of this server. `postmaster` without a domain belongs to it.
     pub home: DomainName,
-    /// Store, clock, ids and threads.
+    /// This node's store, clock, id generator and thread pools.
     pub node: Node,
-    /// The accounts, log-ins and rate limits.
+    /// The directory of accounts, the check of credentials, and the rate limits.
     pub logins: Logins,
-    /// The checks of mail from other servers, on listeners that take it.
+    /// The checks for mail from untrusted servers, such as reputation, SPF and DMARC. `None` if the listener takes no such mail.
     pub screener: Option<Arc<Screener>>,
-    /// The account of a user of this machine, who is known without AUTH.
+    /// The login of a local Unix user, who is identified without AUTH.
     pub local_user: Option<Login>,
-    /// `smtp.strict`, for the addresses of such a user.
+    /// The setting `smtp.strict`, which applies to the addresses that a local Unix user gives.
     pub is_strict: bool,
     /// The networks that send without a login.
     pub relays: BTreeMap<String, RelayConfig>,
-    /// Where refusals are remembered. A dry run has none, and logs none.
+    /// Where refusals are recorded for `angarium find`. `None` in a dry run, which neither records nor logs refusals.
     pub refusals: Option<Refusals>,
-    /// Other programs that check each message.
+    /// External programs that check each message, such as virus and spam scanners.
     pub scanners: Option<scanners::ScannerChain>,
 }
 
 impl Parts {
-    /// The settings for a client.
+    /// The listener's settings, adjusted for a client that is a trusted proxy or belongs to a relay.
     fn settings(&self, peer: IpAddr) -> Arc<SmtpSettings> {
         let mut settings = self.settings.for_client(peer, &self.logins.directory);
         if Network::any_contains(&self.proxies, peer) {
-            // The clients of a proxy on this host are not on this host.
+            // A proxy on localhost serves remote clients, so they must not get the privileges of localhost.
             settings = self
                 .settings
                 .for_client(std::net::Ipv4Addr::UNSPECIFIED.into(), &self.logins.directory);
             Arc::make_mut(&mut settings).xclient = true;
         }
+
         if self.relay(peer).is_some() {
-            // Also on port 25 its mail is submitted: completed, checked against the account, and signed.
+            // Mail from a relay counts as submitted even on port 25: its header is completed, its sender is checked against the
+            // relay's account, and it is signed.
             let settings = Arc::make_mut(&mut settings);
             settings.mode = Mode::Submission;
             settings.dsn = true;
             settings.timeouts.greeting = Duration::ZERO;
         }
+
         if settings.mode == Mode::Submission && !self.max_hold.is_zero() {
-            // The latest time is announced, too, so it differs between sessions.
+            // FUTURERELEASE also announces the latest allowed date, so these limits are computed for each session.
             Arc::make_mut(&mut settings).future_release = Some(FutureRelease {
                 max_interval: self.max_hold,
                 max_until: self.node.clock.latest() + self.max_hold,
@@ -159,7 +184,7 @@ impl Parts {
     }
 }
 
-/// An SMTP session.
+/// The actor state of one SMTP, submission or LMTP connection.
 pub struct SmtpSession {
     parts: Arc<Parts>,
     connection: Arc<ConnectionState>,
@@ -167,11 +192,11 @@ pub struct SmtpSession {
     sasl: Sasl,
     body: Option<body::Body>,
     attempt: log::Attempt,
-    /// When the session has noticed that its credential ended in the middle of a message.
+    /// The time at which the session noticed, in the middle of a message, that its credential was no longer valid.
     lost_login_at: Option<Tick>,
     /// In a session without a connection: the credential of the client that has asked for the message.
     direct_credential: Option<Box<directory::credentials::CredentialRef>>,
-    /// In a session without a connection: what the client says about the message that it answers.
+    /// In a session without a connection: which message the client says it is replying to.
     answered: Option<Box<masks::AnsweredMail>>,
 }
 
@@ -195,22 +220,9 @@ impl Session for SmtpSession {
                 server: checkpoint.server.recover(connection.is_interrupted()),
                 ..checkpoint
             },
-            None => {
-                let (peer, now) = (connection.peer, parts.node.clock.tick());
-                let server =
-                    SmtpServer::new(parts.settings(peer.ip()), peer.ip(), connection.security(), now);
-                Checkpoint {
-                    server: server.with_login(parts.local_user.clone()),
-                    peer,
-                    addressees: 0,
-                    is_sender_probe: false,
-                    tenant: None,
-                    quota_left: None,
-                    checks: None,
-                    provider: None,
-                }
-            }
+            None => Checkpoint::new(&parts, &connection),
         };
+
         let mut sasl = Sasl::new(&parts.logins, &connection, Protocol::Smtp);
         sasl.peer = state.peer;
         Self {
@@ -240,10 +252,12 @@ impl Session for SmtpSession {
         let mut consumed = 0;
         self.look_up_relay().await;
         self.assume_relay_login();
-        let asked = match &input {
+        let input_kind = match &input {
             Input::Bytes(bytes) => self.note_input(bytes),
-            _ => log::Asked::Other,
+            _ => log::InputKind::Other,
         };
+
+        // Pass the input to the state machine.
         match input {
             Input::Bytes(_) | Input::Wake if self.must_end() => self.state.server.reply(table::LOGIN_ENDED),
             Input::Start | Input::Continue | Input::Wake | Input::Drain => {}
@@ -252,29 +266,35 @@ impl Session for SmtpSession {
             Input::Timeout => self.state.server.timeout(now),
             Input::Gone => self.body = None,
         }
+
+        // Answer the events that the input has caused.
         while let Some(event) = self.state.server.poll() {
             match event {
                 SmtpEvent::BodyEnd { octets } => {
                     let ended = Instant::now();
-                    // Boxed, so that it does not enlarge the future of every turn.
+                    // The future of `accept` is large. Boxing it keeps the future of every other turn small.
                     let reply = Box::pin(self.accept(ctx.path(), None)).await?;
                     telemetry::SMTP_MESSAGES_TIME.took(ended.elapsed());
                     self.log_end(&reply, Some(octets));
                     self.state.server.answer_message(reply);
                 }
-                event => self.answer(|| ctx.settings(), event).await,
+                event => self.handle_event(|| ctx.settings(), event).await,
             }
         }
+
         self.count_offences(before);
         let server = &self.state.server;
         if self.connection.is_draining() && server.is_between_commands() {
-            self.state.server.reply(match self.has_lost_login() {
-                true => table::LOGIN_ENDED,
-                false => table::SHUTTING_DOWN,
-            });
+            let reply = if self.has_lost_login() {
+                table::LOGIN_ENDED
+            } else {
+                table::SHUTTING_DOWN
+            };
+            self.state.server.reply(reply);
         }
+
         let output = self.state.server.output();
-        self.log_reply(asked, &output);
+        self.log_reply(input_kind, &output);
         let server = &self.state.server;
         Ok(Turn {
             consumed,
@@ -302,7 +322,9 @@ impl Session for SmtpSession {
             Some(_) => "receives an envelope",
             None => "waits for a command",
         };
-        let recipients = server.transaction().map_or(0, |it| it.recipients.len());
+        let recipients = server
+            .transaction()
+            .map_or(0, |transaction| transaction.recipients.len());
         self.sasl
             .inspect(server.login().map(|login| login.account))
             .with("helo", self.helo())
@@ -313,17 +335,22 @@ impl Session for SmtpSession {
 }
 
 impl SmtpSession {
-    /// Whether the session must end. A message that is arriving is refused at its end.
+    /// Whether the session must be closed now because its login is no longer valid. A message in progress is not cut off here: it
+    /// is refused when its text ends.
     fn must_end(&self) -> bool {
         self.state.server.is_between_commands() && self.has_lost_login()
     }
 
-    /// Handles all events but the end of a message, which a dry run must not accept.
-    async fn answer(&mut self, settings: impl FnOnce() -> Settings, event: SmtpEvent) {
+    /// Handles an event of the state machine, except `BodyEnd`. That event is left to the caller, because a dry run must not
+    /// commit.
+    async fn handle_event(&mut self, settings: impl FnOnce() -> Settings, event: SmtpEvent) {
         match event {
             SmtpEvent::Mail(mail) => {
-                (self.state.addressees, self.state.quota_left, self.state.checks) = (0, None, None);
+                self.state.addressees = 0;
+                self.state.quota_left = None;
+                self.state.checks = None;
                 self.state.is_sender_probe = false;
+
                 if let Err(reply) = self.look_up_sender(&mail.reverse_path).await {
                     return self.state.server.reply(reply);
                 }
@@ -350,7 +377,7 @@ impl SmtpSession {
             }
             SmtpEvent::BodyEnd { .. } => {}
             SmtpEvent::BodyLost => {
-                let reply = self.recall().await;
+                let reply = self.reply_after_crash().await;
                 self.log_end(&reply, None);
                 self.state.server.answer_message(reply);
             }
@@ -359,11 +386,13 @@ impl SmtpSession {
         }
     }
 
+    /// Runs the checks at MAIL: whether this client may send as this sender, and whether limits and disk space allow a message.
     async fn check_sender(&self, settings: impl FnOnce() -> Settings, mail: &Mail) -> Result<(), SmtpReply> {
         self.check_relay(settings)?;
         self.check_sending_ban()?;
         self.check_restriction(&mail.reverse_path)?;
         self.screen_sender(&mail.reverse_path)?;
+
         if !self.may_send_as(&mail.reverse_path) {
             return Err(table::NOT_YOUR_ADDRESS);
         }
@@ -372,6 +401,7 @@ impl SmtpSession {
         {
             return Err(table::NOT_YOUR_ADDRESS);
         }
+
         self.check_sending().await?;
         self.count_message(mail)?;
         match self.parts.node.space(mail.declared_size.unwrap_or(0)) {

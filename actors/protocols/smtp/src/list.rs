@@ -1,4 +1,4 @@
-//! Refuses a post in the session if its mailing list would refuse it later, so that no bounce is needed.
+//! Refuses a post during the SMTP session if its mailing list would refuse it later, so that no bounce is needed.
 
 use directory::lists::{KnownList, ListPost, PostVerdict};
 use message::{
@@ -11,16 +11,20 @@ use store::{command::Spooled, record::spool::Route};
 use super::SmtpSession;
 
 impl SmtpSession {
-    /// The list for which mail on this route is a post. It can be of another tenant.
+    /// The mailing list to which mail for this recipient is a post, if any. The list may belong to another tenant.
     pub(super) fn posted_to(&self, address: &EmailAddress, route: &Route) -> Option<KnownList> {
         let is_post = matches!(route, Route::List | Route::Tenant(_))
             && ListMailKind::of(address) == ListMailKind::Post;
-        is_post.then(|| self.directory().list(address))?
+        if !is_post {
+            return None;
+        }
+        self.directory().list(address)
     }
 
-    /// There is one reply for all recipients, so it refuses only if all are lists that refuse.
+    /// Refuses the message if every recipient is a mailing list that refuses it. SMTP has only one reply for all recipients.
     pub(super) async fn check_post(&self, spooled: &Spooled, header: &[u8]) -> Result<(), SmtpReply> {
-        let (directory, mut outcome) = (self.directory(), Ok(()));
+        let directory = self.directory();
+        let mut outcome = Ok(());
         for to in &spooled.recipients {
             let Some(list) = self.posted_to(&to.address, &to.route) else {
                 return Ok(());
@@ -36,8 +40,8 @@ impl SmtpSession {
                 .await
                 .or(Err(table::LOCAL_ERROR))?
             {
-                PostVerdict::Refuse(status, why) => {
-                    outcome = Err(SmtpReply::new(&format!("550 {status}"), why))
+                PostVerdict::Refuse(status, reason) => {
+                    outcome = Err(SmtpReply::new(&format!("550 {status}"), reason))
                 }
                 PostVerdict::Distribute | PostVerdict::Hold(_) => return Ok(()),
             }

@@ -1,19 +1,12 @@
-//! Keeps refusals temporary while the directory loads.
+//! Loads the directory entries that a session needs. While they cannot be loaded, refusals are temporary.
 
 use message::{EmailAddress, ReversePath};
 use smtp::SmtpReply;
 
-use super::SmtpSession;
-
-pub(super) fn still_loading() -> SmtpReply {
-    SmtpReply::new(
-        "451 4.3.0",
-        "The accounts are still being loaded, try again later",
-    )
-}
+use super::{SmtpSession, replies::still_loading};
 
 impl SmtpSession {
-    /// Makes the directory certain about an address.
+    /// Loads the directory entries for an address, so that a later lookup cannot wrongly report it as unknown.
     pub(super) async fn look_up(&self, address: &EmailAddress) -> Result<(), SmtpReply> {
         let directory = &self.parts.logins.directory;
         directory
@@ -22,7 +15,7 @@ impl SmtpSession {
             .map_err(|_| still_loading())
     }
 
-    /// Loads what decides whether the user may send from this address.
+    /// Loads the user's account and the sender address, which together decide whether the user may send from that address.
     pub(super) async fn look_up_sender(&self, sender: &ReversePath) -> Result<(), SmtpReply> {
         let Some(login) = self.login() else {
             return Ok(());
@@ -39,7 +32,8 @@ impl SmtpSession {
         }
     }
 
-    /// Loads the account of a relay before the client gets its login. After a failure, MAIL gets a temporary error.
+    /// Loads the account of the client's relay, before its login is assumed. A failure is ignored here: MAIL then gets a
+    /// temporary error.
     pub(super) async fn look_up_relay(&self) {
         if let Some((_, address)) = self.parts.relay(self.state.peer.ip()) {
             drop(

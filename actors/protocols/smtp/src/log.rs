@@ -1,206 +1,89 @@
 //! The log lines about incoming messages, on the target `angarium::message`. The field `message` is the id of the message, here
 //! and in the lines about its deliveries.
 //!
-//! Refusals are recognised by their replies, so it does not matter whether the parser, the state machine or a check has decided.
+//! Refusals are recognised by their reply codes, so they are logged alike whether the parser, the state machine or a check caused
+//! them.
 
-use std::net::SocketAddr;
+mod refused_mail;
 
-use auth::Login;
 use bytes::Bytes;
-use directory::{DirectorySnapshot, Routes};
-use message::{
-    DomainName, EmailAddress, ForwardPath, ReversePath,
-    id::{ConnectionId, MessageId},
-};
-use refusals::{Owner, Refusal, Stage, escaped};
+use directory::Routes;
+use message::{ForwardPath, ReversePath, id::MessageId};
+use refusals::{Stage, escaped};
 use smtp::{MailTransaction, Mode, SmtpReply};
-use store::record::trail::MAX_TRAIL_RECIPIENTS;
-use telemetry::{
-    SMTP_MESSAGES_ACCEPTED, SMTP_MESSAGES_REFUSED, SMTP_MESSAGES_SIZE, SMTP_RECIPIENTS_REFUSED,
-    SMTP_SENDERS_REFUSED,
-};
+use telemetry::{SMTP_MESSAGES_ACCEPTED, SMTP_MESSAGES_SIZE};
 
-use super::{Parts, SmtpSession};
-
-/// Recipients of a refused message that its line names.
-const MAX_LOGGED_RECIPIENTS: usize = 10;
+pub use self::refused_mail::RefusedMail;
+use self::refused_mail::owner_of_address;
+use super::SmtpSession;
 
 /// What a session remembers of a transaction in order to describe a refusal.
 #[derive(Default)]
 pub(super) struct Attempt {
-    /// The last refusal since MAIL. A client that sends its commands at once gets further errors because of it.
+    /// The last refusal since MAIL. It explains the follow-on errors that a pipelining client gets for its later commands.
     refused: Option<Box<RefusedMail>>,
-    /// From DATA or the first BDAT until the message is accepted or refused.
+    /// The message in progress, from DATA or the first BDAT until it is accepted or refused.
     incoming: Option<Incoming>,
 }
 
-/// A message whose text is arriving. When it is refused, the transaction may have ended already.
+/// A message whose text is arriving, with a copy of its transaction, because the state machine may have dropped the original by
+/// the time a refusal is logged.
 struct Incoming {
     id: Option<MessageId>,
     transaction: Option<MailTransaction<Routes>>,
 }
 
-/// What the next reply answers.
-pub(super) enum Asked {
+/// The kind of client input that the next reply answers. It decides how a refusal is logged.
+pub(super) enum InputKind {
     /// EHLO, MAIL or RCPT, at the beginning of this input.
     Envelope(Stage, Bytes),
     /// DATA, BDAT, or the text of a message.
     Text,
-    /// AUTH. Its line can contain a password, and is never logged.
+    /// An AUTH command. Its line can contain a password, and is never logged.
     Login,
-    /// Other lines can contain passwords or mail, and are never logged.
+    /// Any other line. It can contain a password or mail, and is never logged.
     Other,
 }
 
-/// A refused sender, recipient or message. Its texts are escaped when it is logged.
-#[derive(Clone)]
-pub struct RefusedMail {
-    /// What was refused.
-    pub stage: Stage,
-    /// The session, if the mail has got that far.
-    pub connection: Option<ConnectionId>,
-    /// The id of the message, if its text had begun.
-    pub message: Option<MessageId>,
-    /// The address of the client.
-    pub peer: SocketAddr,
-    /// The name of the client.
-    pub helo: String,
-    /// Who has logged in.
-    pub login: Option<Login>,
-    /// The envelope sender; empty for `<>`.
-    pub from: Option<String>,
-    /// The recipients, as far as they are known.
-    pub to: Vec<String>,
-    /// The refused command.
-    pub command: Option<String>,
-    /// What the client is told.
-    pub reason: String,
-}
-
-impl RefusedMail {
-    /// A message of an account that is refused before it gets to a session.
-    #[must_use]
-    pub fn before_session(login: Login, peer: SocketAddr, client: &str, reason: String) -> Self {
-        Self {
-            stage: Stage::Message,
-            connection: None,
-            message: None,
-            peer,
-            helo: client.to_owned(),
-            login: Some(login),
-            from: None,
-            to: Vec::new(),
-            command: None,
-            reason,
-        }
-    }
-
-    /// Counts it, logs it, and remembers it for `angarium find`.
-    pub fn log(&self, parts: &Parts) {
-        let Some(refusals) = &parts.refusals else { return };
-        match self.stage {
-            Stage::Sender if self.to.is_empty() => SMTP_SENDERS_REFUSED.count(1),
-            Stage::Sender | Stage::Recipient => SMTP_RECIPIENTS_REFUSED.count(1),
-            Stage::Message => SMTP_MESSAGES_REFUSED.count(1),
-            Stage::Client => {}
-        }
-
-        let directory = parts.logins.directory.snapshot();
-        let account = self
-            .login
-            .as_ref()
-            .map(|login| match directory.address(login.account) {
-                Some(address) => address.shown().to_string(),
-                None => escape(&login.name),
-            });
-        let refusal = Refusal {
-            stage: self.stage,
-            from: self.from.as_deref().map(escape),
-            to: None,
-            reason: escape(&self.reason),
-            command: self.command.as_deref().map(escape),
-            client: self.peer.ip().to_canonical(),
-            helo: escape(&self.helo),
-            owner: account.as_deref().and_then(|account| owner(&directory, account)),
-            login: account,
-        };
-        if refusals.may_log(&refusal) {
-            self.write_line(&refusal);
-        }
-
-        for to in self.to.iter().take(MAX_TRAIL_RECIPIENTS) {
-            let mut of_recipient = refusal.clone();
-            of_recipient.to = Some(escape(to));
-            if self.login.is_none() {
-                of_recipient.owner = owner(&directory, to);
-            }
-            refusals.add(&parts.node, of_recipient);
-        }
-        if self.to.is_empty() {
-            refusals.add(&parts.node, refusal);
-        }
-    }
-
-    fn write_line(&self, refusal: &Refusal) {
-        let text = match self.stage {
-            Stage::Client => "a client was refused",
-            Stage::Sender => "a sender was refused",
-            Stage::Recipient => "a recipient was refused",
-            Stage::Message => "refused",
-        };
-        let named = self.to.iter().take(MAX_LOGGED_RECIPIENTS);
-        let named = Vec::from_iter(named.map(|to| escape(to))).join(",");
-
-        tracing::info!(
-            target: "angarium::message",
-            message = self.message.map(display),
-            connection = self.connection.map(display),
-            peer = %self.peer,
-            helo = Some(&refusal.helo).filter(|helo| !helo.is_empty()),
-            from = refusal.from.as_ref().map(|from| display(format!("<{from}>"))),
-            recipient = (!self.to.is_empty()).then_some(named),
-            recipients = (self.stage == Stage::Message).then_some(self.to.len()),
-            login = self.login.as_ref().map(|login| &*login.name),
-            command = refusal.command,
-            reason = refusal.reason,
-            "{text}",
-        );
-    }
-}
-
 impl SmtpSession {
-    /// Notes what the client asks for, before the state machine gets its input.
-    pub(super) fn note_input(&mut self, input: &Bytes) -> Asked {
+    /// Classifies the client's input before the state machine gets it, so that a refusal can be logged with the right details.
+    pub(super) fn note_input(&mut self, input: &Bytes) -> InputKind {
         let server = &self.state.server;
         if !server.expects_command() {
-            // Between commands it is data before the greeting, a response of SASL, or the rest of a line that is too long.
+            // Outside a message, input that is no command is early data before the greeting, a SASL response, or the rest of an
+            // overlong line.
             let is_text = !server.is_between_commands();
-            return if is_text { Asked::Text } else { Asked::Other };
+            return if is_text {
+                InputKind::Text
+            } else {
+                InputKind::Other
+            };
         }
 
-        let stage = match verb(input).as_ref() {
+        let stage = match parse_verb(input).as_ref() {
             Some(b"EHLO" | b"HELO" | b"LHLO") => Stage::Client,
             Some(b"MAIL") => Stage::Sender,
             Some(b"RCPT") => Stage::Recipient,
             Some(b"DATA" | b"BDAT") => {
                 let transaction = server.transaction();
-                let has_recipients = transaction.is_some_and(|it| !it.recipients.is_empty());
+                let has_recipients =
+                    transaction.is_some_and(|transaction| !transaction.recipients.is_empty());
                 if server.is_between_commands() && (has_recipients || self.attempt.refused.is_none()) {
                     self.attempt.incoming = Some(Incoming {
                         id: None,
                         transaction: transaction.cloned(),
                     });
                 }
-                return Asked::Text;
+                return InputKind::Text;
             }
-            Some(b"AUTH") => return Asked::Login,
-            _ => return Asked::Other,
+            Some(b"AUTH") => return InputKind::Login,
+            _ => return InputKind::Other,
         };
 
         if stage != Stage::Recipient {
             self.attempt.refused = None;
         }
-        Asked::Envelope(stage, input.clone())
+        InputKind::Envelope(stage, input.clone())
     }
 
     /// Notes the id of a message whose text begins.
@@ -210,24 +93,24 @@ impl SmtpSession {
         }
     }
 
-    /// Logs the first of these replies if it refuses what the client has asked for.
-    pub(super) fn log_reply(&mut self, asked: Asked, replies: &[u8]) {
+    /// Logs the first reply in `replies` if it is a refusal (4xx or 5xx).
+    pub(super) fn log_reply(&mut self, input_kind: InputKind, replies: &[u8]) {
         let [b'4' | b'5', ..] = replies else { return };
         let reason = escaped(first_line(replies));
 
-        match asked {
-            Asked::Envelope(stage, input) => self.log_refused_command(stage, first_line(&input), reason),
-            Asked::Text if self.attempt.incoming.is_some() => self.log_refused_message(reason),
-            // This ends the session, so it is logged once.
-            Asked::Login | Asked::Other if self.state.server.counters().has_talked_early => {
-                self.refused(Stage::Client, reason).log(&self.parts);
+        match input_kind {
+            InputKind::Envelope(stage, input) => self.log_refused_command(stage, first_line(&input), reason),
+            InputKind::Text if self.attempt.incoming.is_some() => self.log_refused_message(reason),
+            // A client that talks before the greeting is disconnected, so this refusal is logged only once.
+            InputKind::Login | InputKind::Other if self.state.server.counters().has_talked_early => {
+                self.describe_refusal(Stage::Client, reason).log(&self.parts);
             }
-            Asked::Login => self.watch_missing_login(None),
-            Asked::Text | Asked::Other => {}
+            InputKind::Login => self.watch_missing_login(None),
+            InputKind::Text | InputKind::Other => {}
         }
     }
 
-    /// Logs the reply to a message.
+    /// Logs the final reply to a message, as an acceptance or a refusal.
     pub(super) fn log_end(&mut self, reply: &SmtpReply, octets: Option<u64>) {
         if reply.is_positive() {
             self.log_accepted(octets);
@@ -235,8 +118,8 @@ impl SmtpSession {
         self.log_aborted(reply);
     }
 
-    /// Logs why the text of a message is not needed any more, unless the reply is positive. The client may leave before it gets
-    /// the reply.
+    /// Ends the record of the current message, and logs the reply if it is a refusal. This happens as soon as the message is
+    /// aborted, because the client may disconnect before it gets the reply.
     pub(super) fn log_aborted(&mut self, reply: &SmtpReply) {
         if reply.is_positive() {
             self.attempt = Attempt::default();
@@ -247,9 +130,10 @@ impl SmtpSession {
 
     fn log_accepted(&self, octets: Option<u64>) {
         SMTP_MESSAGES_ACCEPTED.count(1);
-        octets
-            .iter()
-            .for_each(|octets| SMTP_MESSAGES_SIZE.record(*octets));
+        if let Some(size) = octets {
+            SMTP_MESSAGES_SIZE.record(size);
+        }
+
         let server = &self.state.server;
         let Some(transaction) = server.transaction() else {
             return;
@@ -269,13 +153,13 @@ impl SmtpSession {
     }
 
     fn log_refused_command(&mut self, stage: Stage, line: &[u8], reason: String) {
-        let mut refused = self.refused(stage, reason);
+        let mut refused = self.describe_refusal(stage, reason);
         refused.command = Some(escaped(line));
 
         match stage {
             Stage::Sender => refused.from = Some(written_address(line)),
             Stage::Recipient => {
-                refused.from = self.mail().map(|mail| sender(&mail.reverse_path));
+                refused.from = self.mail().map(|mail| format_sender(&mail.reverse_path));
                 // The reply is "MAIL first", but whoever looks for this recipient needs to know why the sender was refused.
                 if let Some(earlier) = &self.attempt.refused
                     && earlier.stage == Stage::Sender
@@ -293,16 +177,17 @@ impl SmtpSession {
         self.attempt.refused = Some(Box::new(refused));
     }
 
-    /// Tells the watch after an adoption of a refused MAIL or RCPT.
+    /// Reports a refused MAIL or RCPT to the watch that, after a migration from another server, looks for mail that the old
+    /// server would have accepted.
     fn watch_refused_command(&self, stage: Stage, refused: &RefusedMail) {
         let Some(refusals) = &self.parts.refusals else {
             return;
         };
         let directory = self.directory();
-        let is_local = |address: &str| owner(&directory, address).is_some();
+        let is_local = |address: &str| owner_of_address(&directory, address).is_some();
         let sender = refused.from.as_deref();
 
-        // After a refused MAIL, the refusal of RCPT only repeats that one.
+        // After a refused MAIL, a refused RCPT only repeats the refusal of the sender, which is already reported.
         if stage != refused.stage {
             return;
         }
@@ -318,7 +203,7 @@ impl SmtpSession {
         }
     }
 
-    /// Tells the watch after an adoption that a client was refused what a login allows, if this port offers none.
+    /// Tells the watch after a migration that a client without a login was refused on port 25, and may have needed to log in.
     fn watch_missing_login(&self, sender: Option<&str>) {
         if let Some(refusals) = &self.parts.refusals
             && self.state.server.settings().mode == Mode::Relay
@@ -329,26 +214,26 @@ impl SmtpSession {
     }
 
     fn log_refused_message(&mut self, reason: String) {
-        // A session that has crashed has only the state machine's transaction.
+        // After a crash `incoming` is lost, so fall back to the state machine's transaction.
         let incoming = self.attempt.incoming.take().unwrap_or_else(|| Incoming {
             id: self.message_id(),
             transaction: self.state.server.transaction().cloned(),
         });
 
-        let mut refused = self.refused(Stage::Message, reason);
+        let mut refused = self.describe_refusal(Stage::Message, reason);
         refused.message = incoming.id;
         if let Some(transaction) = incoming.transaction {
             let recipients = transaction.recipients.iter();
             let addresses = recipients.filter_map(|recipient| self.address(&recipient.named));
             refused.to = addresses.map(|address| address.shown().to_string()).collect();
-            refused.from = Some(sender(&transaction.mail.reverse_path));
+            refused.from = Some(format_sender(&transaction.mail.reverse_path));
         }
 
         refused.log(&self.parts);
         self.attempt.refused = Some(Box::new(refused));
     }
 
-    fn refused(&self, stage: Stage, reason: String) -> RefusedMail {
+    fn describe_refusal(&self, stage: Stage, reason: String) -> RefusedMail {
         RefusedMail {
             stage,
             connection: Some(self.connection.id),
@@ -365,7 +250,7 @@ impl SmtpSession {
 }
 
 /// The first word of a command in upper case, if it has four letters.
-fn verb(input: &[u8]) -> Option<[u8; 4]> {
+fn parse_verb(input: &[u8]) -> Option<[u8; 4]> {
     let (verb, rest) = first_line(input).trim_ascii_start().split_first_chunk::<4>()?;
     let has_ended = rest.first().is_none_or(|next| !next.is_ascii_alphanumeric());
     has_ended.then(|| verb.map(|letter| letter.to_ascii_uppercase()))
@@ -376,7 +261,7 @@ fn first_line(input: &[u8]) -> &[u8] {
     line.strip_suffix(b"\r").unwrap_or(line)
 }
 
-/// The address in MAIL or RCPT. If it is malformed, this is what stands in its place.
+/// The address in a MAIL or RCPT line. For a malformed address, returns the escaped text between the angle brackets.
 fn written_address(line: &[u8]) -> String {
     let after_colon = line.splitn(2, |byte| *byte == b':').last();
     let argument = after_colon.unwrap_or_default().trim_ascii();
@@ -391,26 +276,9 @@ fn written_address(line: &[u8]) -> String {
     escaped(in_brackets.split(|byte| *byte == b'>').next().unwrap_or_default())
 }
 
-fn sender(path: &ReversePath) -> String {
+fn format_sender(path: &ReversePath) -> String {
     match path {
         ReversePath::Address(address) => address.shown().to_string(),
         ReversePath::Null => String::new(),
     }
-}
-
-/// To whom an address belongs, even if only its domain can be read.
-fn owner(directory: &DirectorySnapshot, address: &str) -> Option<Owner> {
-    let (_, domain) = address.rsplit_once('@')?;
-    let domain = DomainName::parse_utf8(domain).ok()?;
-    Some(Owner {
-        tenant: directory.tenant_of_domain(&domain)?,
-        domain,
-        mailbox: EmailAddress::parse_utf8(address)
-            .ok()
-            .map(|address| address.lookup_key()),
-    })
-}
-
-fn escape(text: &str) -> String {
-    escaped(text.as_bytes())
 }

@@ -1,4 +1,4 @@
-//! The log-ins of an SMTP session, and the addresses from which a client may send.
+//! The logins of an SMTP session, and the addresses from which a client may send.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -7,13 +7,13 @@ use directory::{DirectorySnapshot, LocalUsers, SenderRight, restrictions::SENDIN
 use message::{Domain, TenantId, Tick, address::ReversePath};
 use smtp::{SmtpReply, Xclient, reply::table};
 
-use super::{Parts, SmtpSession, loading::still_loading};
+use super::{Parts, SmtpSession, replies::still_loading};
 
-/// How long a client whose credential has ended may take to finish its message, and hear that it is refused.
+/// How long a client whose credential has become invalid may take to finish its message, and to receive the refusal.
 pub(super) const MESSAGE_GRACE: Duration = Duration::from_secs(4);
 
 impl Parts {
-    /// The rules for users of this machine.
+    /// The rules for the sender and recipient addresses of local Unix users.
     #[must_use]
     pub fn local_users<'a>(&'a self, directory: &'a DirectorySnapshot) -> LocalUsers<'a> {
         let domain = self.logins.default_domain.as_ref().and_then(Domain::name);
@@ -27,7 +27,8 @@ impl Parts {
 }
 
 impl SmtpSession {
-    /// Continues for the client of a trusted proxy, logged in with the account that it has used at the proxy.
+    /// Handles XCLIENT: continues the session for the client behind a trusted proxy, with the login that it has used at the
+    /// proxy.
     pub(super) async fn switch_client(&mut self, client: &Xclient) {
         let mut login = None;
         if let Some(name) = &client.login {
@@ -39,7 +40,7 @@ impl SmtpSession {
 
         let proxy = self.state.peer;
         let address = client.address.unwrap_or(proxy.ip());
-        // Without its port the client is known by its address alone.
+        // If the proxy gives no port, use 0 rather than the proxy's own port.
         self.state.peer = SocketAddr::new(address, client.port.unwrap_or(0));
         self.sasl.peer = self.state.peer;
         tracing::debug!(
@@ -83,8 +84,8 @@ impl SmtpSession {
         directory.tenant(login.account)
     }
 
-    /// Whether the credential of the client has ended. A relay and a user of this machine present none, and stop only when their
-    /// account is suspended.
+    /// Whether the client's credential is no longer valid. A relay and a local Unix user have no credential, and lose their login
+    /// only when their account is suspended.
     pub(super) fn has_lost_login(&self) -> bool {
         let logins = &self.parts.logins;
         self.login().is_some_and(|login| {
@@ -92,8 +93,8 @@ impl SmtpSession {
         })
     }
 
-    /// Whether the client is still in a message, although its credential ended [a while](MESSAGE_GRACE) ago. The directory wakes
-    /// such a session every few seconds.
+    /// Whether the client is still sending a message, although its credential became invalid at least [`MESSAGE_GRACE`] ago. The
+    /// directory wakes such a session every few seconds, so that this is checked even without input.
     pub(super) fn has_outstayed_login(&mut self, now: Tick) -> bool {
         if self.state.server.is_between_commands() || !self.has_lost_login() {
             return false;
@@ -112,8 +113,8 @@ impl SmtpSession {
             return Ok(());
         }
 
-        // Root and www-data send with the account to which their alias leads. A ban of that person must not end the mail of cron
-        // and of web applications.
+        // Unix users such as root and www-data send with the account to which their alias points. A sending ban on that account
+        // must not stop the mail of cron and of web applications.
         let is_user_by_alias = self.parts.local_user.is_some() && directory.account(&login.name).is_none();
         if is_user_by_alias {
             return Ok(());
@@ -125,7 +126,7 @@ impl SmtpSession {
     }
 
     /// Whether the client may send from this address: its own, one of its identities, or the null reverse-path. A restricted
-    /// credential may use fewer. Clients that need no log-in may use any.
+    /// credential may allow fewer. A client without a login may use any address.
     pub(super) fn may_send_as(&self, reverse_path: &ReversePath) -> bool {
         let Some(login) = self.login() else {
             return true;
@@ -137,7 +138,8 @@ impl SmtpSession {
         let directory = self.directory();
         let is_local_user = self.parts.local_user.is_some();
         match reverse_path {
-            // Only the store knows the owner of a mask: `is_foreign_mask` asks it at MAIL and at the end of the message.
+            // Only the store knows who owns a masked address, so `is_foreign_mask` checks that at MAIL and at the end of the
+            // message.
             ReversePath::Address(address) if directory.tenant_of_mask(address).is_some() => {
                 directory.inbox(login.account).is_some()
             }

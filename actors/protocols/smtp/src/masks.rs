@@ -1,5 +1,6 @@
-//! Submitted mail from a masked address. SMTP, JMAP, REST, ActiveSync and `sendmail` all submit through a session, so this is the
-//! one place that keeps the real address out of what users write.
+//! Submitted mail from a masked address ("mask"), which is an alias that hides the user's real address. SMTP, JMAP, REST,
+//! ActiveSync and `sendmail` all submit through a session, so this is the one place that removes the real address from outgoing
+//! mail.
 
 mod answered;
 mod choice;
@@ -27,22 +28,25 @@ use store::{
 };
 
 pub use self::answered::{AnsweredMail, mask_of_draft};
-use super::{SmtpSession, body::refusal, scan::unreadable};
+use super::{
+    SmtpSession,
+    replies::{blob_error_reply, still_loading, unreadable_reply},
+};
 
 /// What the header of a submitted message says about its authors and its conversation.
 pub(super) struct Authorship {
-    /// From, then Sender.
+    /// The addresses in From, followed by the address in Sender.
     authors: Vec<EmailAddress>,
-    /// False for a new message of plain text, which then costs no read.
+    /// Whether the message may be a reply or a forward. If not, the store need not be searched for its original.
     may_be_answer: bool,
 }
 
 /// The mask from which a message is to be sent.
 struct ChosenMask {
     address: EmailAddress,
-    /// Another account than the sender's if a delegate answers.
+    /// The account that owns the masked address. It differs from the sending account if a delegate replies.
     owner: AccountId,
-    /// The ids in the queue of the masked mail that the message answers, as far as that mail is still stored.
+    /// The queue ids of the messages to the masked address that this message replies to, as far as they are still stored.
     originals: Vec<MessageId>,
 }
 
@@ -50,13 +54,13 @@ struct ChosenMask {
 pub(super) struct MaskedMail {
     pub(super) mask: EmailAddress,
     owner: AccountId,
-    /// Read before the rewriting, because the sent copy of the mail program has the Message-ID from then.
+    /// The conversation as it was before the rewriting, because the mail client's copy in Sent has the original Message-ID.
     conversation: Conversation,
-    /// The header section as it leaves.
+    /// The header section after the rewriting, as recipients will see it.
     pub(super) header: Vec<u8>,
 }
 
-/// The rewriting of one message.
+/// Everything that is needed to rewrite one message for a masked address.
 struct Rewriting {
     masking: Masking,
     tenant: TenantId,
@@ -67,7 +71,7 @@ struct Rewriting {
 
 impl Authorship {
     pub(super) fn new(claims: &Claims, header: &[u8]) -> Self {
-        // A receipt, a calendar's answer and a forward may name their original only in a part.
+        // A read receipt, a reply to an invitation or a forward may refer to its original only inside a MIME part.
         let may_have_parts = named_fields(header).any(|(name, field)| {
             name.eq_ignore_ascii_case(b"content-type")
                 && !field
@@ -82,7 +86,7 @@ impl Authorship {
 }
 
 impl Rewriting {
-    /// The message without the real addresses, and what is to be remembered of it. Blocks.
+    /// Returns the message with the real addresses hidden, and the details to record about it. Blocks on store reads.
     fn apply(self, store: &Store, text: &[u8]) -> Result<(Vec<u8>, MaskedMail), SmtpReply> {
         let ChosenMask {
             address: mask,
@@ -90,7 +94,8 @@ impl Rewriting {
             originals,
         } = self.chosen;
 
-        // A sender can list guesses, and see which of them is missing from the quote, or from a reply to all.
+        // An outsider can put guesses of the real address into a message to the mask, and then see which guess is missing from
+        // the quote or from a reply to all. A reply that would confirm such a guess is refused.
         let answers_guess = Conversation::of(text)
             .with_parts(text)
             .answers_guess(
@@ -102,9 +107,10 @@ impl Rewriting {
             )
             .map_err(lookup_failed)?;
         let may_confirm = answers_guess && (self.recipients.len() > 1 || self.masking.is_repeated_in(text));
-        // A mail program can decode a guess that the delivery has not recognised.
+        // Also look for the real address in the quote, because a mail client may decode a guess that was not recognised at
+        // delivery.
         if may_confirm || (!originals.is_empty() && self.masking.is_quoted_in(text)) {
-            return Err(refused(
+            return Err(masking_refusal(
                 "The message that you answer names one of your addresses beside the masked one. Hiding that address \
                  would show the sender that it is yours: answer only the sender and without a quote, or write a new \
                  message from the masked address",
@@ -131,7 +137,8 @@ impl Rewriting {
 }
 
 impl SmtpSession {
-    /// Hides the real address if the message is from a mask, or answers mail to one. Then `blob` and `signer` are replaced.
+    /// Hides the real address if the message is from a masked address, or replies to mail that came to one. In that case `blob`
+    /// and `signer` are replaced for the rewritten text.
     pub(super) async fn apply_mask(
         &self,
         authorship: Authorship,
@@ -146,7 +153,8 @@ impl SmtpSession {
             Ok(chosen) => chosen.is_some(),
             Err(reply) => reply.wire().starts_with('5'),
         };
-        // A mask is never among the senders of a restriction, and the usual refusals name it.
+        // A restricted credential can never send from a masked address. It gets a neutral reply, because the usual refusals would
+        // reveal that address.
         if concerns_mask && !self.access().is_unrestricted() {
             let reason = "A restricted password or token cannot answer mail to a masked address";
             return Err(SmtpReply::new("550 5.7.1", reason));
@@ -163,12 +171,12 @@ impl SmtpSession {
             let reason = format!("Cannot send from {mask}, or answer its mail: {}", problem.message);
             return Err(SmtpReply::new("550 5.7.1", &reason));
         }
-        // An alias that is not loaded would stay visible in the text.
+        // Wait until the tenant is loaded, because an alias that is not loaded yet would not be hidden in the text.
         if !self.is_tenant_loaded() {
-            return Err(super::loading::still_loading());
+            return Err(still_loading());
         }
         if self.state.provider.is_some() {
-            return Err(refused(
+            return Err(masking_refusal(
                 "Mail from a masked address, or a reply to its mail, cannot be sent through a connected account",
             ));
         }
@@ -180,15 +188,17 @@ impl SmtpSession {
         let masking = node.try_read(move |store| directory.masking_in(store, &address, &[account, owner]));
         let masking = masking.await.map_err(lookup_failed)?;
 
-        let text = self.text_of(blob).await?;
+        let text = self.read_whole_text(blob).await?;
         let limit = usize::try_from(self.state.server.settings().max_message_size).unwrap_or(usize::MAX);
         let rewriting = Rewriting {
-            // The author may be an address at which the account gets no mail.
+            // Hide From and Sender too: they may be addresses at which the account receives no mail, and so not among its known
+            // addresses.
             masking: masking.hiding(&authorship.authors),
             tenant: self.tenant(),
             chosen,
             recipients: self.named_recipients(),
-            // The fields that this server has added may have brought the message above the limit already. Then it must not grow.
+            // Header fields that this server has added may already have pushed the message over the size limit. It then must not
+            // grow further.
             max_bytes: limit.max(text.len()),
         };
         let masked = node.read_for(account, move |store| rewriting.apply(store, &text));
@@ -199,23 +209,23 @@ impl SmtpSession {
             signer.feed(&masked);
         }
         let mut writer = node.store.direct_blob_writer(self.tenant(), node.ids.id());
-        writer.push(&masked).await.map_err(refusal)?;
+        writer.push(&masked).await.map_err(blob_error_reply)?;
         *blob = writer.seal_pending();
         Ok(Some(mail))
     }
 
-    async fn text_of(&self, blob: &PendingBlob) -> Result<Vec<u8>, SmtpReply> {
+    async fn read_whole_text(&self, blob: &PendingBlob) -> Result<Vec<u8>, SmtpReply> {
         let content = ScanContent::read(&self.parts.node, self.tenant(), &blob.sealed).await;
-        let content = content.map_err(unreadable)?;
+        let content = content.map_err(unreadable_reply)?;
 
         let mut text = Vec::new();
         for number in 0..content.pieces() {
-            text.extend_from_slice(&content.piece(number).await.map_err(unreadable)?);
+            text.extend_from_slice(&content.piece(number).await.map_err(unreadable_reply)?);
         }
         Ok(text)
     }
 
-    /// The commands that remember a message from a mask, so that a follow-up comes from the mask too.
+    /// Builds the commands that record a message from a masked address, so that a follow-up is sent from the same masked address.
     pub(super) async fn remember_masked(
         &self,
         masked: &MaskedMail,
@@ -226,7 +236,7 @@ impl SmtpSession {
             conversation.sent_records(&masked.mask, spooled.message, &recipients, spooled.arrival.at)
         };
         let mut all = vec![records_of(&masked.conversation)];
-        // A copy to the user's own address has the Message-ID as it has left.
+        // Also record the rewritten Message-ID, which a copy to the user's own address will carry.
         let as_sent = Conversation::of(&masked.header);
         if !as_sent.has_id_of(&masked.conversation) {
             all.push(records_of(&as_sent));
@@ -237,12 +247,8 @@ impl SmtpSession {
         let read = move |store: &Store| {
             let mut saves = Vec::new();
             for records in &all {
-                saves.extend(
-                    records
-                        .saves(&store.snapshot(), tenant, owner)?
-                        .into_iter()
-                        .flatten(),
-                );
+                let new_saves = records.saves(&store.snapshot(), tenant, owner)?;
+                saves.extend(new_saves.into_iter().flatten());
             }
             Ok::<_, Problem>(saves)
         };
@@ -257,7 +263,7 @@ impl SmtpSession {
             .server
             .transaction()
             .into_iter()
-            .flat_map(|it| it.recipients.iter());
+            .flat_map(|transaction| transaction.recipients.iter());
         recipients
             .filter_map(|recipient| self.address(&recipient.named))
             .collect()
@@ -272,7 +278,7 @@ pub(super) fn mask_envelope(spooled: &mut Spooled, mask: EmailAddress) {
     spooled.options.submitter = None;
     spooled.options.envelope_id = None;
 
-    // XVERP has made these return paths from the client's.
+    // Drop the return paths that XVERP has derived from the client's sender address, because they contain the real address.
     for recipient in &mut spooled.recipients {
         if let Route::Forward { domain, .. } = &recipient.route {
             recipient.route = Route::Remote(domain.clone());
@@ -281,7 +287,7 @@ pub(super) fn mask_envelope(spooled: &mut Spooled, mask: EmailAddress) {
 }
 
 /// Refuses a message that would show who is behind a mask. X.6.0: "other or undefined media error". RFC 3463 §3.7
-fn refused(reason: &str) -> SmtpReply {
+fn masking_refusal(reason: &str) -> SmtpReply {
     SmtpReply::new("554 5.6.0", reason)
 }
 

@@ -1,5 +1,6 @@
-//! Stops a stolen account: above `limits.new_recipients_per_account`, mail to people that it has never written to is accepted and held.
-//! A refusal would tell the thief to try again later, and would lose the mail of an honest program that does not.
+//! Limits the spam from a stolen account: above `limits.new_recipients_per_account`, mail to addresses that the account has never
+//! written to is accepted but held in the queue. A refusal would tell the thief to retry later, and would lose the mail of a
+//! legitimate program that does not retry.
 
 use message::{AccountId, EmailAddress, TenantId};
 use operation_schema::Problem;
@@ -20,7 +21,8 @@ use telemetry::LIMITS_HELD_RECIPIENTS;
 
 use super::SmtpSession;
 
-/// Recipients of one message that can be held. The batch also has the message and what its client has added.
+/// The most recipients of one message that can be held. Each needs a command in the batch, which must also have room for the
+/// message itself and for the caller's extra commands.
 pub(super) const MAX_HELD: usize = MAX_BATCH - 16;
 
 impl SmtpSession {
@@ -39,7 +41,7 @@ impl SmtpSession {
             return Ok(Vec::new());
         };
 
-        let mut held = self.new_recipients(spooled, login.account).await?;
+        let mut held = self.find_new_recipients(spooled, login.account).await?;
         held.retain(|_| !limits.admits_new_recipient(login.account));
         if held.is_empty() {
             return Ok(Vec::new());
@@ -60,18 +62,18 @@ impl SmtpSession {
         LIMITS_HELD_RECIPIENTS.count(held.len() as u64);
         spooled.arrival.add_mark(Mark::TooManyNewRecipients);
 
-        let why = Reason::new(
+        let reason = Reason::new(
             ReasonKind::RateLimit,
             format!("{name} has written to more than {most} new recipients in a day"),
         );
-        let mut commands = hold(spooled, held, &why, actor);
+        let mut commands = hold_commands(spooled, held, &reason, actor);
         let mark = directory::suspects::mark(spooled.tenant, login.account, spooled.arrival.at);
         commands.push(mark.or(Err(table::LOCAL_ERROR))?);
         Ok(commands)
     }
 
-    /// The recipients on other servers that the account does not know.
-    async fn new_recipients(
+    /// The recipients on other servers that are new to the account.
+    async fn find_new_recipients(
         &self,
         spooled: &Spooled,
         account: AccountId,
@@ -87,19 +89,19 @@ impl SmtpSession {
         let read = self
             .parts
             .node
-            .try_read(move |store| unknown(store, tenant, account, remote));
-        read.await.map_err(|why| {
-            tracing::error!(target: "angarium::smtp", %why, "cannot read whom an account has written to");
+            .try_read(move |store| filter_unknown_recipients(store, tenant, account, remote));
+        read.await.map_err(|error| {
+            tracing::error!(target: "angarium::smtp", why = %error, "cannot read whom an account has written to");
             table::LOCAL_ERROR
         })
     }
 }
 
-/// The commands that hold recipients of a message as it is accepted.
-pub(super) fn hold(
+/// Builds the commands that put recipients on hold in the same batch that accepts their message.
+pub(super) fn hold_commands(
     spooled: &Spooled,
     recipients: Vec<RecipientNumber>,
-    why: &Reason,
+    reason: &Reason,
     actor: &str,
 ) -> Vec<Command> {
     let held = recipients.into_iter().map(|recipient| Settle {
@@ -107,7 +109,7 @@ pub(super) fn hold(
         message: spooled.message,
         recipient,
         attempt: 1,
-        settlement: Settlement::Held { why: why.clone() },
+        settlement: Settlement::Held { why: reason.clone() },
         route: None,
         actor: actor.to_owned(),
         accept: None,
@@ -115,8 +117,8 @@ pub(super) fn hold(
     held.map(Command::Settle).collect()
 }
 
-/// Blocks.
-fn unknown(
+/// Keeps the recipients that the account has never written to, and whose mail it has never moved out of Junk. Blocks on store reads.
+fn filter_unknown_recipients(
     store: &Store,
     tenant: TenantId,
     account: AccountId,
@@ -127,7 +129,9 @@ fn unknown(
     for (number, address) in recipients {
         let is_known = has_written_to(&view, tenant, account, &address)?
             || Standing::read(&view, ModelKey { tenant, account }, &address, true)? == Standing::Welcome;
-        unknown.extend((!is_known).then_some(number));
+        if !is_known {
+            unknown.push(number);
+        }
     }
     Ok(unknown)
 }

@@ -1,4 +1,4 @@
-//! Rate limits, and the errors that are counted for the address of a client.
+//! Applies the rate limits for messages and recipients, and counts protocol errors against the client's IP address.
 
 use std::time::Duration;
 
@@ -20,20 +20,20 @@ pub(super) const REFUSALS: RefusalReplies = RefusalReplies {
 };
 
 impl SmtpSession {
-    /// Counts a message, or returns the reply if there were too many.
+    /// Counts a message against the rate limits, and returns a refusal if a limit is exceeded.
     pub(super) fn count_message(&self, mail: &Mail) -> Result<(), SmtpReply> {
-        let counted = self.parts.logins.limits.message(self.sender(mail));
-        counted.map_err(refusal)
+        let counted = self.parts.logins.limits.message(self.rate_limit_sender(mail));
+        counted.map_err(limit_refusal)
     }
 
-    /// The same for a recipient, even if it does not exist.
+    /// Counts a recipient against the rate limits, even if the recipient does not exist.
     pub(super) fn count_recipient(&self) -> Result<(), SmtpReply> {
         let Some(mail) = self.mail() else { return Ok(()) };
-        let counted = self.parts.logins.limits.recipient(self.sender(mail));
-        counted.map_err(refusal)
+        let counted = self.parts.logins.limits.recipient(self.rate_limit_sender(mail));
+        counted.map_err(limit_refusal)
     }
 
-    /// Counts recipients on other servers, to whom an account sends.
+    /// Counts recipients on other servers against the daily sending limits of the account and its tenant.
     pub(super) fn count_sent(
         &self,
         login: &Login,
@@ -41,22 +41,23 @@ impl SmtpSession {
         recipients: u32,
     ) -> Result<(), SmtpReply> {
         let limits = &self.parts.logins.limits;
-        limits.sent(login.account, tenant, recipients).map_err(|why| {
+        limits.sent(login.account, tenant, recipients).map_err(|error| {
             tracing::warn!(
                 target: "angarium::security",
                 peer = %self.state.peer, account = &*login.name,
                 "the account or its tenant has sent to too many recipients today"
             );
-            refusal(why)
+            limit_refusal(error)
         })
     }
 
-    /// Counts the errors of this turn for the address of the client.
+    /// Counts the client's protocol errors since the counters were `before` as offences of its IP address.
     pub(super) fn count_offences(&self, before: SessionCounters) {
         let after = self.state.server.counters();
         if after == before {
             return;
         }
+
         if after.has_forged_xclient && !before.has_forged_xclient {
             SECURITY_STRANGERS_XCLIENT.count(1);
             tracing::warn!(
@@ -64,21 +65,24 @@ impl SmtpSession {
                 peer = %self.state.peer, connection = %self.connection.id, "XCLIENT was refused"
             );
         }
+
         let is_early = after.has_talked_early && !before.has_talked_early;
         if is_early {
             INBOUND_CLIENTS_EARLY.count(1);
         }
-        let unknown = since(before.unknown_commands, after.unknown_commands);
-        let errors = since(before.errors, after.errors).saturating_sub(unknown);
-        let refused = since(before.refused_recipients, after.refused_recipients);
-        let (limits, peer) = (&self.parts.logins.limits, self.state.peer.ip());
+
+        let unknown = counter_increase(before.unknown_commands, after.unknown_commands);
+        let errors = counter_increase(before.errors, after.errors).saturating_sub(unknown);
+        let refused = counter_increase(before.refused_recipients, after.refused_recipients);
+        let limits = &self.parts.logins.limits;
+        let peer = self.state.peer.ip();
         limits.offences(peer, Offence::UnknownCommand, unknown);
         limits.offences(peer, Offence::ErrorReply, errors);
         limits.offences(peer, Offence::UnknownRecipient, refused);
         limits.offences(peer, Offence::EarlyTalker, is_early.into());
     }
 
-    fn sender<'m>(&self, mail: &'m Mail) -> MailSender<'m> {
+    fn rate_limit_sender<'m>(&self, mail: &'m Mail) -> MailSender<'m> {
         let server = &self.state.server;
         MailSender {
             peer: server.peer(),
@@ -92,15 +96,15 @@ impl SmtpSession {
     }
 }
 
-/// How much a counter has grown. An accepted message resets it.
-const fn since(before: u32, after: u32) -> u32 {
+/// How much a session counter has grown. An accepted message resets the counters, so a smaller `after` counts from zero.
+const fn counter_increase(before: u32, after: u32) -> u32 {
     match after.checked_sub(before) {
         Some(more) => more,
         None => after,
     }
 }
 
-fn refusal(why: Exceeded) -> SmtpReply {
+fn limit_refusal(error: Exceeded) -> SmtpReply {
     let too_many = |codes, what, wait: Duration| {
         let minutes = wait.as_secs() / 60 + 1;
         let wait = match minutes {
@@ -109,7 +113,8 @@ fn refusal(why: Exceeded) -> SmtpReply {
         };
         SmtpReply::new(codes, &format!("Too many {what} lately, try again in {wait}"))
     };
-    match why {
+
+    match error {
         Exceeded::Banned => table::BANNED,
         Exceeded::Open | Exceeded::Connections => table::TOO_MANY_CONNECTIONS,
         Exceeded::Messages(wait) => too_many("450 4.7.1", "messages", wait),

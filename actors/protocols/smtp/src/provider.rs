@@ -1,4 +1,5 @@
-//! Mail from the address of a connected account. [`directory::provider_senders`] has the rules.
+//! Mail from the address of a connected account, which is a user's account at another mail provider. Such mail is sent through
+//! that provider. [`directory::provider_senders`] has the rules.
 
 use std::sync::Arc;
 
@@ -13,12 +14,12 @@ use super::SmtpSession;
 #[derive(Debug)]
 pub(super) struct ProviderSender {
     address: EmailAddress,
-    /// The queue for all recipients.
+    /// The name of the queue that sends through the provider, and that takes all recipients of the message.
     pub(super) queue: DomainName,
 }
 
 impl SmtpSession {
-    /// Notes at MAIL whether the message goes through a provider. Mail from local addresses costs no read.
+    /// Decides at MAIL whether the message is sent through the provider of a connected account. Local senders need no store read.
     pub(super) async fn choose_provider(&mut self, mail: &Mail) -> Result<(), SmtpReply> {
         self.state.provider = None;
         let Some(account) = self.login().map(|login| login.account) else {
@@ -38,7 +39,7 @@ impl SmtpSession {
         };
         let source = match Box::pin(self.parts.node.try_read(read)).await {
             Ok((Some(source), _)) => source,
-            // Also where senders are not checked: the mail must not leave by another way than its provider.
+            // Refuse even if sender addresses are not checked otherwise, because this address may only send through its provider.
             Ok((None, true)) => {
                 let text = format!("Cannot send from this address: {SENDING_TURNED_OFF}");
                 return Err(SmtpReply::new("550 5.7.1", &text));

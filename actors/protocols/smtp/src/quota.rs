@@ -1,4 +1,5 @@
-//! Refuses mail early that the store would refuse: for recipients over their quota, and from tenants that may not send.
+//! Refuses mail during the session if the store would refuse it later: mail for recipients over their quota, and mail from
+//! tenants that may not send.
 
 use std::time::Duration;
 
@@ -27,21 +28,22 @@ use tokio::time::timeout;
 
 use super::SmtpSession;
 
-/// Of an alias for more accounts only the tenant is checked: some of them will have room.
-const MAX_CHECKED: usize = 16;
+/// The most accounts behind one alias whose quotas are checked. For a larger alias only the tenant is checked, since some account
+/// will have room.
+const MAX_CHECKED_ACCOUNTS: usize = 16;
 
-/// After this time the check is left to the store.
-const CHECK_LIMIT: Duration = Duration::from_secs(5);
+/// Timeout for reading a quota. After a timeout the mail is let through, and the store enforces the quota.
+const QUOTA_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long mail for a full tenant is deferred. Then it is refused, so that its senders are told.
-const GRACE: Duration = Duration::from_secs(3 * 24 * 60 * 60);
+/// How long mail for a full tenant is deferred. After this time it is refused permanently, so that its senders get a bounce.
+const FULL_TENANT_GRACE: Duration = Duration::from_secs(3 * 24 * 60 * 60);
 
-/// Whether a message fits.
+/// Whether a message fits into the storage quotas of its tenant and recipients.
 enum QuotaState {
-    /// It does; the tenant has so many octets left.
+    /// The message fits. The value is the number of bytes that the tenant has left, if it has a limit.
     Enough(Option<u64>),
     AccountsFull,
-    /// The tenant is full since this time.
+    /// The tenant's storage has been full since this time.
     TenantFull(Timestamp),
     /// The tenant is full, which is not recorded yet.
     TenantNewlyFull(StorageFull),
@@ -50,8 +52,8 @@ enum QuotaState {
 impl SmtpSession {
     /// Refuses a recipient that leads only to accounts without room for the message.
     pub(super) async fn check_quota(&mut self, tenant: TenantId, routes: &Routes) -> Result<(), SmtpReply> {
-        // Mail programs give up the whole message if one recipient is refused. So that copy waits in the queue instead.
-        // `sendmail` keeps it in its own spool.
+        // Do not refuse a logged-in mail client, which would give up the whole message if one recipient were refused. The copy
+        // for the full mailbox waits in the queue instead. `sendmail` is refused, because it keeps the mail in its own spool.
         if self.login().is_some() && self.parts.local_user.is_none() {
             return Ok(());
         }
@@ -63,11 +65,13 @@ impl SmtpSession {
         let Some(accounts) = accounts.collect::<Option<Vec<AccountId>>>() else {
             return Ok(());
         };
-        // Most accounts have no quota: for them nothing is read.
+
+        // Most accounts have no quota, so skip the store read if any of these accounts is unlimited.
         let directory = self.directory();
         if !accounts.iter().all(|account| directory.is_limited(*account)) {
             return Ok(());
         }
+
         let declared = self.mail().and_then(|mail| mail.declared_size);
         self.state.quota_left = self
             .check_space(tenant, accounts, declared.unwrap_or_default().max(1))
@@ -75,7 +79,8 @@ impl SmtpSession {
         Ok(())
     }
 
-    /// Refuses a message from outside that turns out too large for its tenant: it need not have declared its size.
+    /// Refuses a complete message from another server if it exceeds its tenant's quota. The check at RCPT is not enough, because
+    /// the client need not declare the size.
     pub(super) async fn check_size(&self, octets: u64) -> Result<(), SmtpReply> {
         if self.login().is_none() && self.state.quota_left.is_some_and(|left| octets > left) {
             self.check_space(self.tenant(), Vec::new(), octets).await?;
@@ -83,7 +88,8 @@ impl SmtpSession {
         Ok(())
     }
 
-    /// Returns the octets that the tenant has left, if they are limited.
+    /// Refuses a message of this size if the tenant or all `accounts` are full. Otherwise returns the bytes that the tenant has
+    /// left, if it has a limit.
     async fn check_space(
         &self,
         tenant: TenantId,
@@ -92,71 +98,77 @@ impl SmtpSession {
     ) -> Result<Option<u64>, SmtpReply> {
         let node = &self.parts.node;
         let now = node.clock.latest();
-        let found = self
-            .read_quickly(move |view| quota_state(view, tenant, &accounts, Usage::of_message(octets), now));
+        let found = self.read_with_timeout(move |view| {
+            read_quota_state(view, tenant, &accounts, Usage::of_message(octets), now)
+        });
+
         let reply = match found.await.unwrap_or(QuotaState::Enough(None)) {
             QuotaState::Enough(left) => return Ok(left),
-            QuotaState::TenantFull(since) if node.clock.earliest().since(since) >= GRACE => {
+            QuotaState::TenantFull(since) if node.clock.earliest().since(since) >= FULL_TENANT_GRACE => {
                 SmtpReply::new("552 5.2.2", "Mailbox has been full for three days")
             }
             QuotaState::AccountsFull | QuotaState::TenantFull(_) => table::MAILBOX_FULL,
             QuotaState::TenantNewlyFull(full) => {
-                // If this fails, the next refusal tries again.
+                // Record since when the tenant is full. A failure is ignored, because the next refusal tries to record it again.
                 if let Ok(save) = Save::new(&STORAGE_FULL, tenant, ONLY, &full) {
                     drop(node.propose(Command::Save(save)).await);
                 }
                 table::MAILBOX_FULL
             }
         };
+
         SMTP_RECIPIENTS_FULL.count(1);
         Err(reply)
     }
 
     /// Refuses a sender whose tenant is restricted or has used up its messages of the day.
     pub(super) async fn check_sending(&self) -> Result<(), SmtpReply> {
-        let (parts, Some(tenant)) = (&self.parts, self.state.tenant) else {
+        let parts = &self.parts;
+        let Some(tenant) = self.state.tenant else {
             return Ok(());
         };
-        let (directory, now) = (self.directory(), parts.node.clock.timestamp());
+        let directory = self.directory();
+        let now = parts.node.clock.timestamp();
         let Some(plan) = directory.plan(tenant) else {
             return Ok(());
         };
+
         let today = match plan.limit(Resource::Sent) {
             Some(_) => {
-                self.read_quickly(move |view| Ok(read::tenant::day(view, tenant, now)?))
+                self.read_with_timeout(move |view| Ok(read::tenant::day(view, tenant, now)?))
                     .await
             }
             None => None,
         };
         let checked = plan.check_sending(&today.flatten().unwrap_or_default(), now);
-        checked.map_err(|why| not_sent(&why).unwrap_or(table::LOCAL_ERROR))
+        checked.map_err(|error| sending_refusal(&error).unwrap_or(table::LOCAL_ERROR))
     }
 
-    async fn read_quickly<T: Send + 'static>(
+    async fn read_with_timeout<T: Send + 'static>(
         &self,
         read: impl FnOnce(&View) -> Result<T, ReadError> + Send + 'static,
     ) -> Option<T> {
         let read = self.parts.node.read(|store: &Store| read(&store.snapshot()));
-        let found = timeout(CHECK_LIMIT, read).await.ok()?.ok()?;
-        if let Err(why) = &found {
-            tracing::debug!(target: "angarium::smtp", connection = %self.connection.id, %why, "a quota cannot be read");
+        let found = timeout(QUOTA_READ_TIMEOUT, read).await.ok()?.ok()?;
+        if let Err(error) = &found {
+            tracing::debug!(target: "angarium::smtp", connection = %self.connection.id, why = %error, "a quota cannot be read");
         }
         found.ok()
     }
 }
 
-/// The reply if a tenant may not send.
-pub(super) fn not_sent(why: &Rejected) -> Option<SmtpReply> {
-    let codes = match why {
+/// The reply for a tenant that is inactive or has reached its daily sending limit. `None` for any other rejection by the store.
+pub(super) fn sending_refusal(error: &Rejected) -> Option<SmtpReply> {
+    let codes = match error {
         Rejected::DailyLimit { .. } => "450 4.7.1",
         Rejected::TenantInactive(_) => "550 5.7.1",
         _ => return None,
     };
-    Some(SmtpReply::new(codes, &format!("Not sent, {why}")))
+    Some(SmtpReply::new(codes, &format!("Not sent, {error}")))
 }
 
-/// Blocks.
-fn quota_state(
+/// Whether `more` fits into the quota of the tenant, and of at least one of the accounts in `checked`. Blocks on store reads.
+fn read_quota_state(
     view: &View,
     tenant: TenantId,
     checked: &[AccountId],
@@ -164,7 +176,8 @@ fn quota_state(
     now: Timestamp,
 ) -> Result<QuotaState, ReadError> {
     let state = accounts::tenant_state(view, tenant)?.unwrap_or_default();
-    let (usage, limits) = (state.usage, state.limits);
+    let usage = state.usage;
+    let limits = state.limits;
     if !limits.allow(usage.plus(more)) {
         return Ok(match saved(view, &STORAGE_FULL, tenant, ONLY)? {
             Some(full) if (full.usage, full.limits) == (usage, limits) => QuotaState::TenantFull(full.since),
@@ -175,8 +188,9 @@ fn quota_state(
             }),
         });
     }
+
     let enough = QuotaState::Enough(limits.octets.map(|most| most.saturating_sub(usage.octets)));
-    if checked.is_empty() || checked.len() > MAX_CHECKED {
+    if checked.is_empty() || checked.len() > MAX_CHECKED_ACCOUNTS {
         return Ok(enough);
     }
     for account in checked {
@@ -190,7 +204,7 @@ fn quota_state(
     Ok(QuotaState::AccountsFull)
 }
 
-/// Whether an account forwards its mail without storing it. Blocks.
+/// Whether an account forwards its mail without storing a copy, so that its quota does not matter. Blocks on store reads.
 fn keeps_no_copy(view: &View, tenant: TenantId, account: AccountId) -> Result<bool, ReadError> {
     let rules = read::script::mail_rules(view, tenant, account)?.rules;
     Ok(rules

@@ -24,7 +24,7 @@ use super::SmtpSession;
 impl SmtpSession {
     /// Answers RCPT. Only a recipient on another server needs the current `settings`.
     pub(super) async fn add_recipient(&mut self, settings: impl FnOnce() -> Settings, named: RecipientPath) {
-        let mut route = self.route(&named).await;
+        let mut route = self.route_recipient(&named).await;
         if let Ok([(address, Route::Remote(_))]) = route.as_deref()
             && let Some(domain) = address.domain().name()
             && let Err(refusal) = self.check_route(&settings().shared_of(), address, domain).await
@@ -39,11 +39,12 @@ impl SmtpSession {
     }
 
     /// Where the mail for a recipient goes, or the reply that refuses it.
-    async fn route(&mut self, named: &RecipientPath) -> Result<Routes, SmtpReply> {
+    async fn route_recipient(&mut self, named: &RecipientPath) -> Result<Routes, SmtpReply> {
         self.count_recipient()?;
         let mut address = self.address(named).ok_or(table::BAD_RECIPIENT)?;
 
-        // The refusal of DATA that awaits a probe must not hit other recipients.
+        // After a sender verification probe, DATA will be refused. Defer further recipients, so that this refusal does not affect
+        // them.
         if self.state.is_sender_probe {
             return Err(table::OTHER_TENANT);
         }
@@ -71,7 +72,8 @@ impl SmtpSession {
             .name()
             .and_then(|name| self.directory().tenant_of_domain(name));
         let routes: Routes = match self.resolve(&address, may_relay).await? {
-            // Strangers reach root only if it is an account or an alias. Otherwise their spam would wait in the queue for ever.
+            // Untrusted clients reach root only if it is a real account or alias. Otherwise their spam would wait in the queue
+            // for ever.
             Resolution::Local(..)
                 if !may_relay
                     && !is_redirected_to_root
@@ -96,7 +98,7 @@ impl SmtpSession {
                 if is_same_tenant {
                     routes
                 } else {
-                    self.to_tenant(recipient_tenant, routes)
+                    self.route_to_other_tenant(recipient_tenant, routes)
                 }
             }
             Resolution::Discard => vec![(address.clone(), Route::Discard)],
@@ -104,10 +106,10 @@ impl SmtpSession {
             Resolution::Refused => return Err(table::MAILBOX_DISABLED),
             Resolution::Relay | Resolution::Foreign if may_relay => {
                 self.check_suppressed(&address).await?;
-                vec![self.remote(address.clone())?]
+                vec![self.remote_route(address.clone())?]
             }
             Resolution::Relay => {
-                let mut routes = vec![self.remote(address.clone())?];
+                let mut routes = vec![self.remote_route(address.clone())?];
                 self.refuse_denied_sender(local_tenant.unwrap_or(DEFAULT_TENANT), &address, &mut routes)?;
                 routes
             }
@@ -139,14 +141,14 @@ impl SmtpSession {
             self.count_sent(login, tenant, remote_count as u32)?;
         }
 
-        // Last, so that a refused recipient changes neither.
+        // Update the transaction last, so that a refused recipient changes neither the count nor the tenant.
         self.state.addressees = addressees;
         self.state.tenant = tenant.or(forwarding_tenant);
         Ok(routes)
     }
 
-    /// Removes the routes to those who deny the sender, and refuses the recipient if none is left. The postmaster stays reachable,
-    /// so that a sender can ask why. RFC 5321 §4.5.1
+    /// Removes the routes to accounts that block the sender, and refuses the recipient if no route is left. The postmaster stays
+    /// reachable, so that a blocked sender can ask why. RFC 5321 §4.5.1
     fn refuse_denied_sender(
         &self,
         tenant: TenantId,
@@ -177,9 +179,11 @@ impl SmtpSession {
         Ok(())
     }
 
-    /// A recipient is refused for good only by a node that has caught up with its cluster.
+    /// Looks up a recipient in the directory. Before a permanent refusal, the node catches up with its cluster and looks again,
+    /// because another node may just have created the address.
     async fn resolve(&self, address: &EmailAddress, may_relay: bool) -> Result<Resolution, SmtpReply> {
-        // The provider delivers to local recipients too, because only the provider can vouch for the sender.
+        // Mail from a connected account goes through its provider even to local recipients, because only the provider can vouch
+        // for the sender.
         if self.state.provider.is_some() {
             return Ok(Resolution::Foreign);
         }
@@ -204,7 +208,8 @@ impl SmtpSession {
         }
     }
 
-    /// The sender of a message that this server has forwarded, if `address` is the return path that it got: bounces go on to them.
+    /// If `address` is an SRS return path that this server made for forwarded mail, returns the forwarding tenant and the
+    /// original sender, to whom bounces are passed on.
     async fn forwarded_sender(
         &self,
         address: &EmailAddress,
@@ -220,8 +225,9 @@ impl SmtpSession {
         }
     }
 
-    /// The address of root, if it [replaces a recipient](directory::DirectorySnapshot::root_instead_of) of this client. For strangers,
-    /// root in the default domain is an address like any other, except that no catch-all gets the bounces of what root has sent.
+    /// The address of root, if it [replaces this recipient](directory::DirectorySnapshot::root_instead_of) for this client. For
+    /// untrusted clients, root in the default domain is an ordinary address, except that bounces of root's mail never go to a
+    /// catch-all.
     fn root_instead_of(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
         let directory = self.directory();
         let root = directory.root_instead_of(recipient)?;
@@ -232,7 +238,10 @@ impl SmtpSession {
             self.is_bounce() && matches!(directory.resolve(recipient), Resolution::Local(..));
         let is_for_root = self.login().is_some() || is_trusted || is_accepted_bounce;
 
-        (is_for_root && self.state.provider.is_none()).then_some(root)
+        if !is_for_root || self.state.provider.is_some() {
+            return None;
+        }
+        Some(root)
     }
 
     fn is_bounce(&self) -> bool {
@@ -252,7 +261,7 @@ impl SmtpSession {
         Ok(vec![(address, Route::Discard)])
     }
 
-    /// Refuses recipients to which users cannot write at present. Forwarded mail is not concerned.
+    /// Refuses a recipient on the tenant's suppression list. This applies only to logged-in senders, not to forwarded mail.
     async fn check_suppressed(&self, address: &EmailAddress) -> Result<(), SmtpReply> {
         let (Some(_), Some(tenant)) = (self.login(), self.state.tenant) else {
             return Ok(());
@@ -264,9 +273,9 @@ impl SmtpSession {
         }
     }
 
-    /// The routes to accounts of another tenant, whose queue delivers to them. They are named one by one, so that nobody gets the
-    /// message twice through an alias.
-    fn to_tenant(&self, tenant: TenantId, mut routes: Routes) -> Routes {
+    /// Converts routes to local accounts into routes to another tenant, whose queue then delivers the message. Each account is
+    /// named by its own address, so that nobody gets the message twice through an alias.
+    fn route_to_other_tenant(&self, tenant: TenantId, mut routes: Routes) -> Routes {
         let directory = self.directory();
         for (address, route) in &mut routes {
             if let Route::Local(account) = *route {
@@ -284,11 +293,11 @@ impl SmtpSession {
         routes
     }
 
-    /// The route to another server, for a client that has logged in.
-    fn remote(&self, address: EmailAddress) -> Result<(EmailAddress, Route), SmtpReply> {
+    /// The route to a recipient on another server.
+    fn remote_route(&self, address: EmailAddress) -> Result<(EmailAddress, Route), SmtpReply> {
         match address.domain().name() {
             None => Err(table::NO_ADDRESS_LITERALS),
-            // It would come back.
+            // Mail for this server's own host name, which is no domain here, would loop back.
             Some(domain)
                 if *domain == self.parts.home && self.directory().tenant_of_domain(domain).is_none() =>
             {
@@ -306,7 +315,7 @@ impl SmtpSession {
         }
     }
 
-    /// With XVERP each recipient on another server has a return path of its own.
+    /// If the client has asked for XVERP, gives each recipient on another server its own return path.
     fn with_return_paths(&self, mut routes: Routes) -> Result<Routes, SmtpReply> {
         let Some(mail) = self.mail() else {
             return Ok(routes);
@@ -327,7 +336,8 @@ impl SmtpSession {
         Ok(routes)
     }
 
-    /// The address that RCPT means: `<Postmaster>` and the recipients of a user of this machine are resolved.
+    /// The effective address of a RCPT command. `<Postmaster>` gets this server's name, and recipients of a local Unix user are
+    /// resolved by the rules for such users.
     pub(super) fn address(&self, named: &RecipientPath) -> Option<EmailAddress> {
         match &named.path {
             ForwardPath::Address(address) => match &self.parts.local_user {
@@ -356,7 +366,8 @@ impl SmtpSession {
         let directory = self.directory();
         let tenant = directory.tenants().get(&self.tenant());
         let tenant = tenant.map_or("", |tenant| &tenant.name);
-        // Only the queue knows the MX records, and whose mail one without a return path is.
+        // Routes that depend on MX records, or on the author of mail without a return path, can be decided only by the queue. If
+        // such routes are configured, consider only the specific route.
         let is_undecided =
             config.routes_by_mx() || (*sender == ReversePath::Null && config.routes_by_sender());
         let route = if is_undecided {
@@ -377,7 +388,8 @@ impl SmtpSession {
                 match found {
                     Ok(Ok(Some(_))) => Ok(()),
                     Ok(Ok(None)) => Err(table::NO_SUCH_MAILBOX),
-                    // The delivery says why.
+                    // The Maildir cannot be read, so defer the recipient. The cause is not logged here, because a delivery to the
+                    // Maildir reports it.
                     Ok(Err(_)) | Err(_) => Err(table::LOCAL_ERROR),
                 }
             }
@@ -386,8 +398,8 @@ impl SmtpSession {
     }
 }
 
-/// Whether the next server would get a local part of the client that names a further address, as in `dave%remote.example`. A server
-/// trusts its backup MX or gateway, and would send such mail on: together they would be an open relay.
+/// Whether a local part with a source route, as in `dave%remote.example`, would be passed on to the next server. That server
+/// trusts its backup MX or gateway and would follow the route, so together the two servers would be an open relay.
 fn relays_source_route(named: &EmailAddress, routes: &Routes) -> bool {
     named.local().as_str().contains(['%', '!', '@'])
         && routes

@@ -9,7 +9,8 @@ use supervision::Settings;
 
 use super::{Parts, SmtpSession};
 
-/// Stands for an account that is missing or suspended. Its client can still log in, and is told at MAIL why it cannot send.
+/// The placeholder for a relay's account that is missing or suspended. The client can still use AUTH, and otherwise learns at
+/// MAIL why it cannot send.
 const NO_ACCOUNT: AccountId = AccountId::from_bytes([0xff; 16]);
 
 impl Parts {
@@ -21,8 +22,8 @@ impl Parts {
 }
 
 impl SmtpSession {
-    /// Gives a client of a relay its login. Called before each command: STARTTLS and XCLIENT forget logins, and the account
-    /// can have changed.
+    /// Logs a client in as the account of its relay, without AUTH. This runs before each command, because STARTTLS and XCLIENT
+    /// reset the login, and because the account may have changed.
     pub(super) fn assume_relay_login(&mut self) {
         let Some((_, address)) = self.parts.relay(self.state.peer.ip()) else {
             return;
@@ -39,7 +40,8 @@ impl SmtpSession {
         self.state.server.assume_login(account, name.into());
     }
 
-    /// Checks at MAIL that a relay may still send. A mistake in the configuration makes the client wait.
+    /// Checks at MAIL that a relay may still send. A mistake in the configuration gives a temporary error, so that no mail
+    /// bounces.
     pub(super) fn check_relay(&self, settings: impl FnOnce() -> Settings) -> Result<(), SmtpReply> {
         if !self.state.server.has_assumed_login() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What a restricted app password or token may submit: mail from the addresses of its restriction, and nothing else.
+//! Limits a restricted app password or token to the sender addresses that its restriction lists.
 
 use directory::credentials::access::Access;
 use message::ReversePath;
@@ -7,7 +7,8 @@ use smtp::{Mode, SmtpReply};
 use super::SmtpSession;
 
 impl SmtpSession {
-    /// What the client's credential may do. A relay, a user of this machine and a stranger present none, so none restricts them.
+    /// The access rights of the client's credential. Relays, local Unix users and unauthenticated clients have no credential, and
+    /// so are unrestricted.
     pub(super) fn access(&self) -> Access {
         if let Some(credential) = &self.direct_credential {
             return self.directory().access_of(credential);
@@ -27,7 +28,7 @@ impl SmtpSession {
         }
     }
 
-    /// Refuses MAIL with the reason, if the client's credential does not allow it.
+    /// Refuses MAIL, with the reason, if the client's credential may not send from this address or on this port.
     pub(super) fn check_restriction(&self, sender: &ReversePath) -> Result<(), SmtpReply> {
         let access = self.access();
         if access.is_unrestricted() {
@@ -39,7 +40,7 @@ impl SmtpSession {
         } else if !self.credential_allows(sender) {
             "This password or token may not send from this address"
         } else if self.state.server.settings().mode != Mode::Submission {
-            // Only submission checks From and Sender.
+            // The restriction could be evaded on other ports, because only submission checks From and Sender.
             "A restricted password sends only on a port for submission"
         } else {
             return Ok(());

@@ -1,9 +1,9 @@
-//! Has a complete message checked by the scanners of the listener, and stores it again if they change it.
+//! Passes a complete message to the listener's external scanners, and stores the text again if they change it.
 
 use config::{Feature, InboundAction};
 use dkim::MessageSigner;
 use message::ReversePath;
-use scanners::{ScanContent, ScanEnvelope, ScanError, ScanFindings, ScannerChain};
+use scanners::{ScanContent, ScanEnvelope, ScanFindings, ScannerChain};
 use sender_checks::Findings;
 use smtp::{SmtpReply, reply::table};
 use store::{
@@ -14,10 +14,14 @@ use store::{
     },
 };
 
-use super::{SmtpSession, body::refusal};
+use super::{
+    SmtpSession,
+    replies::{blob_error_reply, unreadable_reply},
+};
 
 impl SmtpSession {
-    /// Returns whether the message is to be discarded. If it is changed, `blob` and `signer` are replaced.
+    /// Runs the scanners, and returns whether they want the message discarded. If they change the text, `blob` and `signer` are
+    /// replaced.
     pub(super) async fn scan(
         &self,
         chain: &ScannerChain,
@@ -27,26 +31,33 @@ impl SmtpSession {
     ) -> Result<bool, SmtpReply> {
         let envelope = self.scan_envelope().ok_or(table::LOCAL_ERROR)?;
         let content = ScanContent::read(&self.parts.node, self.tenant(), &blob.sealed).await;
-        let mut content = content.map_err(unreadable)?;
+        let mut content = content.map_err(unreadable_reply)?;
         let found = chain.scan(envelope, &mut content).await?;
-        record(&found, findings);
+        record_findings(&found, findings);
+
         if content.is_changed() {
             *signer = signer.is_some().then(MessageSigner::new);
-            *blob = self.rewrite(&content, signer).await?;
+            *blob = self.store_changed_text(&content, signer).await?;
         }
         Ok(found.is_discarded)
     }
 
     fn scan_envelope(&self) -> Option<ScanEnvelope> {
-        let (parts, server) = (&self.parts, &self.state.server);
-        let (transaction, directory) = (server.transaction()?, self.directory());
+        let parts = &self.parts;
+        let server = &self.state.server;
+        let transaction = server.transaction()?;
+        let directory = self.directory();
         let has_filter = |tenant| directory.has(tenant, Feature::VirusFilter);
-        let mut routes = transaction.recipients.iter().flat_map(|it| &it.route);
+        let mut routes = transaction
+            .recipients
+            .iter()
+            .flat_map(|recipient| &recipient.route);
         let recipients = transaction
             .recipients
             .iter()
-            .filter_map(|it| self.address(&it.named));
+            .filter_map(|recipient| self.address(&recipient.named));
         let tls = self.connection.tls();
+
         Some(ScanEnvelope {
             id: transaction.message_id()?,
             host: parts.home.to_string(),
@@ -57,21 +68,21 @@ impl SmtpSession {
                 .as_ref()
                 .and_then(|checks| checks.verified_name()),
             helo: self.helo().to_owned(),
-            tls: tls.map(|it| (it.version.to_owned(), it.cipher.to_string())),
+            tls: tls.map(|tls| (tls.version.to_owned(), tls.cipher.to_string())),
             login: server
                 .login()
-                .map(|it| (it.name.to_string(), it.mechanism.to_owned())),
+                .map(|login| (login.name.to_string(), login.mechanism.to_owned())),
             sender: match &transaction.mail.reverse_path {
                 ReversePath::Address(address) => address.to_string(),
                 ReversePath::Null => String::new(),
             },
-            recipients: recipients.map(|it| it.to_string()).collect(),
+            recipients: recipients.map(|address| address.to_string()).collect(),
             has_virus_filter: has_filter(self.tenant())
                 || routes.any(|(_, route)| matches!(route, Route::Tenant(other) if has_filter(*other))),
         })
     }
 
-    async fn rewrite(
+    async fn store_changed_text(
         &self,
         content: &ScanContent,
         signer: &mut Option<MessageSigner>,
@@ -79,35 +90,30 @@ impl SmtpSession {
         let node = &self.parts.node;
         let mut writer = node.store.direct_blob_writer(self.tenant(), node.ids.id());
         for number in 0..content.pieces() {
-            let piece = content.piece(number).await.map_err(unreadable)?;
+            let piece = content.piece(number).await.map_err(unreadable_reply)?;
             if let Some(signer) = signer {
                 signer.feed(&piece);
             }
-            writer.push(&piece).await.map_err(refusal)?;
+            writer.push(&piece).await.map_err(blob_error_reply)?;
         }
         Ok(writer.seal_pending())
     }
 }
 
 /// Adds what the scanners have found to the results of the other checks.
-pub(super) fn record(found: &ScanFindings, findings: &mut Findings) {
+pub(super) fn record_findings(found: &ScanFindings, findings: &mut Findings) {
     findings.notes.extend_from_slice(&found.notes);
-    if let Some(why) = &found.junk {
-        findings.add(InboundAction::Junk, why);
+    if let Some(reason) = &found.junk {
+        findings.add(InboundAction::Junk, reason);
     }
-    if let Some(why) = &found.quarantine {
-        findings.add(InboundAction::Quarantine, why);
+    if let Some(reason) = &found.quarantine {
+        findings.add(InboundAction::Quarantine, reason);
     }
 
     let is_virus = |note: &&String| ScanMark::read(note).is_some_and(|scan| scan.result == ScanResult::Virus);
     if let Some(virus) = found.notes.iter().find(is_virus) {
         findings.name_in_quarantine(virus);
     }
-}
-
-pub(super) fn unreadable(why: ScanError) -> SmtpReply {
-    tracing::error!(target: "angarium::smtp", %why, "a message cannot be read for scanners");
-    table::LOCAL_ERROR
 }
 
 #[cfg(test)]
@@ -120,15 +126,15 @@ mod tests {
 
     fn reason(earlier: Option<&str>, notes: &[&str], held_for: Option<&str>) -> Option<String> {
         let mut findings = Findings::default();
-        if let Some(why) = earlier {
-            findings.add(InboundAction::Quarantine, why);
+        if let Some(reason) = earlier {
+            findings.add(InboundAction::Quarantine, reason);
         }
         let found = ScanFindings {
             notes: notes.iter().map(ToString::to_string).collect(),
             quarantine: held_for.map(str::to_owned),
             ..ScanFindings::default()
         };
-        record(&found, &mut findings);
+        record_findings(&found, &mut findings);
         findings.finish().0.quarantine
     }
 

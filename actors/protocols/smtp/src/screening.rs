@@ -1,5 +1,5 @@
-//! Runs the checks of the crate `sender-checks` for clients that are neither trusted nor logged in. Their futures are boxed, so that they
-//! do not enlarge every session.
+//! Runs the checks of the crate `sender-checks` for clients that are neither trusted nor logged in. The futures of these checks
+//! are boxed, so that they do not enlarge every session.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use sender_checks::{ExaminedMail, Findings, Screener};
 use smtp::{SmtpReply, reply::table};
 use spam_signals::Examiner;
 
-use super::SmtpSession;
+use super::{SmtpSession, replies::still_loading};
 
 impl SmtpSession {
-    /// The checks, if they apply to this client.
+    /// The checks for untrusted senders, or `None` if this client is trusted or logged in.
     pub(super) fn screener(&self) -> Option<&Arc<Screener>> {
         let screener = self.parts.screener.as_ref()?;
         self.is_screened_by(screener).then_some(screener)
@@ -22,12 +22,12 @@ impl SmtpSession {
         self.login().is_none() && !screener.trusts(self.state.peer.ip())
     }
 
-    /// Applies `inbound.refuse_local_senders`.
+    /// Refuses an untrusted client that uses one of our domains in MAIL, if `inbound.refuse_local_senders` is set.
     pub(super) fn screen_sender(&self, sender: &ReversePath) -> Result<(), SmtpReply> {
         self.screen_sender_with(self.parts.screener.as_deref(), sender)
     }
 
-    /// The same with the listener's screener, which a session without a connection does not keep.
+    /// Like [`Self::screen_sender`], with the screener as a parameter, because a session without a connection does not keep one.
     pub(super) fn screen_sender_with(
         &self,
         screener: Option<&Screener>,
@@ -53,7 +53,8 @@ impl SmtpSession {
         Ok(())
     }
 
-    /// The client is checked at the first recipient that exists: only then the tenant is known, and guessed addresses cost no lookup.
+    /// Checks an untrusted client for this recipient. The client's reputation and SPF are looked up at the first recipient that
+    /// exists, because only then is the tenant known, and so that guessed addresses cause no DNS lookups.
     pub(super) async fn screen_recipient(
         &mut self,
         tenant: TenantId,
@@ -62,7 +63,9 @@ impl SmtpSession {
         let Some(screener) = self.screener().cloned() else {
             return Ok(());
         };
-        let (server, peer) = (&self.state.server, self.state.peer);
+
+        let server = &self.state.server;
+        let peer = self.state.peer;
         let sender = &server.transaction().ok_or(table::MAIL_FIRST)?.mail.reverse_path;
         let checks = match &mut self.state.checks {
             Some(checks) => checks,
@@ -94,12 +97,14 @@ impl SmtpSession {
             let mail = ExaminedMail {
                 examiner: *examiner,
                 helo: self.helo(),
-                recipients: recipients.filter_map(|it| self.address(&it.named)).collect(),
+                recipients: recipients
+                    .filter_map(|recipient| self.address(&recipient.named))
+                    .collect(),
                 tenant: self.tenant(),
                 directory: &directory,
             };
             if !Box::pin(screener.add_known_signals(checks, mail, &mut findings)).await {
-                return Err(super::loading::still_loading());
+                return Err(still_loading());
             }
         }
         Ok(findings)

@@ -20,7 +20,8 @@ pub fn settings(config: &Config, listener: &Listener, security: &Security) -> Se
             _ => Mode::Relay,
         },
         strict: smtp.strict,
-        // A stranger's `root` must not pass for the user of that name.
+        // Except on submission, a sender without a domain gets the host name, so that an outsider's `root` does not pass for the
+        // local user of that name.
         sender_domain: Some(if is_submission { default_domain } else { hostname }.clone()),
         recipient_domain: Some(default_domain.clone()),
         max_message_size: smtp.max_message_size.as_bytes(),
@@ -37,7 +38,8 @@ pub fn settings(config: &Config, listener: &Listener, security: &Security) -> Se
             config::EarlyTalkers::Defer => table::EARLY_TALKER_DEFERRED,
         },
         timeouts: Timeouts {
-            // Mail programs and neighbouring servers are not tested.
+            // Only the port for other servers delays its greeting to catch early talkers. Submission and LMTP clients are greeted
+            // at once.
             greeting: match listener.protocol {
                 Protocol::Smtp => smtp.greeting_delay,
                 _ => Duration::ZERO,
@@ -49,7 +51,8 @@ pub fn settings(config: &Config, listener: &Listener, security: &Security) -> Se
         },
         utf8: true,
         binary_mime: true,
-        // Not for mail from other servers: their senders are not known, so reports could go to somebody who never wrote.
+        // DSN is offered only on submission. Sender addresses from other servers can be forged, so reports would become
+        // backscatter.
         dsn: is_submission,
         require_tls: is_submission,
         ..SmtpSettings::new(config.server.hostname.as_str())

@@ -21,19 +21,20 @@ pub fn header_limits(config: &config::Config) -> HeaderLimits {
     }
 }
 
-/// Recorded about a message that was converted from BINARYMIME.
+/// The note in the delivery history of a message that was converted from BINARYMIME.
 const CONVERTED: &str = "converted=base64";
 
-/// The text of one message.
-pub(super) struct Text {
+/// The streaming filter for one message's text: it limits the header, converts binary parts, and completes a submitted header.
+pub(super) struct TextFilter {
     gauge: HeaderGauge,
     converter: Option<EncodingConverter>,
     completion: Option<SubmissionCompleter>,
-    /// Finds the parts of a submitted message, in bounded memory. One of them may be the note of an outline.
+    /// Finds the MIME parts of a submitted message, in bounded memory, to detect a draft whose attachments were replaced by a
+    /// note.
     parts: Option<Box<StructureScanner>>,
 }
 
-impl Text {
+impl TextFilter {
     pub(super) const fn begin(limits: HeaderLimits) -> Self {
         Self {
             gauge: HeaderGauge::new(limits),
@@ -43,7 +44,7 @@ impl Text {
         }
     }
 
-    /// Converts BINARYMIME to lines.
+    /// Makes the filter convert a BINARYMIME message into one that consists of lines.
     pub(super) fn with_binary_conversion(self) -> Self {
         Self {
             converter: Some(EncodingConverter::new(ConversionTarget::Lines)),
@@ -60,31 +61,40 @@ impl Text {
         }
     }
 
-    /// Returns what is to be stored, and the addresses in From and Sender of a submitted message when they are known; or the
-    /// reply that refuses the message.
-    pub(super) fn feed(&mut self, octets: &Bytes) -> Result<(Bytes, Option<Claims>), SmtpReply> {
-        self.gauge.feed(octets).map_err(excess)?;
+    /// Filters the next piece of the text. Returns the bytes to store, and the addresses in From and Sender once the header of a
+    /// submitted message is complete. The error is the reply that refuses the message.
+    pub(super) fn feed(&mut self, bytes: &Bytes) -> Result<(Bytes, Option<Claims>), SmtpReply> {
+        self.gauge.feed(bytes).map_err(header_limit_reply)?;
         let Some(converter) = &mut self.converter else {
-            return self.complete(octets.clone());
+            return self.complete_submission(bytes.clone());
         };
-        let mut lines = Vec::with_capacity(octets.len() + octets.len() / 2);
-        converter.feed(octets, &mut lines).map_err(not_convertible)?;
-        self.complete(lines.into())
+
+        let mut lines = Vec::with_capacity(bytes.len() + bytes.len() / 2);
+        converter.feed(bytes, &mut lines).map_err(not_convertible)?;
+        self.complete_submission(lines.into())
     }
 
-    /// The end of the text: returns the same for the last octets, and what is to be recorded about the message.
+    /// Flushes the filter at the end of the text. Returns the last bytes to store, the addresses in From and Sender if the header
+    /// has only now been completed, and a note for the delivery history.
     pub(super) fn end(&mut self) -> Result<(Bytes, Option<Claims>, Option<&'static str>), SmtpReply> {
-        let (mut rest, mut claims, mut verdict) = (Vec::new(), None, None);
+        let mut rest = Vec::new();
+        let mut claims = None;
+        let mut verdict = None;
+
         if let Some(converter) = self.converter.take() {
             let mut lines = Vec::new();
             let encoded = converter.finish(&mut lines).map_err(not_convertible)?;
-            verdict = (encoded > 0).then_some(CONVERTED);
-            let completed = self.complete(lines.into())?;
-            rest.extend_from_slice(&completed.0);
-            claims = completed.1;
+            if encoded > 0 {
+                verdict = Some(CONVERTED);
+            }
+
+            let (completed, completed_claims) = self.complete_submission(lines.into())?;
+            rest.extend_from_slice(&completed);
+            claims = completed_claims;
         }
+
         if let Some(completion) = &mut self.completion {
-            // The header of a message without a body comes out only now.
+            // If the message has no body, the completer releases its header only now.
             let mut header = Vec::new();
             claims = completion
                 .finish(&mut header)
@@ -106,16 +116,14 @@ impl Text {
         Ok((rest.into(), claims, verdict))
     }
 
-    fn complete(&mut self, octets: Bytes) -> Result<(Bytes, Option<Claims>), SmtpReply> {
+    fn complete_submission(&mut self, bytes: Bytes) -> Result<(Bytes, Option<Claims>), SmtpReply> {
         let Some(completion) = &mut self.completion else {
-            return Ok((octets, None));
+            return Ok((bytes, None));
         };
-        let mut completed = Vec::with_capacity(octets.len());
-        let claims = completion
-            .feed(&octets, &mut completed)
-            .map_err(not_submittable)?;
+        let mut completed = Vec::with_capacity(bytes.len());
+        let claims = completion.feed(&bytes, &mut completed).map_err(not_submittable)?;
 
-        // The whole header comes out at once, together with the claims.
+        // The completer releases the whole header at once, in the same call that returns the claims.
         if claims.is_some() && draft_outline::has_field(&completed) {
             return Err(outline_refused());
         }
@@ -131,8 +139,8 @@ fn outline_refused() -> SmtpReply {
     SmtpReply::new("554 5.6.0", text)
 }
 
-/// X.3.4, "message too big for system", is the nearest that RFC 3463 §3.4 has to a header that is too big.
-fn excess(excess: HeaderExcess) -> SmtpReply {
+/// The reply for a header that exceeds a limit. X.3.4, "message too big for system", is the closest code in RFC 3463 §3.4.
+fn header_limit_reply(excess: HeaderExcess) -> SmtpReply {
     let text = match excess {
         HeaderExcess::Hops => return table::TOO_MANY_HOPS,
         HeaderExcess::Fields => "Message header has too many fields",
@@ -142,7 +150,7 @@ fn excess(excess: HeaderExcess) -> SmtpReply {
     SmtpReply::new("552 5.3.4", text)
 }
 
-/// X.6.1: "media not supported". RFC 3463 §3.7
+/// The reply for a binary message that cannot be converted. X.6.1 means "media not supported". RFC 3463 §3.7
 fn not_convertible(fault: ConversionFault) -> SmtpReply {
     let text = format!("Message cannot be converted from binary: it has {fault}");
     SmtpReply::new("554 5.6.1", &text)
@@ -160,7 +168,7 @@ pub(super) fn unlisted_author() -> SmtpReply {
     SmtpReply::new("550 5.7.1", text)
 }
 
-/// X.6.0: "other or undefined media error". RFC 3463 §3.7
+/// The reply for a submitted message with an unacceptable header. X.6.0 means "other or undefined media error". RFC 3463 §3.7
 fn not_submittable(fault: SubmissionFault) -> SmtpReply {
     let text = format!("Message cannot be submitted: {fault}");
     SmtpReply::new("554 5.6.0", &text)

@@ -1,8 +1,9 @@
-//! Decides whether a submitted message answers mail to a mask.
+//! Decides whether a submitted message replies to mail that came to a masked address.
 //!
-//! The app and ActiveSync [name the message](AnsweredMail) that they answer. A mail program only repeats what the sender wrote: a
-//! Message-ID, a subject, the UID of a meeting. A sender can write the same to a mask and to a guess of its owner. Then either choice
-//! can confirm the guess, so the answer is refused.
+//! The web app and ActiveSync [name the message](AnsweredMail) that they reply to. Other mail clients only repeat what the
+//! original's sender wrote: a Message-ID, a subject, or the UID of a meeting. That sender can send the same values both to a
+//! masked address and to a guess of its owner's real address. A reply from either address could then confirm the guess, so such a
+//! reply is refused.
 
 use directory::masks::conversations::{Conversation, MaskClues, has_masks};
 use message::{AccountId, EmailAddress, TenantId, delivery::DeliveredTo, mailbox::Uid};
@@ -15,27 +16,28 @@ use super::originals::{self, Original};
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub enum AnsweredMail {
-    /// The client does not say, so the header and the parts of the answer are compared with the account's mail.
+    /// The client does not name an original, so the header and the parts of the message are compared with the account's stored
+    /// mail.
     #[default]
     Unknown,
-    /// This stored message. The caller has checked that the user may read it.
+    /// The client replies to or forwards this stored message. The caller has checked that the user may read it.
     Stored(MailboxKey, Uid),
-    /// None: the user has chosen the sender on purpose.
+    /// The message is not to be treated as a reply, because the user has chosen its sender deliberately.
     Nothing,
 }
 
-/// What a message answers.
-pub(super) enum Finding {
-    /// No mail of a mask, as far as the server can know.
+/// Whether a submitted message replies to mail that came to a masked address.
+pub(super) enum ReplyTarget {
+    /// The message replies to no mail of a masked address, as far as the server can tell.
     Unmasked,
-    /// Mail of this mask, with the stored copies of that mail.
+    /// The message replies to mail of this masked address. The list holds the stored copies of that mail.
     Masked(EmailAddress, Vec<Original>),
-    /// Either mail of this mask or other mail.
+    /// The message may reply either to mail of this masked address or to other mail, so it must be refused.
     Doubtful(EmailAddress),
 }
 
-/// A submitted message, and the mail that it is compared with.
-pub(super) struct Inquiry {
+/// The inputs for the search for the original of a submitted message.
+pub(super) struct OriginalSearch {
     pub(super) tenant: TenantId,
     /// The sender's account, then the account or team whose address is in From.
     pub(super) accounts: Vec<AccountId>,
@@ -43,23 +45,27 @@ pub(super) struct Inquiry {
     pub(super) answered: AnsweredMail,
 }
 
-impl Inquiry {
-    /// The finding, if the client has named the original and its delivery is recorded. Blocks.
-    pub(super) fn named_by_client(&self, store: &Store) -> Result<Option<Finding>, Problem> {
+impl OriginalSearch {
+    /// What the message replies to, if the client has named the original and its delivery address is recorded. Blocks on store
+    /// reads.
+    pub(super) fn target_named_by_client(&self, store: &Store) -> Result<Option<ReplyTarget>, Problem> {
         let original = match self.answered {
             AnsweredMail::Unknown => None,
             AnsweredMail::Stored(mailbox, uid) => Original::read(store, mailbox, uid)?,
-            AnsweredMail::Nothing => return Ok(Some(Finding::Unmasked)),
+            AnsweredMail::Nothing => return Ok(Some(ReplyTarget::Unmasked)),
         };
-        Ok(
-            original.and_then(|original| match original.delivered_to.clone()? {
-                DeliveredTo::Mask(mask) => Some(Finding::Masked(mask, vec![original])),
-                _ => Some(Finding::Unmasked),
-            }),
-        )
+        let Some(original) = original else {
+            return Ok(None);
+        };
+
+        Ok(match original.delivered_to.clone() {
+            Some(DeliveredTo::Mask(mask)) => Some(ReplyTarget::Masked(mask, vec![original])),
+            Some(_) => Some(ReplyTarget::Unmasked),
+            None => None,
+        })
     }
 
-    /// Whether any of the accounts has a mask. Otherwise nothing more must be read. Blocks.
+    /// Whether any of the accounts has a masked address. If none has, the search can stop. Blocks on store reads.
     pub(super) fn concerns_masks(&self, store: &Store) -> Result<bool, Problem> {
         let view = store.snapshot();
         for &account in &self.accounts {
@@ -70,27 +76,28 @@ impl Inquiry {
         Ok(false)
     }
 
-    /// The finding for a message whose From is no mask. Blocks.
-    pub(super) fn guess(&self, store: &Store, answer: &Conversation) -> Result<Finding, Problem> {
+    /// Infers what a message replies to when its From is not a masked address. Blocks on store reads.
+    pub(super) fn infer_target(&self, store: &Store, answer: &Conversation) -> Result<ReplyTarget, Problem> {
         for &account in &self.accounts {
             let clues = answer.clues(&store.snapshot(), self.tenant, account, &self.recipients)?;
             if let Some(mask) = clues.likeliest() {
-                return self.weigh(store, answer, &clues, mask.clone());
+                return self.weigh_clues(store, answer, &clues, mask.clone());
             }
         }
-        Ok(Finding::Unmasked)
+        Ok(ReplyTarget::Unmasked)
     }
 
-    /// The finding for a message whose From is a mask. Some mail programs take From out of the original's To, where a sender can
-    /// put the mask in mail to a guess of its owner. Blocks.
-    pub(super) fn check_choice(
+    /// Checks a message whose From is a masked address. Some mail clients copy From from the original's To field. An outsider can
+    /// exploit that by naming the masked address in To of a message that is really delivered to a guess of its owner. Blocks on
+    /// store reads.
+    pub(super) fn check_chosen_mask(
         &self,
         store: &Store,
         answer: &Conversation,
         mask: EmailAddress,
-    ) -> Result<Finding, Problem> {
+    ) -> Result<ReplyTarget, Problem> {
         let (masked, others): (Vec<_>, Vec<_>) = self
-            .parents(store, answer)?
+            .find_parents(store, answer)?
             .into_iter()
             .partition(|parent| came_to(parent, &mask));
 
@@ -99,112 +106,129 @@ impl Inquiry {
             for other in others.iter().filter(|other| other.delivered_to.is_some()) {
                 let fields = other.compared_fields(&store.snapshot())?;
                 if memchr::memmem::find(&fields, key.as_bytes()).is_some() {
-                    return Ok(Finding::Doubtful(mask));
+                    return Ok(ReplyTarget::Doubtful(mask));
                 }
             }
         }
-        Ok(Finding::Masked(mask, masked))
+        Ok(ReplyTarget::Masked(mask, masked))
     }
 
-    /// Compares the strongest clue with the deliveries.
-    fn weigh(
+    /// Decides whether the message replies to mail of `mask`, by comparing its strongest clue with the recorded deliveries. From
+    /// strongest to weakest, the clues are the parent's Message-ID, the UID of a meeting, and the subject or a quote.
+    fn weigh_clues(
         &self,
         store: &Store,
         answer: &Conversation,
         clues: &MaskClues,
         mask: EmailAddress,
-    ) -> Result<Finding, Problem> {
-        let parents = self.parents(store, answer)?;
+    ) -> Result<ReplyTarget, Problem> {
+        let parents = self.find_parents(store, answer)?;
         if !clues.by_parent.is_empty() {
-            return Ok(among(parents, clues, mask));
+            return Ok(decide_among(parents, clues, mask));
         }
-        // The delivery of the message that is named outweighs a subject and earlier references.
+
+        // The parent message was delivered to another address. That outweighs a matching subject and older references.
         if parents.iter().any(|parent| parent.delivered_to.is_some()) {
-            return Ok(Finding::Unmasked);
+            return Ok(ReplyTarget::Unmasked);
         }
+
         if clues.by_meeting.is_some() {
-            return Ok(Finding::Masked(mask, Vec::new()));
+            return Ok(ReplyTarget::Masked(mask, Vec::new()));
         }
-        // The user follows up on a message of their own that did not leave from a mask.
+
+        // The user follows up on a message of their own that was not sent from a masked address.
         if !parents.is_empty() {
-            return Ok(Finding::Unmasked);
+            return Ok(ReplyTarget::Unmasked);
         }
+
         let is_by_text = clues.by_subject.is_some() || clues.by_quote.is_some();
         if !answer.parent_hashes().is_empty() || !is_by_text {
-            return Ok(Finding::Doubtful(mask));
+            return Ok(ReplyTarget::Doubtful(mask));
         }
 
         let mut same_subject = Vec::new();
         for &account in &self.accounts {
-            same_subject.extend(originals::by_subject(store, self.tenant, account, answer)?);
+            same_subject.extend(originals::find_by_subject(store, self.tenant, account, answer)?);
         }
         same_subject.retain(|original| original.delivered_to.is_some());
-        Ok(among(same_subject, clues, mask))
+        Ok(decide_among(same_subject, clues, mask))
     }
 
-    fn parents(&self, store: &Store, answer: &Conversation) -> Result<Vec<Original>, Problem> {
+    fn find_parents(&self, store: &Store, answer: &Conversation) -> Result<Vec<Original>, Problem> {
         let hashes = answer.parent_hashes();
         let mut parents = Vec::new();
         if !hashes.is_empty() {
             for &account in &self.accounts {
-                parents.extend(originals::by_id(store, self.tenant, account, &hashes)?);
+                parents.extend(originals::find_by_message_id(
+                    store,
+                    self.tenant,
+                    account,
+                    &hashes,
+                )?);
             }
         }
         Ok(parents)
     }
 }
 
-/// The mask from which a draft of an account would leave, although its From is no mask. Blocks.
+/// The masked address from which a draft would be sent, although its From is not masked. Blocks on store reads.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub fn mask_of_draft(
     store: &Store,
     tenant: TenantId,
     account: AccountId,
     draft: &[u8],
 ) -> Result<Option<EmailAddress>, Problem> {
-    let inquiry = Inquiry {
+    let search = OriginalSearch {
         tenant,
         accounts: vec![account],
         recipients: Vec::new(),
         answered: AnsweredMail::Unknown,
     };
     Ok(
-        match inquiry.guess(store, &Conversation::of(draft).with_parts(draft))? {
-            Finding::Masked(mask, _) => Some(mask),
-            Finding::Unmasked | Finding::Doubtful(_) => None,
+        match search.infer_target(store, &Conversation::of(draft).with_parts(draft))? {
+            ReplyTarget::Masked(mask, _) => Some(mask),
+            ReplyTarget::Unmasked | ReplyTarget::Doubtful(_) => None,
         },
     )
 }
 
-/// The finding for an answer that fits each of these stored messages, and a record of the mask.
-fn among(candidates: Vec<Original>, clues: &MaskClues, mask: EmailAddress) -> Finding {
-    let (masked, others): (Vec<_>, Vec<_>) = candidates.into_iter().partition(|it| came_to(it, &mask));
+/// Decides for a reply that fits all `candidates`. The result is doubtful if any candidate or record points to an address other
+/// than `mask`.
+fn decide_among(candidates: Vec<Original>, clues: &MaskClues, mask: EmailAddress) -> ReplyTarget {
+    let (masked, others): (Vec<_>, Vec<_>) = candidates
+        .into_iter()
+        .partition(|original| came_to(original, &mask));
     let recorded = clues.by_parent.iter().map(|record| record.message);
-    let masked_messages = Vec::from_iter(masked.iter().map(|it| it.message).chain(recorded));
+    let masked_messages = Vec::from_iter(masked.iter().map(|original| original.message).chain(recorded));
 
     let is_rival = |other: &Original| match &other.delivered_to {
         Some(DeliveredTo::Mask(_)) => true,
-        // The copies of one message are alike, so the answer cannot show which one was read.
+        // Copies of one message to several addresses are identical, so a reply to them reveals nothing. Only a different message
+        // is a rival.
         Some(_) => !masked_messages.contains(&other.message),
-        // The sender has repeated the id of a message that the user wrote under the real address.
+        // An outsider has reused the Message-ID of a message that the user wrote under the real address.
         None => !masked.is_empty() && !clues.has_sent_parent,
     };
-    let has_other_mask = clues.by_parent.iter().any(|record| !is_same(&record.mask, &mask));
+    let has_other_mask = clues
+        .by_parent
+        .iter()
+        .any(|record| !is_same_address(&record.mask, &mask));
 
     if has_other_mask || others.iter().any(is_rival) {
-        Finding::Doubtful(mask)
+        ReplyTarget::Doubtful(mask)
     } else {
-        Finding::Masked(mask, masked)
+        ReplyTarget::Masked(mask, masked)
     }
 }
 
 fn came_to(original: &Original, mask: &EmailAddress) -> bool {
     let recorded = original.delivered_to.as_ref().and_then(DeliveredTo::mask);
-    recorded.is_some_and(|recorded| is_same(recorded, mask))
+    recorded.is_some_and(|recorded| is_same_address(recorded, mask))
 }
 
-fn is_same(one: &EmailAddress, other: &EmailAddress) -> bool {
+fn is_same_address(one: &EmailAddress, other: &EmailAddress) -> bool {
     one.lookup_key() == other.lookup_key()
 }

@@ -1,4 +1,4 @@
-//! Chooses the mask of a submitted message, and checks that its author may use that mask.
+//! Chooses the masked address from which a submitted message is sent, and checks that its author may use that address.
 
 use std::sync::Arc;
 
@@ -14,10 +14,9 @@ use store::blob::PendingBlob;
 
 use super::{
     Authorship, ChosenMask,
-    answered::{AnsweredMail, Finding, Inquiry},
-    lookup_failed,
+    answered::{AnsweredMail, OriginalSearch, ReplyTarget},
+    lookup_failed, masking_refusal,
     originals::Original,
-    refused,
 };
 use crate::{SmtpSession, text::forged_author};
 
@@ -32,14 +31,15 @@ impl SmtpSession {
         }
 
         let owner = Box::pin(self.owner_of_mask(address)).await?;
-        Ok(!owner.is_some_and(|owner| owner == login.account || self.answers_for(login.account, owner)))
+        Ok(!owner
+            .is_some_and(|owner| owner == login.account || self.replies_as_delegate(login.account, owner)))
     }
 
     async fn owner_of_mask(&self, mask: &EmailAddress) -> Result<Option<AccountId>, SmtpReply> {
         let Some(tenant) = self.directory().tenant_of_mask(mask) else {
             return Ok(None);
         };
-        // Another node may have made the mask a moment ago.
+        // Catch up with the cluster first, because another node may have created the masked address a moment ago.
         self.parts
             .logins
             .directory
@@ -56,7 +56,7 @@ impl SmtpSession {
     }
 
     /// Whether a delegate answers a message in the owner's mailbox, and may write as the owner.
-    fn answers_for(&self, delegate: AccountId, owner: AccountId) -> bool {
+    fn replies_as_delegate(&self, delegate: AccountId, owner: AccountId) -> bool {
         let directory = self.directory();
         matches!(self.answered.as_deref(), Some(AnsweredMail::Stored(mailbox, _)) if mailbox.account == owner)
             && directory
@@ -64,7 +64,7 @@ impl SmtpSession {
                 .is_some_and(|address| directory.may_send_as(delegate, address))
     }
 
-    /// The mask that the message names as its sender, or whose mail it answers.
+    /// Chooses the masked address for a message: the one that it names as its sender, or the one whose mail it replies to.
     pub(super) async fn choose_mask(
         &self,
         account: AccountId,
@@ -79,30 +79,39 @@ impl SmtpSession {
         }
         let author = authorship.authors.first();
 
-        // A delegate answers with the address of the mask's owner, and a member with that of the team.
+        // Also search the mail of the account in From: a delegate replies with the owner's address, and a team member with the
+        // team's.
         let mut accounts = vec![account];
         accounts.extend(author.and_then(|author| account_of(&directory, author)));
         accounts.dedup();
-        let inquiry = Arc::new(Inquiry {
+        let search = Arc::new(OriginalSearch {
             tenant: self.tenant(),
             accounts,
             recipients: self.named_recipients(),
             answered,
         });
 
-        let (address, originals) = match self.inquire(account, &inquiry, named.clone(), blob).await? {
-            Finding::Masked(mask, originals) => (mask, originals),
-            Finding::Doubtful(mask) => return Err(in_doubt(&mask, named.is_some())),
-            Finding::Unmasked => match named {
+        let (address, originals) = match self
+            .find_reply_target(account, &search, named.clone(), blob)
+            .await?
+        {
+            ReplyTarget::Masked(mask, originals) => (mask, originals),
+            ReplyTarget::Doubtful(mask) => return Err(ambiguous_reply_refusal(&mask, named.is_some())),
+            ReplyTarget::Unmasked => match named {
                 Some(mask) => (mask, Vec::new()),
                 None => return Ok(None),
             },
         };
-        let owner = self.check_use(account, &address, &inquiry, &originals).await?;
+        let owner = self
+            .check_right_to_mask(account, &address, &search, &originals)
+            .await?;
 
-        // The customer of a team would get the answer from a member's private address.
-        if let Some(author) = author.filter(|author| is_shared(&directory, author, [account, owner])) {
-            return Err(refused(&format!(
+        // Refuse if From is a team's or somebody else's address. Masking would replace it, so a customer of the team would get
+        // the reply from a member's private masked address.
+        if let Some(author) =
+            author.filter(|author| is_team_or_foreign_address(&directory, author, [account, owner]))
+        {
+            return Err(masking_refusal(&format!(
                 "This answers mail to the masked address {address}, and cannot be sent as {author}: \
                  answer from the masked address, or write a new message"
             )));
@@ -114,14 +123,15 @@ impl SmtpSession {
         }))
     }
 
-    /// Checks From and Sender, and returns the mask in them or in the return path.
+    /// Checks that the user may use From and Sender, and returns the first masked address among them and the return path.
     async fn named_mask(
         &self,
         account: AccountId,
         authors: &[EmailAddress],
     ) -> Result<Option<EmailAddress>, SmtpReply> {
         for author in authors {
-            // When the header was checked, an address that was not loaded yet may have passed for the user's own with a tag.
+            // Check the authors again. During the first check of the header, an address that was not loaded yet may have passed
+            // as the user's own address with a tag.
             self.look_up(author).await?;
             let is_allowed = self.directory().tolerates_sender(account, author)
                 || self.may_send_as(&ReversePath::Address(author.clone()));
@@ -142,61 +152,64 @@ impl SmtpSession {
             .find_map(|sender| directory.mask_of(sender)))
     }
 
-    /// Finds out what the message answers. For an account without masks, that costs one read.
-    async fn inquire(
+    /// Finds out which mail the message replies to. For an account without masked addresses, this costs only one store read.
+    async fn find_reply_target(
         &self,
         account: AccountId,
-        inquiry: &Arc<Inquiry>,
+        search: &Arc<OriginalSearch>,
         named: Option<EmailAddress>,
         blob: &PendingBlob,
-    ) -> Result<Finding, SmtpReply> {
+    ) -> Result<ReplyTarget, SmtpReply> {
         let node = &self.parts.node;
-        let asked = Arc::clone(inquiry);
-        let known = node.try_read(move |store| match asked.named_by_client(store)? {
-            None if !asked.concerns_masks(store)? => Ok(Some(Finding::Unmasked)),
-            finding => Ok::<_, Problem>(finding),
+        let asked = Arc::clone(search);
+        let known = node.try_read(move |store| match asked.target_named_by_client(store)? {
+            None if !asked.concerns_masks(store)? => Ok(Some(ReplyTarget::Unmasked)),
+            target => Ok::<_, Problem>(target),
         });
-        if let Some(finding) = known.await.map_err(lookup_failed)? {
-            return Ok(finding);
+        if let Some(target) = known.await.map_err(lookup_failed)? {
+            return Ok(target);
         }
 
-        let text = self.text_of(blob).await?;
-        let inquiry = Arc::clone(inquiry);
+        let text = self.read_whole_text(blob).await?;
+        let search = Arc::clone(search);
         let found = node.read_for(account, move |store| {
             let answer = Conversation::of(&text).with_parts(&text);
             match named {
-                Some(mask) => inquiry.check_choice(store, &answer, mask),
-                None => inquiry.guess(store, &answer),
+                Some(mask) => search.check_chosen_mask(store, &answer, mask),
+                None => search.infer_target(store, &answer),
             }
         });
         found.await.or(Err(table::LOCAL_ERROR))?.map_err(lookup_failed)
     }
 
-    /// Returns the owner of the mask, if the user may send from it.
-    async fn check_use(
+    /// Returns the account that owns the masked address, or a refusal if the user may not send from that address.
+    async fn check_right_to_mask(
         &self,
         account: AccountId,
         mask: &EmailAddress,
-        inquiry: &Inquiry,
+        search: &OriginalSearch,
         originals: &[Original],
     ) -> Result<AccountId, SmtpReply> {
-        // The domain's keys may be those of another tenant now.
-        if self.directory().tenant_of_mask(mask) != Some(inquiry.tenant) {
-            return Err(refused(
+        // The mask's domain must still belong to this tenant. Otherwise the message could be signed with another tenant's DKIM
+        // keys.
+        if self.directory().tenant_of_mask(mask) != Some(search.tenant) {
+            return Err(masking_refusal(
                 "This answers mail to a masked address whose domain was deleted: write a new message",
             ));
         }
 
-        // A user can upload a message whose header names anybody's mask, so another account's mask needs that account's mail.
+        // A user can upload a message whose header names anybody's masked address. So another account's mask may be used only if
+        // the originals are in that account's mailboxes.
         let is_allowed = |owner: &AccountId| {
             let has_original = originals
                 .iter()
                 .all(|original| original.mailbox.account == *owner);
-            let writes_as_owner = inquiry.accounts.contains(owner) || self.answers_for(account, *owner);
+            let writes_as_owner =
+                search.accounts.contains(owner) || self.replies_as_delegate(account, *owner);
             *owner == account || (writes_as_owner && has_original)
         };
         self.owner_of_mask(mask).await?.filter(is_allowed).ok_or_else(|| {
-            refused("This answers mail to the masked address of another account: write a new message")
+            masking_refusal("This answers mail to the masked address of another account: write a new message")
         })
     }
 }
@@ -209,8 +222,12 @@ fn account_of(directory: &DirectorySnapshot, address: &EmailAddress) -> Option<A
         .or_else(|| directory.account(&untagged.lookup_key()))
 }
 
-/// Whether the mail of an address goes to a team or to others than these accounts.
-fn is_shared(directory: &DirectorySnapshot, address: &EmailAddress, accounts: [AccountId; 2]) -> bool {
+/// Whether `address` is a local address that belongs to none of `accounts`, such as the address of a team.
+fn is_team_or_foreign_address(
+    directory: &DirectorySnapshot,
+    address: &EmailAddress,
+    accounts: [AccountId; 2],
+) -> bool {
     directory.tenant_of_mask(address).is_none()
         && matches!(directory.resolve(address), Resolution::Local(..))
         && accounts
@@ -218,14 +235,14 @@ fn is_shared(directory: &DirectorySnapshot, address: &EmailAddress, accounts: [A
             .all(|account| directory.ownership(*account, address) == Ownership::Foreign)
 }
 
-fn in_doubt(mask: &EmailAddress, is_named: bool) -> SmtpReply {
+fn ambiguous_reply_refusal(mask: &EmailAddress, is_named: bool) -> SmtpReply {
     if is_named {
-        return refused(&format!(
+        return masking_refusal(&format!(
             "The message that you answer did not come to {mask}, although its header says so. \
              An answer from there would show that both addresses are yours: choose another sender"
         ));
     }
-    refused(&format!(
+    masking_refusal(&format!(
         "The server cannot tell whether this answers mail to your masked address {mask} or other mail. \
          Begin it anew in the web app, enter the masked address as the sender, or write a new message with a subject of its own"
     ))

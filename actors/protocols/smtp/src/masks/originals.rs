@@ -15,26 +15,27 @@ use store::{
     view::View,
 };
 
-/// The newest messages of each mailbox among which a Message-ID is looked for. No index leads from an id to its messages.
+/// How many of the newest messages in each mailbox are searched for a Message-ID. There is no index from Message-ID to message.
 const NEWEST_BY_ID: u32 = 50_000;
-/// The same for a subject, which needs the summary of each message.
+/// How many of the newest messages in each mailbox are searched for a subject. The limit is low, because each summary must be
+/// read.
 const NEWEST_BY_SUBJECT: u32 = 1000;
 /// The header fields of an original that are compared with its answer.
 const COMPARED_FIELDS: [&str; 4] = ["message-id", "subject", "to", "cc"];
 
-/// A stored message that may be the one that is answered.
+/// A stored message that may be the original of a reply.
 #[derive(Clone)]
 pub(super) struct Original {
     pub(super) mailbox: MailboxKey,
     uid: Uid,
-    /// The id in the queue. The deliveries of one message to several addresses share it.
+    /// The message's id in the queue, which all deliveries of one message to several addresses share.
     pub(super) message: MessageId,
-    /// `None` for a sent copy, a draft and most imported mail.
+    /// The address to which the message was delivered. `None` for a sent copy, a draft and most imported mail.
     pub(super) delivered_to: Option<DeliveredTo>,
 }
 
 impl Original {
-    /// `None` if the message is gone. Blocks.
+    /// Reads a stored message, or returns `None` if it has been deleted. Blocks on store reads.
     pub(super) fn read(store: &Store, mailbox: MailboxKey, uid: Uid) -> Result<Option<Self>, Problem> {
         let view = store.snapshot();
         let found = mailbox::message(&view, mailbox, uid)?.zip(mailbox::content(&view, mailbox, uid)?);
@@ -42,7 +43,8 @@ impl Original {
             return Ok(None);
         };
 
-        // A message that a client has uploaded again has the fields of its delivery in its text.
+        // Delivery fields are normally in the stored prefix. In a message that a client has uploaded again, they are part of the
+        // text.
         let mut header = content.prefix;
         if header.is_empty() && content.blob.chunks > 0 {
             header = store.blob_reader(mailbox.tenant, &content.blob).chunk(0)?;
@@ -55,7 +57,7 @@ impl Original {
         }))
     }
 
-    /// The [compared fields](COMPARED_FIELDS) of the header, in lower case. Blocks.
+    /// The [compared fields](COMPARED_FIELDS) of the header, in lower case. Blocks on store reads.
     pub(super) fn compared_fields(&self, view: &View) -> Result<Vec<u8>, Problem> {
         let summaries = mailbox::summaries(view, self.mailbox, &[self.uid.get()])?;
         let summary = summaries
@@ -68,8 +70,8 @@ impl Original {
     }
 }
 
-/// The messages of an account whose Message-IDs have these hashes. Blocks.
-pub(super) fn by_id(
+/// Finds the messages of an account whose Message-IDs have these hashes. Blocks on store reads.
+pub(super) fn find_by_message_id(
     store: &Store,
     tenant: TenantId,
     account: AccountId,
@@ -95,8 +97,8 @@ pub(super) fn by_id(
     search.run(store, tenant, account)
 }
 
-/// The recent messages of an account that have the subject of an answer. Blocks.
-pub(super) fn by_subject(
+/// Finds the recent messages of an account that have the same subject as the reply `answer`. Blocks on store reads.
+pub(super) fn find_by_subject(
     store: &Store,
     tenant: TenantId,
     account: AccountId,
