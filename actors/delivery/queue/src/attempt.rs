@@ -61,20 +61,20 @@ pub(crate) struct Failure {
 
 impl Failure {
     /// With a reason that the sender may read.
-    pub(crate) fn explained(kind: ReasonKind, status: EnhancedCode, why: impl ToString) -> Self {
-        let cause = Cause::Explained(why.to_string());
+    pub(crate) fn explained(kind: ReasonKind, status: EnhancedCode, reason: impl ToString) -> Self {
+        let cause = Cause::Explained(reason.to_string());
         Self { kind, status, cause }
     }
 
     /// With a reason that only administrators see.
-    pub(crate) fn internal(kind: ReasonKind, status: EnhancedCode, why: impl ToString) -> Self {
-        let cause = Cause::Internal(why.to_string());
+    pub(crate) fn internal(kind: ReasonKind, status: EnhancedCode, reason: impl ToString) -> Self {
+        let cause = Cause::Internal(reason.to_string());
         Self { kind, status, cause }
     }
 
     /// An error of this server: the attempt is repeated later.
-    pub(crate) fn local_error(why: impl ToString) -> Self {
-        Self::internal(ReasonKind::LocalError, LOCAL_ERROR, why)
+    pub(crate) fn local_error(reason: impl ToString) -> Self {
+        Self::internal(ReasonKind::LocalError, LOCAL_ERROR, reason)
     }
 }
 
@@ -105,7 +105,7 @@ impl Cause {
                     .expect_or(host, "a split has a first piece");
                 Some(Diagnosis::Reply { host, reply })
             }
-            Self::Explained(why) => Some(Diagnosis::Reason(why)),
+            Self::Explained(reason) => Some(Diagnosis::Reason(reason)),
             Self::Internal(_) => None,
         }
     }
@@ -115,13 +115,13 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Reply { host, reply } => write!(f, "{}", ReplyMark::new(host, reply)),
-            Self::Explained(why) | Self::Internal(why) => f.write_str(why),
+            Self::Explained(reason) | Self::Internal(reason) => f.write_str(reason),
         }
     }
 }
 
 /// The subject of actor messages about a message: crashes are counted by it.
-pub(crate) fn subject(message: MessageId) -> Subject {
+pub(crate) fn crash_subject(message: MessageId) -> Subject {
     Subject::new("message", u128::from_be_bytes(message.id().to_bytes()))
 }
 
@@ -133,31 +133,36 @@ pub(crate) struct Crashes {
 
 impl Crashes {
     pub(crate) fn of(ctx: &Context<impl Send + 'static>, message: MessageId) -> Self {
-        let count = ctx.crashes(subject(message));
-        let last = (count > 0).then(|| ctx.last_crash(subject(message))).flatten();
+        let count = ctx.crashes(crash_subject(message));
+        let last = if count > 0 {
+            ctx.last_crash(crash_subject(message))
+        } else {
+            None
+        };
         Self { count, last }
     }
 
     /// Holds the message for an administrator. The reason has the last crash, because `crash list` forgets it at a restart.
     pub(crate) fn hold(&self) -> Settlement {
-        let mut why = format!("{} deliveries crashed on this message", self.count);
+        let mut text = format!("{} deliveries crashed on this message", self.count);
         if let Some(last) = &self.last {
-            why += &format!("; the last in {} with {last}", last.path);
+            text += &format!("; the last in {} with {last}", last.path);
         }
+
         Settlement::Held {
-            why: Reason::new(ReasonKind::Crashed, shortened(why)),
+            why: Reason::new(ReasonKind::Crashed, truncate_for_record(text)),
         }
     }
 }
 
-pub(crate) fn discarded() -> Settlement {
+pub(crate) fn discarded_by_route() -> Settlement {
     Settlement::Delivered {
         reply: "discarded by a route of the configuration".to_owned(),
     }
 }
 
 /// A reason or a reply that fits into a record.
-pub(crate) fn shortened(mut text: String) -> String {
+pub(crate) fn truncate_for_record(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(MAX_FACT_OCTETS));
     text
 }
@@ -169,7 +174,10 @@ pub(crate) fn count_delivered(first_due: Timestamp, now: Timestamp) {
 
 /// Counts and logs how an attempt has ended.
 pub(crate) fn log_settled(settle: &Settle, first_due: Timestamp, now: Timestamp) {
-    let (message, recipient, attempt) = (settle.message, settle.recipient.get(), settle.attempt);
+    let message = settle.message;
+    let recipient = settle.recipient.get();
+    let attempt = settle.attempt;
+
     match &settle.settlement {
         Settlement::Delivered { reply } => {
             count_delivered(first_due, now);

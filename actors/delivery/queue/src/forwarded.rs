@@ -22,7 +22,7 @@ use store::{
     view::View,
 };
 
-use crate::bounce::original_address;
+use crate::provenance::{original_address, read_arrival};
 
 /// On whose behalf a message is forwarded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -177,21 +177,10 @@ fn is_relayed(directory: &DirectorySnapshot, message: &SpoolMessage, recipient: 
         .domain()
         .name()
         .is_some_and(|domain| !directory.sends_for(domain));
+
     has_foreign_sender
         && original_address(recipient) == recipient.address
         && matches!(directory.resolve(&recipient.address), Resolution::Relay)
-}
-
-/// How a message came into the spool. Blocks.
-pub(crate) fn read_arrival(
-    view: &View,
-    tenant: TenantId,
-    id: MessageId,
-) -> Result<Option<Arrival>, ReadError> {
-    Ok(match trail::accepted(view, tenant, id)?.map(|step| step.event) {
-        Some(TrailEvent::Accepted { arrival, .. }) => Some(*arrival),
-        _ => None,
-    })
 }
 
 /// The rule itself.
@@ -212,8 +201,8 @@ fn classify(
     match arrival.and_then(|arrival| Some((arrival, arrival.made_from()?.0))) {
         Some((_, Relation::Report)) => None,
         Some((arrival, Relation::Script)) => redirecting_account(directory, arrival, message),
-        Some((arrival, Relation::Copy)) if arrival.protocol == LIST_PROTOCOL => list(message),
-        _ => alias(directory, recipient),
+        Some((arrival, Relation::Copy)) if arrival.protocol == LIST_PROTOCOL => forwarding_list(message),
+        _ => forwarding_alias(directory, recipient),
     }
 }
 
@@ -249,7 +238,7 @@ fn redirecting_account(
 }
 
 /// The return path of a member's copy is the address of the list with a tag.
-fn list(message: &SpoolMessage) -> Option<Forwarder> {
+fn forwarding_list(message: &SpoolMessage) -> Option<Forwarder> {
     let ReversePath::Address(return_path) = &message.reverse_path else {
         return None;
     };
@@ -260,7 +249,7 @@ fn list(message: &SpoolMessage) -> Option<Forwarder> {
 }
 
 /// `None` if the message goes to the address that its sender has named.
-fn alias(directory: &DirectorySnapshot, recipient: &SpoolRecipient) -> Option<Forwarder> {
+fn forwarding_alias(directory: &DirectorySnapshot, recipient: &SpoolRecipient) -> Option<Forwarder> {
     let mut address = original_address(recipient);
     match &recipient.route {
         // The sender has named `<Postmaster>`, or an alias of another tenant, in whose name this tenant must not send.

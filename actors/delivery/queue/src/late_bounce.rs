@@ -36,7 +36,7 @@ use self::{
     report::FailureReport,
 };
 use crate::{
-    attempt::shortened,
+    attempt::truncate_for_record,
     secret_links::{NOT_SHOWN, quotes_link},
 };
 
@@ -44,12 +44,12 @@ use crate::{
 const MAX_CHUNKS: u32 = 2;
 
 /// A bounce can arrive before the delivery that it reports on is in the trail. The bounce then waits for that record, in up to
-/// `MAX_WAITS` steps of `WAIT`. On a busy machine, committing the record can take seconds.
+/// `MAX_WAITS` steps of `WAIT_INTERVAL`. On a busy machine, committing the record can take seconds.
 const MAX_WAITS: u32 = 50;
-const WAIT: Duration = Duration::from_millis(100);
+const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether a message has the envelope of a bounce.
-pub(crate) fn is_possible(message: &SpoolMessage) -> bool {
+pub(crate) fn has_bounce_envelope(message: &SpoolMessage) -> bool {
     message.login.is_none()
         && match &message.reverse_path {
             ReversePath::Null => true,
@@ -58,7 +58,7 @@ pub(crate) fn is_possible(message: &SpoolMessage) -> bool {
 }
 
 /// Records the failures that a message proves. An error is only logged, because the sender must get the bounce in any case.
-pub(crate) async fn follow(
+pub(crate) async fn record_failures(
     node: &Node,
     tenant: TenantId,
     id: MessageId,
@@ -72,34 +72,35 @@ pub(crate) async fn follow(
         screening: message.screening.clone(),
         recipient: recipient.clone(),
     };
-    if let Err(error) = try_to_follow(node, &bounce, blob).await {
+    if let Err(error) = try_to_record_failures(node, &bounce, blob).await {
         tracing::error!(target: "angarium::queue", message = %id, %error, "cannot record what a bounce reports");
     }
 }
 
-async fn try_to_follow(node: &Node, bounce: &Bounce, blob: &BlobRef) -> Result<(), Problem> {
+async fn try_to_record_failures(node: &Node, bounce: &Bounce, blob: &BlobRef) -> Result<(), Problem> {
     for _ in 0..=MAX_WAITS {
-        let copies = (bounce.clone(), blob.clone());
+        let owned_bounce = bounce.clone();
+        let owned_blob = blob.clone();
         let Some(found) = node
-            .try_read(move |store| examine(store, &copies.0, &copies.1))
+            .try_read(move |store| examine_bounce(store, &owned_bounce, &owned_blob))
             .await?
         else {
             break;
         };
 
         for failure in &found.failures {
-            record(node, bounce, &found.sent, failure).await?;
+            record_failure(node, bounce, &found.sent, failure).await?;
         }
         if !found.is_early {
             break;
         }
-        sleep(WAIT).await;
+        sleep(WAIT_INTERVAL).await;
     }
     Ok(())
 }
 
 /// Blocks.
-fn examine(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Option<Findings>, Problem> {
+fn examine_bounce(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Option<Findings>, Problem> {
     let view = store.snapshot();
     let Some(TrailEvent::Accepted { arrival, .. }) =
         trail::accepted(&view, bounce.tenant, bounce.id)?.map(|step| step.event)
@@ -123,7 +124,7 @@ fn examine(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Option<Find
     }
 }
 
-async fn record(
+async fn record_failure(
     node: &Node,
     bounce: &Bounce,
     sent: &SentMessage,
@@ -141,7 +142,8 @@ async fn record(
         ReplyMark::new(&server, &reply),
         ReportMark::new(bounce.id)
     );
-    let reason = Reason::new(ReasonKind::Refused, shortened(text));
+    let reason = Reason::new(ReasonKind::Refused, truncate_for_record(text));
+
     if failure.may_suppress && is_for_good(failure.status) {
         suppress(node, tenant, &failure.address, reason.clone()).await;
     }
@@ -185,6 +187,7 @@ async fn record(
         Err(ProposeError::Rejected(Rejected::Stale(_))) => return Ok(()),
         answer => answer?,
     }
+
     QUEUE_BOUNCED.count(reason.kind.name(), 1);
     tracing::info!(target: "angarium::message", message = %sent.id, address = %failure.address, why = %reason, "bounced later");
     notify_clients(node, tenant, sent).await

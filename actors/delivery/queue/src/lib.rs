@@ -23,16 +23,20 @@ mod attempt;
 mod bounce;
 mod compat;
 mod forwarded;
+mod generated;
 mod late_bounce;
 pub mod local;
 pub mod moderation;
+mod provenance;
 pub mod remote;
+mod replies;
 pub mod reports;
 pub mod root_mail;
 mod schedule;
 pub mod scheduled;
 pub mod scheduler;
 mod secret_links;
+mod text_resolver;
 pub mod time;
 
 #[doc(hidden)]

@@ -38,7 +38,7 @@ use self::{
     window::ActiveWindow,
 };
 use crate::{
-    attempt::{DueRecipient, subject},
+    attempt::{DueRecipient, crash_subject},
     schedule::{READ_INTERVAL, ReadTimer, is_waiting, read_due, read_due_in},
     time::QueueTime,
 };
@@ -47,7 +47,7 @@ use crate::{
 pub const ALERT_SENDER: &str = "/checks";
 
 /// How long to wait after the store could not be read or written.
-const RETRY: Duration = Duration::from_secs(1);
+const STORE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Messages to the local queue.
 pub enum Msg {
@@ -134,7 +134,7 @@ impl Actor for LocalQueue {
         let queue = &settings.of::<Config>().queue;
         Ok(State {
             window: ActiveWindow::new(queue.active_window as usize),
-            workers: args.workers(&settings),
+            workers: args.worker_limit(&settings),
             deliveries: HashMap::new(),
             is_idle: false,
             is_reading: false,
@@ -152,17 +152,17 @@ impl Actor for LocalQueue {
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         match msg {
-            Msg::Accepted(messages) => state.accepted(ctx, &messages),
+            Msg::Accepted(messages) => state.add_accepted(ctx, &messages),
             Msg::Deferred(due) => {
                 state.is_idle = false;
                 state.timer.set(ctx, due, Msg::Read);
             }
-            Msg::Ready { worker, address } => state.ready(worker, address),
+            Msg::Ready { worker, address } => state.worker_ready(worker, address),
             Msg::Done {
                 worker,
                 recipient,
                 is_recorded,
-            } => state.done(ctx, worker, recipient, is_recorded),
+            } => state.worker_done(ctx, worker, recipient, is_recorded),
             Msg::Missed => {
                 state.is_idle = false;
                 state.follow_share(ctx);
@@ -172,10 +172,12 @@ impl Actor for LocalQueue {
             Msg::Read => state.read(ctx),
             Msg::Due(page) => state.add_due(ctx, page),
         }
+
         state.assign(ctx);
         if state.has_more && state.window.has_room() {
             state.read(ctx);
         }
+
         state.waiting.set(state.window.waiting() as u64);
         state.assigned.set(state.window.assigned() as u64);
         Ok(())
@@ -184,8 +186,8 @@ impl Actor for LocalQueue {
     async fn configure(ctx: &Context<Msg>, settings: &Settings, state: &mut State) -> Result<(), ActorError> {
         let queue = &settings.of::<Config>().queue;
         state.window.set_limit(queue.active_window as usize);
-        state.workers = state.args.workers(settings);
-        state.retire();
+        state.workers = state.args.worker_limit(settings);
+        state.retire_surplus_workers();
         state.assign(ctx);
         Ok(())
     }
@@ -201,16 +203,22 @@ impl Actor for LocalQueue {
 
 impl Args {
     /// How many deliveries the tenant may have on this node.
-    fn workers(&self, settings: &Settings) -> u32 {
-        let most = settings.of::<Config>().queue.workers;
-        let own = self.directory.snapshot().limit(self.tenant, Resource::Deliveries);
-        own.and_then(|own| u32::try_from(own).ok())
-            .map_or(most, |own| self.node.share().part_of(own).min(most).max(1))
+    fn worker_limit(&self, settings: &Settings) -> u32 {
+        let configured = settings.of::<Config>().queue.workers;
+        let tenant_limit = self.directory.snapshot().limit(self.tenant, Resource::Deliveries);
+        match tenant_limit.and_then(|limit| u32::try_from(limit).ok()) {
+            Some(limit) => self.node.share().part_of(limit).min(configured).max(1),
+            None => configured,
+        }
     }
 
     /// `None` if this is the only local queue of the tenant.
     fn share(&self) -> Option<WorkShare> {
-        self.node.divides_work().then(|| self.node.share())
+        if self.node.divides_work() {
+            Some(self.node.share())
+        } else {
+            None
+        }
     }
 }
 
@@ -244,16 +252,18 @@ fn read_share(
 }
 
 impl State {
-    fn accepted(&mut self, ctx: &Context<Msg>, messages: &[Arc<Spooled>]) {
+    fn add_accepted(&mut self, ctx: &Context<Msg>, messages: &[Arc<Spooled>]) {
         self.is_idle = false;
-        self.workers = self.args.workers(&ctx.settings());
+        self.workers = self.args.worker_limit(&ctx.settings());
+
         let now = self.args.node.clock.timestamp();
         for spooled in messages {
-            let is_held_back = spooled.options.hold.is_some() && spooled.due > spooled.arrival.at;
-            if is_held_back || is_waiting(spooled.arrival.at, spooled.due, now) {
+            let is_scheduled_by_sender = spooled.options.hold.is_some() && spooled.due > spooled.arrival.at;
+            if is_scheduled_by_sender || is_waiting(spooled.arrival.at, spooled.due, now) {
                 self.timer.set(ctx, spooled.due, Msg::Read);
                 continue;
             }
+
             for (number, addressee) in (0_u16..).zip(&spooled.recipients) {
                 if addressee.route.remote_domain().is_some() {
                     continue;
@@ -272,34 +282,38 @@ impl State {
     fn follow_share(&mut self, ctx: &Context<Msg>) {
         let Some(share) = self.args.share() else { return };
         self.window.retain_waiting(|message| share.has_id(message.id()));
-        self.workers = self.args.workers(&ctx.settings());
-        self.retire();
+        self.workers = self.args.worker_limit(&ctx.settings());
+        self.retire_surplus_workers();
     }
 
-    fn ready(&mut self, worker: u32, address: Address<delivery::Msg>) {
+    fn worker_ready(&mut self, worker: u32, address: Address<delivery::Msg>) {
         if let Some(recipient) = self.window.ready(worker) {
             QUEUE_DELIVERIES_DIED.count(1);
             tracing::warn!(target: "angarium::queue", message = %recipient.message, worker, "a local delivery crashed");
         }
         self.deliveries.insert(worker, Some(address));
-        self.retire();
+        self.retire_surplus_workers();
     }
 
-    fn done(&mut self, ctx: &Context<Msg>, worker: u32, recipient: DueRecipient, is_recorded: bool) {
+    fn worker_done(&mut self, ctx: &Context<Msg>, worker: u32, recipient: DueRecipient, is_recorded: bool) {
         self.window.done(worker, recipient);
-        self.retire();
+        self.retire_surplus_workers();
         if !is_recorded {
-            self.timer
-                .set(ctx, self.args.node.clock.timestamp() + RETRY, Msg::Read);
+            self.timer.set(
+                ctx,
+                self.args.node.clock.timestamp() + STORE_RETRY_DELAY,
+                Msg::Read,
+            );
         }
     }
 
     /// Ends delivery actors above the configured number when they are free.
-    fn retire(&mut self) {
-        let (workers, window) = (self.workers, &mut self.window);
+    fn retire_surplus_workers(&mut self) {
+        let workers = self.workers;
+        let window = &mut self.window;
         self.deliveries.retain(|worker, delivery| {
             let is_surplus = *worker > workers && window.retire(*worker);
-            if let Some(delivery) = delivery.as_ref().filter(|_| is_surplus) {
+            if is_surplus && let Some(delivery) = delivery {
                 let _ = delivery.cast(delivery::Msg::Stop);
             }
             !is_surplus
@@ -318,7 +332,7 @@ impl State {
                 crashes: assignment.crashes,
             };
             // An actor that is being restarted sends `Ready` afterwards, and the recipient is assigned again.
-            let _ = delivery.subject(subject(message)).cast(deliver);
+            let _ = delivery.subject(crash_subject(message)).cast(deliver);
         }
         self.start_deliveries(ctx);
     }
@@ -333,6 +347,7 @@ impl State {
             if self.deliveries.contains_key(&worker) {
                 continue;
             }
+
             let args = delivery::Args {
                 worker,
                 tenant: self.args.tenant,
@@ -363,25 +378,29 @@ impl State {
         }
         self.is_reading = true;
         self.has_more = false;
-        let (node, tenant, me) = (self.args.node.clone(), self.args.tenant, ctx.address());
+
+        let node = self.args.node.clone();
+        let tenant = self.args.tenant;
+        let queue = ctx.address();
         // The size of a whole window: the first rows may be recipients that are in it already.
         let limit = self.window.limit();
         let time = QueueTime::of(&node.clock);
         let config = ctx.settings().shared_of::<Config>();
         let share = self.args.share();
+
         self.reader.spawn("read", async move {
             let read =
                 node.try_read(move |store| read_share(store, &config, tenant, share.as_ref(), time, limit));
-            let page = read.await.unwrap_or_else(|why| {
-                tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
+            let page = read.await.unwrap_or_else(|error| {
+                tracing::error!(target: "angarium::queue", why = %error, "cannot read the spool");
                 DuePage {
                     rows: Vec::new(),
                     more: false,
-                    next: Some(time.system() + RETRY),
+                    next: Some(time.system() + STORE_RETRY_DELAY),
                 }
             });
             // This task ends with the actor, so the actor is there.
-            let _ = me.cast(Msg::Due(page));
+            let _ = queue.cast(Msg::Due(page));
         });
     }
 
@@ -389,6 +408,7 @@ impl State {
         self.is_reading = false;
         self.has_more |= page.more;
         self.is_idle = page.rows.is_empty() && page.next.is_none() && self.window.is_empty();
+
         for row in page.rows {
             let recipient = DueRecipient {
                 message: row.message,
@@ -397,6 +417,7 @@ impl State {
             self.window.add(recipient, None);
         }
         self.has_more |= self.window.take_overflow();
+
         let latest = self.args.node.clock.timestamp() + READ_INTERVAL;
         self.timer.set(ctx, page.next.unwrap_or(latest), Msg::Read);
     }

@@ -21,7 +21,7 @@ use store::{
 };
 
 use crate::{
-    attempt::{DueRecipient, Failure, shortened},
+    attempt::{DueRecipient, Failure, truncate_for_record},
     bounce::Settler,
 };
 
@@ -33,11 +33,14 @@ pub(crate) fn notice(
     config: &Config,
     list: &KnownList,
     (id, at): (MessageId, Timestamp),
-    (held, why): (MessageId, &str),
+    (held, reason): (MessageId, &str),
     link: Option<String>,
 ) -> (String, String) {
-    let (host, date, list) = (&config.server.hostname, at.rfc5322(), &list.address);
-    let (domain, retention) = (list.domain(), print_duration(config.inbound.quarantine_retention));
+    let host = &config.server.hostname;
+    let date = at.rfc5322();
+    let list = &list.address;
+    let domain = list.domain();
+    let retention = print_duration(config.inbound.quarantine_retention);
     let link = link.map_or_else(String::new, |link| {
         format!("Approve or reject it here:\r\n\r\n    {link}\r\n\r\n")
     });
@@ -46,7 +49,7 @@ pub(crate) fn notice(
         "From: <postmaster@{domain}>\r\nTo: moderators:;\r\nSubject: A post to {list} needs approval\r\nDate: {date}\r\n\
          Message-ID: <{id}@{host}>\r\nAuto-Submitted: auto-generated\r\nX-Loop: {list}\r\nMIME-Version: 1.0\r\n\
          Content-Type: multipart/mixed; boundary=\"{id}\"\r\n\r\n--{id}\r\n\r\n\
-         The attached post is held, because {why}.\r\nWithout a decision it is deleted after {retention}.\r\n\r\n{link}\
+         The attached post is held, because {reason}.\r\nWithout a decision it is deleted after {retention}.\r\n\r\n{link}\
          An administrator can decide in the console, or run:\r\n\r\n    angarium mailing-list approve {list} {held}\r\n    \
          angarium mailing-list reject {list} {held}\r\n\r\n--{id}\r\nContent-Type: message/rfc822\r\n\r\n"
     );
@@ -70,12 +73,16 @@ pub struct HeldPost {
 impl HeldPost {
     /// Blocks.
     fn read(view: &View, list: &KnownList, id: MessageId) -> Result<Option<Self>, ReadError> {
-        let Some(found) = spool::recipient(view, list.tenant, id, RecipientNumber::default())?.filter(|it| {
-            let to = &it.recipient;
-            to.is_quarantined() && matches!(to.route, Route::Members { .. }) && to.address == list.address
-        }) else {
+        let Some(found) = spool::recipient(view, list.tenant, id, RecipientNumber::default())? else {
             return Ok(None);
         };
+        let to = &found.recipient;
+        let is_held_post =
+            to.is_quarantined() && matches!(to.route, Route::Members { .. }) && to.address == list.address;
+        if !is_held_post {
+            return Ok(None);
+        }
+
         let headline = trail::accepted(view, list.tenant, id)?.map(|step| step.headline);
         Ok(Some(Self {
             message: id.to_string(),
@@ -89,10 +96,9 @@ impl HeldPost {
 
     /// The held post of a list with this id.
     pub async fn find(context: &AdminContext, list: &KnownList, id: MessageId) -> Result<Self, Problem> {
-        let (missing, list) = (
-            format!("no post {id} waits for a moderator of {}", list.address),
-            list.clone(),
-        );
+        let missing = format!("no post {id} waits for a moderator of {}", list.address);
+        let list = list.clone();
+
         let found = context
             .read(move |store| Self::read(&store.snapshot(), &list, id))
             .await?;
@@ -113,6 +119,7 @@ pub async fn decide(
         .await?
         .attempts
         .saturating_add(1);
+
     let settler = Settler {
         node: context,
         directory: context.service::<Directory>()?,
@@ -124,8 +131,12 @@ pub async fn decide(
         message: id,
         number: RecipientNumber::default(),
     };
+
     let settle = if is_approved {
-        let why = Reason::new(ReasonKind::Operator, shortened(format!("approved by {who}")));
+        let why = Reason::new(
+            ReasonKind::Operator,
+            truncate_for_record(format!("approved by {who}")),
+        );
         settler.settle(
             post,
             attempt,
@@ -135,9 +146,9 @@ pub async fn decide(
             },
         )
     } else {
-        let why = "A moderator of the list has rejected the message";
-        let failure = Failure::explained(ReasonKind::Operator, EnhancedCode::new(5, 7, 1), why);
-        let settle = settler.refused(post, attempt, &failure).await;
+        let reason = "A moderator of the list has rejected the message";
+        let failure = Failure::explained(ReasonKind::Operator, EnhancedCode::new(5, 7, 1), reason);
+        let settle = settler.settle_list_refusal(post, attempt, &failure).await;
         // That would release it.
         if let Settlement::Deferred { why, .. } = &settle.settlement {
             return Err(Problem::unavailable(format!("the post is still held: {why}")));
@@ -162,12 +173,11 @@ impl Operation for MailingListHeld {
     type Answer = Vec<HeldPost>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let (list, limit) = (
-            KnownList::find(context, &self.address).await?,
-            self.limit.unwrap_or(1000),
-        );
+        let list = KnownList::find(context, &self.address).await?;
+        let limit = self.limit.unwrap_or(1000);
         let held = context.read(move |store| {
-            let (view, mut held) = (store.snapshot(), Vec::new());
+            let view = store.snapshot();
+            let mut held = Vec::new();
             let mut marks = saved_after(&view, &HELD_POSTS, list.tenant, None);
             while held.len() < limit
                 && let Some((id, _)) = marks.next().transpose()?
@@ -205,10 +215,12 @@ macro_rules! decisions {
             type Answer = Changed;
 
             async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-                let (list, id) = (KnownList::find(context, &self.address).await?, self.message.0);
+                let list = KnownList::find(context, &self.address).await?;
+let id = self.message.0;
                 HeldPost::find(context, &list, id).await?;
                 let change = call.change(format!("{} the post {id} to {}", $verb, list.address));
-                let (at, who) = (context.clone(), call.caller.name.clone());
+                let at = context.clone();
+let who = call.caller.name.clone();
                 let work = async move { decide(&at, &list, id, $is_approved, &who).await.map(|()| Notes::default()) };
                 change.make(context, work).await
             }

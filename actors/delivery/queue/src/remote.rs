@@ -18,12 +18,11 @@ mod connection;
 mod delivery;
 pub mod direct;
 mod lanes;
+mod message_text;
 pub mod pool;
 pub mod probe;
 pub mod provider;
 pub(crate) mod recorded_reply;
-pub(crate) mod replies;
-mod reverse_names;
 pub mod routing;
 mod saved_refusals;
 mod shaping;
@@ -72,31 +71,31 @@ use self::{
     pool::ConnectionPool,
 };
 use crate::{
-    attempt::{Crashes, subject},
-    schedule::{MAX_CLOCK_OFFSET, due_since, read_due},
-    time::QueueTime,
+    attempt::{Crashes, crash_subject},
+    schedule::{due_since, read_due},
+    time::{MAX_CLOCK_OFFSET, QueueTime},
 };
 
 /// Recipients that are read at once.
-const WINDOW: usize = 500;
+const READ_PAGE_SIZE: usize = 500;
 
 /// Forwarded messages that the queue passes over to find submitted mail. With more, it reads on only as they are sent.
 const MAX_FORWARDED: usize = 100_000;
 
 /// Messages of one delivery. With more, another queue would wait longer for its turn at the same servers.
-const MAX_MESSAGES: usize = 32;
+const MAX_MESSAGES_PER_DELIVERY: usize = 32;
 
 /// Requests to one webhook at the same time.
-const MAX_REQUESTS: usize = 8;
+const MAX_WEBHOOK_REQUESTS: usize = 8;
 
 /// Messages of a paused domain whose age is checked in one pause.
-const MAX_LATE: usize = 100_000;
+const MAX_LATE_MESSAGES: usize = 100_000;
 
 /// When messages are tried again whose results could not be recorded.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How long the queue stays without mail.
-const IDLE_TIME: Duration = Duration::from_secs(1);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Messages to the queue of a domain.
 pub enum Msg {
@@ -235,14 +234,14 @@ impl Actor for RemoteQueue {
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         match msg {
             Msg::Wake(due) if state.is_ending => {
-                state.hand_over(ctx, due);
+                state.restart_for_new_mail(ctx, due);
                 return Ok(());
             }
             Msg::Wake(due) => state.wake(due),
             // Not in `pre_start`: the scheduler adds to the cursor until the queue can be reached.
             Msg::Start => state.wake(state.args.starts.take(&state.domain)),
-            Msg::Due(due) => state.add(due),
-            Msg::Ended(messages, end) => state.ended(ctx, &messages, *end),
+            Msg::Due(due) => state.add_due(due),
+            Msg::Ended(messages, end) => state.handle_delivery_end(ctx, &messages, *end),
             Msg::End if state.is_idle() => {
                 state.is_ending = true;
                 ctx.passivate();
@@ -304,25 +303,25 @@ impl State {
     }
 
     /// All recipients of the domain.
-    fn everything(&self) -> DueCursor {
+    fn cursor_over_all(&self) -> DueCursor {
         due_since(&self.args.node, self.args.tenant, &self.domain, Timestamp::EPOCH)
     }
 
     fn wake(&mut self, due: Option<DueCursor>) {
         self.has_more = true;
-        self.rest.merge(due.unwrap_or_else(|| self.everything()));
+        self.rest.merge(due.unwrap_or_else(|| self.cursor_over_all()));
     }
 
     /// Starts the queue again for mail that was announced behind [`Msg::End`]. This run ends before it could read that mail, which
     /// would then wait for the scheduler's next look at the due index.
-    fn hand_over(&self, ctx: &Context<Msg>, due: Option<DueCursor>) {
-        let due = due.unwrap_or_else(|| self.everything());
+    fn restart_for_new_mail(&self, ctx: &Context<Msg>, due: Option<DueCursor>) {
+        let due = due.unwrap_or_else(|| self.cursor_over_all());
         self.args.starts.add(&self.domain, due);
         ctx.address().start();
     }
 
     /// Takes the result of a read: messages that the queue does not know yet wait for a delivery.
-    fn add(&mut self, due: DueMessages) {
+    fn add_due(&mut self, due: DueMessages) {
         self.is_reading = false;
         self.pause = due.pause;
         self.has_more |= due.has_more;
@@ -344,12 +343,17 @@ impl State {
     }
 
     /// Takes the result of a delivery: decides which of its messages are tried again, and when.
-    fn ended(&mut self, ctx: &Context<Msg>, messages: &[MessageId], end: Result<DeliverySummary, String>) {
+    fn handle_delivery_end(
+        &mut self,
+        ctx: &Context<Msg>,
+        messages: &[MessageId],
+        end: Result<DeliverySummary, String>,
+    ) {
         for message in messages {
             self.active.remove(message);
         }
 
-        let summary = end.unwrap_or_else(|why| DeliverySummary::crashed(Lane::Main, messages, why));
+        let summary = end.unwrap_or_else(|error| DeliverySummary::crashed(Lane::Main, messages, error));
         let lane = summary.lane;
         if !summary.has_connected {
             self.lane(lane).connecting.set(false);
@@ -361,7 +365,7 @@ impl State {
             self.forwarded.clear();
             self.has_late = summary.is_paused;
             self.has_more = summary.is_paused;
-            self.rest.merge(self.everything());
+            self.rest.merge(self.cursor_over_all());
             return;
         }
         // Submitted mail goes on. The scheduler's next look finds the forwarded mail again.
@@ -379,9 +383,9 @@ impl State {
         for message in summary.again.into_iter().rev() {
             self.lane(lane).push_front(message);
         }
-        if let Some((message, why)) = summary.crash {
+        if let Some((message, error)) = summary.crash {
             QUEUE_DELIVERIES_DIED.count(1);
-            ctx.task_crashed(why, subject(message));
+            ctx.task_crashed(error, crash_subject(message));
             // Behind the others, so that it does not delay them.
             self.lane(lane).push_back(message);
         }
@@ -410,7 +414,7 @@ impl State {
         if !self.is_idle() {
             self.end = None;
         } else if self.end.is_none() {
-            self.end = Some(ctx.after(IDLE_TIME, Msg::End));
+            self.end = Some(ctx.after(IDLE_TIMEOUT, Msg::End));
         }
     }
 
@@ -418,11 +422,15 @@ impl State {
     fn deliver(&mut self, ctx: &Context<Msg>, lane: Lane) {
         let config = ctx.settings().shared_of::<Config>();
 
-        let most = if self.is_webhook() { 1 } else { MAX_MESSAGES };
+        let most = if self.is_webhook() {
+            1
+        } else {
+            MAX_MESSAGES_PER_DELIVERY
+        };
         let messages = self.lane(lane).take(most);
         self.active.extend(&messages);
         let connecting = self.lane(lane).connecting.clone();
-        connecting.set(!self.is_webhook() || self.active.len() >= MAX_REQUESTS);
+        connecting.set(!self.is_webhook() || self.active.len() >= MAX_WEBHOOK_REQUESTS);
 
         let crashes = messages.iter().map(|id| (*id, Crashes::of(ctx, *id)));
         let delivery = Delivery {
@@ -446,7 +454,7 @@ impl State {
             // One message must not end the other deliveries, which may have sent a whole text already.
             let summary = match catching(pin!(delivery.run(messages.clone(), &queue))).await {
                 Ok(Ok(summary)) => summary,
-                Ok(Err(ActorError(why))) | Err(why) => DeliverySummary::crashed(lane, &messages, why),
+                Ok(Err(ActorError(error))) | Err(error) => DeliverySummary::crashed(lane, &messages, error),
             };
             // This task ends with the actor, so the actor is there.
             let _ = queue.cast(Msg::Ended(messages, Box::new(Ok(summary))));
@@ -463,7 +471,11 @@ impl State {
 
         let config = ctx.settings().shared_of::<Config>();
         let has_late = mem::take(&mut self.has_late);
-        let late = has_late.then(|| config.outbound.warn_after.min(config.outbound.expire));
+        let late = if has_late {
+            Some(config.outbound.warn_after.min(config.outbound.expire))
+        } else {
+            None
+        };
         let rest = mem::take(&mut self.rest);
 
         let node = self.args.node.clone();
@@ -473,8 +485,8 @@ impl State {
         let queue = ctx.address();
         self.tasks.spawn("read", async move {
             let read = move |store: &Store| read_mail(store, &config, tenant, domain, rest, time, late);
-            let due = node.try_read(read).await.unwrap_or_else(|why| {
-                tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
+            let due = node.try_read(read).await.unwrap_or_else(|error| {
+                tracing::error!(target: "angarium::queue", why = %error, "cannot read the spool");
                 // The queue ends, and the scheduler starts it again.
                 DueMessages::default()
             });
@@ -508,7 +520,7 @@ fn read_mail(
                     let accepted = message.id().timestamp();
                     accepted + late <= time.latest() || accepted > time.latest() + MAX_CLOCK_OFFSET
                 };
-                due_messages(&view, tenant, &queue, now, is_late, MAX_LATE)?
+                due_messages(&view, tenant, &queue, now, is_late, MAX_LATE_MESSAGES)?
             }
         };
         return Ok(DueMessages {
@@ -519,10 +531,13 @@ fn read_mail(
     }
 
     let is_unread = rest.is_unread();
-    let (rows, has_more) = match rest.read(&view, now, WINDOW) {
+    let (rows, has_more) = match rest.read(&view, now, READ_PAGE_SIZE) {
         Ok((rows, has_more)) if !(is_unread && rows.is_empty()) => (rows, has_more),
         // The index is damaged, or was written while the clock was wrong, or by a former member of the cluster.
-        _ => (read_due(store, config, tenant, &queue, time, WINDOW)?.rows, false),
+        _ => (
+            read_due(store, config, tenant, &queue, time, READ_PAGE_SIZE)?.rows,
+            false,
+        ),
     };
 
     // The index has a row for each recipient.

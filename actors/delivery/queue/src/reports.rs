@@ -11,13 +11,12 @@ pub mod received;
 pub mod received_tls;
 pub mod tls;
 
-use std::{marker::PhantomData, sync::Arc, time::Duration};
+use std::{marker::PhantomData, time::Duration};
 
 use config::{Config, HttpsUrl};
 use directory::{Directory, Resolution, dkim_keys::DomainKeys};
 use message::{
-    DomainName,
-    address::{Domain, EmailAddress, LocalPart},
+    address::{Domain, EmailAddress},
     report::{ReportMail, ReportTopic},
     time::Timestamp,
 };
@@ -37,16 +36,16 @@ use store::{
 use supervision::{Actor, ActorError, Context, Timer};
 
 use crate::{
-    bounce::write_report,
-    remote::{pool::ConnectionPool, target::WITHOUT_TLS},
+    generated::{postmaster, write_signed_message},
+    remote::{pool::ConnectionPool, target::TLS_OPTIONAL_FIELD},
 };
 
 /// How often counts are saved, and reports are sent that are due.
-const INTERVAL: Duration = Duration::from_secs(5 * 60);
+const WORK_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Seconds of a day.
-const DAY: u64 = 24 * 60 * 60;
+const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 /// Reports are sent at different times after midnight, so that no domain gets all at once. RFC 8460 §4.1
-const SPREAD: u64 = 4 * 60 * 60;
+const SPREAD_SECONDS: u64 = 4 * 60 * 60;
 /// Reports that are sent in one interval.
 const MAX_REPORTS: usize = 100;
 
@@ -112,28 +111,29 @@ impl<K: ReportKind> Actor for DailyReporter<K> {
     type State = State<K>;
 
     async fn pre_start(ctx: &Context<Msg>, args: Args<K>) -> Result<State<K>, ActorError> {
-        let timer = ctx.after(INTERVAL, Msg::Work);
+        let timer = ctx.after(WORK_INTERVAL, Msg::Work);
         Ok(State { args, timer })
     }
 
     async fn handle(ctx: &Context<Msg>, Msg::Work: Msg, state: &mut State<K>) -> Result<(), ActorError> {
         let config = ctx.settings().shared_of::<Config>();
-        if let Err(why) = state.args.work(&config, &ctx.path()).await {
-            tracing::warn!(target: "angarium::outbound", topic = ?K::TOPIC, %why, "cannot make reports");
+        if let Err(error) = state.args.work(&config, &ctx.path()).await {
+            tracing::warn!(target: "angarium::outbound", topic = ?K::TOPIC, why = %error, "cannot make reports");
         }
-        state.timer = ctx.after(INTERVAL, Msg::Work);
+        state.timer = ctx.after(WORK_INTERVAL, Msg::Work);
         Ok(())
     }
 }
 
 /// The name of the counts of a day: they are sorted by it.
-fn counts_name(day: u64, domain: &str) -> String {
+fn daily_record_name(day: u64, domain: &str) -> String {
     format!("{day:08} {domain}")
 }
 
 impl<K: ReportKind> Args<K> {
     async fn work(&self, config: &Config, actor: &str) -> Result<(), Problem> {
-        self.save(self.node.clock.steady().as_secs() / DAY).await?;
+        self.save(self.node.clock.steady().as_secs() / SECONDS_PER_DAY)
+            .await?;
         if !self.node.is_leading() {
             return Ok(());
         }
@@ -143,15 +143,16 @@ impl<K: ReportKind> Args<K> {
         let read = |store: &Store| all_saved(&store.snapshot(), &K::TABLE, SYSTEM_TENANT, None, MAX_REPORTS);
         for (name, counts) in self.node.try_read(read).await?.rows {
             let (day, domain) = name.split_once(' ').unwrap_or_default();
-            let begin = day.parse().unwrap_or(0) * DAY;
-            let delay = u64::from(crc32fast::hash(domain.as_bytes())) % SPREAD;
-            if now < Timestamp::from_secs(begin + DAY + delay) {
+            let begin = day.parse().unwrap_or(0) * SECONDS_PER_DAY;
+            let delay = u64::from(crc32fast::hash(domain.as_bytes())) % SPREAD_SECONDS;
+            if now < Timestamp::from_secs(begin + SECONDS_PER_DAY + delay) {
                 continue;
             }
+
             let connector = self.pool.connector(config)?;
             let reported = self.report(config, &connector, actor, begin, domain, &counts);
-            if let Err(why) = reported.await {
-                tracing::info!(target: "angarium::outbound", topic = ?K::TOPIC, domain, %why, "report not sent");
+            if let Err(error) = reported.await {
+                tracing::info!(target: "angarium::outbound", topic = ?K::TOPIC, domain, why = %error, "report not sent");
             }
             self.node.save(K::TABLE, SYSTEM_TENANT, &name, None).await?;
         }
@@ -162,15 +163,17 @@ impl<K: ReportKind> Args<K> {
     async fn save(&self, day: u64) -> Result<(), Problem> {
         // All nodes add to the same records.
         let _lock = self.node.lock(K::CLASS).await?;
+
         let mut begun = 0;
         for (domain, new) in self.kind.take(&self.pool).await {
-            let name = counts_name(day, domain.as_str());
+            let name = daily_record_name(day, domain.as_str());
             let counts = self.node.read_saved(K::TABLE, SYSTEM_TENANT, &name).await?;
             begun += usize::from(counts.is_none());
             if counts.is_none() && begun > K::MAX_NEW {
                 tracing::info!(target: "angarium::outbound", topic = ?K::TOPIC, domain, "too many reports: counts dropped");
                 continue;
             }
+
             let mut counts = counts.unwrap_or_default();
             K::add(&domain, &mut counts, new);
             self.node
@@ -197,9 +200,10 @@ impl<K: ReportKind> Args<K> {
             submitter: host,
             contact: &from.to_string(),
             begin: Timestamp::from_secs(begin),
-            end: Timestamp::from_secs(begin + DAY - 1),
+            end: Timestamp::from_secs(begin + SECONDS_PER_DAY - 1),
         };
         let (file_name, file) = K::file(&report, counts);
+
         let addresses = K::addresses(config, connector, domain).await;
         let mut result = Ok(());
         for address in addresses.map_err(Problem::failed)? {
@@ -243,40 +247,25 @@ impl<K: ReportKind> Args<K> {
             }
             _ => return Err(Problem::failed(format!("{to} receives no mail"))),
         };
+
         let (mut spooled, sealed) =
-            write_report(&self.node, tenant, id, &mail.compose(), Some(keys), to, routes).await?;
+            write_signed_message(&self.node, tenant, id, &mail.compose(), Some(keys), to, routes).await?;
         if spooled.signatures.is_empty() {
             self.node.store.discard_blob(tenant, &sealed.blob);
             return Err(Problem::failed(format!("there is no DKIM key for {from}")));
         }
+
         // A report about TLS must arrive even if TLS fails.
         if K::TOPIC == ReportTopic::Tls {
-            spooled.signatures = [WITHOUT_TLS.as_bytes(), &spooled.signatures].concat().into();
+            spooled.signatures = [TLS_OPTIONAL_FIELD.as_bytes(), &spooled.signatures]
+                .concat()
+                .into();
         }
+
         spooled.priority = Priority::Low;
         let accept = Accept::generated(spooled, sealed, actor);
         self.node.propose(Command::Accept(accept)).await?;
         Ok(())
-    }
-}
-
-/// The author of reports and its DKIM keys: the postmaster of the host name, or of its nearest parent domain.
-pub(crate) async fn postmaster(
-    node: &Node,
-    directory: &Directory,
-    host: &DomainName,
-) -> Result<(EmailAddress, Arc<DomainKeys>), Problem> {
-    let mut name = host.as_str();
-    loop {
-        if let Ok(domain) = name.parse()
-            && let Ok(Some(keys)) = directory.dkim_keys(node, &domain).await
-        {
-            let from = EmailAddress::new(LocalPart::postmaster(), Domain::Name(domain))?;
-            return Ok((from, keys));
-        }
-        (_, name) = name
-            .split_once('.')
-            .ok_or_else(|| Problem::failed("no domain above the host name has DKIM keys"))?;
     }
 }
 

@@ -6,15 +6,15 @@ use store::record::{
     spool::{Route, SpoolRecipient},
 };
 
-use crate::{attempt::Failure, bounce::original_address};
+use crate::{attempt::Failure, provenance::original_address};
 
 /// A temporary status, so that the attempt is repeated. RFC 3463 §3.2
 const NO_RECEIVER: EnhancedCode = EnhancedCode::new(4, 1, 1);
 
 /// The result of an attempt while nobody gets the mail for root.
 pub(crate) fn no_receiver() -> Failure {
-    let why = "nobody is named to get the mail for root (server.root_mail)";
-    Failure::internal(ReasonKind::NoSuchAddress, NO_RECEIVER, why)
+    let reason = "nobody is named to get the mail for root (server.root_mail)";
+    Failure::internal(ReasonKind::NoSuchAddress, NO_RECEIVER, reason)
 }
 
 /// Whether the last attempt for a recipient has found nobody who gets the mail for root.

@@ -19,22 +19,19 @@ use store::{
 use supervision::{Context, Timer, with_jitter};
 use tokio::time::Instant;
 
-use crate::time::QueueTime;
+use crate::time::{MAX_CLOCK_OFFSET, QueueTime};
 
 /// The due index is read at least this often, because notifications may be lost.
 pub(crate) const READ_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How soon the queue looks again whether encrypted mail can be read.
-const LOCKED_RETRY: Duration = Duration::from_secs(2);
+const LOCKED_STORE_RETRY: Duration = Duration::from_secs(2);
 
 /// The longest wait that `queue.retry` and `webhooks.retry` can have.
 pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Waits vary by this fraction, so that recipients that have failed together are not retried at the same moment.
 pub(crate) const RETRY_JITTER: f64 = 0.1;
-
-/// How far the clock of another node may be ahead. One that is further ahead takes no mail.
-pub(crate) const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
 
 /// How many recipients of a queue are examined for a time that a wrong clock has set.
 const MAX_EXAMINED: usize = 10_000;
@@ -60,7 +57,7 @@ pub(crate) fn is_waiting(set_at: Timestamp, due: Timestamp, now: Timestamp) -> b
 }
 
 /// Whether a recipient is due at the end of its sender's hold, rather than at a time that the server or an administrator has set.
-pub(crate) fn is_held_back(message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
+pub(crate) fn is_scheduled_by_sender(message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
     let first_due = message.first_due();
     first_due > message.arrived && recipient.state == RecipientState::Due(first_due)
 }
@@ -75,7 +72,9 @@ pub(crate) fn must_wait(message: &SpoolMessage, recipient: &SpoolRecipient, time
     }
 
     match (message.options.hold, &recipient.last) {
-        (Some(hold), _) if is_held_back(message, recipient) => due > time.for_hold(hold, message.arrived),
+        (Some(hold), _) if is_scheduled_by_sender(message, recipient) => {
+            due > time.for_hold(hold, message.arrived)
+        }
         (_, Some(last)) => is_waiting(last.at, due, time.system()),
         // The hold has ended, whatever the clock said at that moment.
         (Some(_), None) => false,
@@ -140,14 +139,18 @@ pub(crate) fn read_due_in(
     };
     let indexed = search.read_index(longest_wait(config, queue), is_replica);
     view.check_available()?;
-    let page = indexed.or_else(|why| {
-        tracing::error!(target: "angarium::queue", %why, "cannot read the due index; reading the whole spool instead");
+    let page = indexed.or_else(|error| {
+        tracing::error!(target: "angarium::queue", why = %error, "cannot read the due index; reading the whole spool instead");
         due_without_index(view, tenant, queue, now, limit)
     })?;
+
     // Without the master key every attempt would fail, and the mail would expire in the end.
     if !page.rows.is_empty() && view.check_unlocked().is_err() {
-        let (rows, more, next) = (Vec::new(), false, Some(now + LOCKED_RETRY));
-        return Ok(DuePage { rows, more, next });
+        return Ok(DuePage {
+            rows: Vec::new(),
+            more: false,
+            next: Some(now + LOCKED_STORE_RETRY),
+        });
     }
     Ok(page)
 }
@@ -167,7 +170,7 @@ impl DueSearch<'_> {
     fn read_index(&self, longest_wait: Duration, is_replica: bool) -> Result<DuePage, StoreError> {
         let now = self.time.system();
         let mut page = if self.time.is_ahead() {
-            self.read_without_held_back()?
+            self.read_without_scheduled()?
         } else {
             due_rows(self.view, self.tenant, self.queue, now, self.limit)?
         };
@@ -205,7 +208,7 @@ impl DueSearch<'_> {
     }
 
     /// Reads what is due while the clock is ahead. Scheduled mail seems due then, and would keep other mail out of the page.
-    fn read_without_held_back(&self) -> Result<DuePage, StoreError> {
+    fn read_without_scheduled(&self) -> Result<DuePage, StoreError> {
         let now = self.time.system();
         let seemingly_due = due_rows(
             self.view,
@@ -272,10 +275,8 @@ impl ReadTimer {
 
     /// Sets the timer to `due` or [`READ_INTERVAL`], whichever comes first, unless it is set to an earlier time.
     pub(crate) fn set<M: Send + 'static>(&mut self, ctx: &Context<M>, due: Timestamp, read: M) {
-        let (now, wait) = (
-            Instant::now(),
-            due.since(self.clock.timestamp()).min(READ_INTERVAL),
-        );
+        let now = Instant::now();
+        let wait = due.since(self.clock.timestamp()).min(READ_INTERVAL);
         if self.at <= now || now + wait < self.at {
             self.at = now + wait;
             self.timer = ctx.after(wait, read);

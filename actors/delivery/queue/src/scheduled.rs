@@ -40,15 +40,15 @@ use store::{
 use tokio::time::sleep;
 
 use crate::{
-    attempt::{Failure, shortened},
-    bounce::write_report,
+    attempt::{Failure, truncate_for_record},
+    generated::write_signed_message,
 };
 
 /// Marks the hold of mail that has an [`Obstacle`]. No other hold of submitted mail has this kind.
 const HOLD_KIND: ReasonKind = ReasonKind::Refused;
 
 /// How long it is remembered that a sender was told of a hold. The other recipients of the message are due long before.
-const NOTICE_REMEMBERED: Duration = Duration::from_hours(30 * 24);
+const NOTICE_RECORD_LIFETIME: Duration = Duration::from_hours(30 * 24);
 
 /// How often, and after what pause, a check is repeated while the directory has not yet seen the resumption of the sender.
 const LAG_CHECKS: u32 = 20;
@@ -168,14 +168,16 @@ impl StoppedMail {
         if obstacle.is_none() && directory.is_sending_banned(sender) {
             obstacle = Some(Obstacle::SendingBanned);
         }
-        for author in authors(
+
+        let authors = addresses_to_check(
             view,
             directory,
             (tenant, sender),
             &spooled,
             &header,
             is_local_user,
-        )? {
+        )?;
+        for author in authors {
             if obstacle.is_none() {
                 obstacle = turned_off_feature(view, directory, sender, &author)?;
             }
@@ -202,7 +204,7 @@ impl StoppedMail {
             return Ok(());
         }
 
-        let expires = node.clock.latest() + NOTICE_REMEMBERED;
+        let expires = node.clock.latest() + NOTICE_RECORD_LIFETIME;
         let mark =
             Save::new(&TRACKED, self.tenant, &name, &Tracked { expires })?.replacing::<Tracked>(None)?;
         let advice = format!(
@@ -238,7 +240,7 @@ impl StoppedMail {
 
         let routes = vec![(to.clone(), Route::Local(self.sender))];
         let (spooled, sealed) =
-            write_report(node, self.tenant, id, text.as_bytes(), None, &to, routes).await?;
+            write_signed_message(node, self.tenant, id, text.as_bytes(), None, &to, routes).await?;
         Ok(Command::Accept(Accept::generated(spooled, sealed, "/queue")))
     }
 }
@@ -252,7 +254,7 @@ pub(crate) struct AttemptedMail<'a> {
 }
 
 /// How an attempt ends if the mail was to be sent later and must not leave. `None` if the attempt goes on.
-pub(crate) async fn hold(
+pub(crate) async fn hold_if_stopped(
     node: &Node,
     directory: &Directory,
     attempted: AttemptedMail<'_>,
@@ -265,7 +267,7 @@ pub(crate) async fn hold(
 
     attempted.message.options.hold?;
     match Box::pin(reason_to_hold(node, directory, sender, attempted)).await {
-        Ok(why) => why.map(|why| Ok(Settlement::Held { why })),
+        Ok(reason) => reason.map(|reason| Ok(Settlement::Held { why: reason })),
         Err(error) => Some(Err(Failure::local_error(error))),
     }
 }
@@ -286,9 +288,9 @@ async fn reason_to_hold(
     // Whoever had the password may have scheduled the mail, so it does not leave by itself when the account is resumed.
     let own_tenant = directory.snapshot().tenant(sender).unwrap_or(tenant);
     let loss = node.try_read(move |store| loss_of_access(&store.snapshot(), own_tenant, sender));
-    if let Some(what) = loss.await? {
-        let why = format!("it was to be sent later, and its sender was {what} meanwhile");
-        return Ok(Some(Reason::new(ReasonKind::Operator, why)));
+    if let Some(loss) = loss.await? {
+        let text = format!("it was to be sent later, and its sender was {loss} meanwhile");
+        return Ok(Some(Reason::new(ReasonKind::Operator, text)));
     }
 
     let Some(stopped) = StoppedMail::find(node, directory, tenant, id).await? else {
@@ -301,8 +303,8 @@ async fn reason_to_hold(
 
     // Before the hold, so that a crash between the two cannot lose the notice.
     stopped.report_hold(node, directory).await?;
-    let why = format!("it was to be sent later, but {}", stopped.obstacle);
-    Ok(Some(Reason::new(HOLD_KIND, shortened(why))))
+    let reason = format!("it was to be sent later, but {}", stopped.obstacle);
+    Ok(Some(Reason::new(HOLD_KIND, truncate_for_record(reason))))
 }
 
 /// Whether recipients that are due were held for an obstacle before. Then an administrator has decided to send the mail. Blocks.
@@ -328,7 +330,11 @@ fn loss_of_access(view: &View, tenant: TenantId, id: AccountId) -> Result<Option
     };
 
     let is_suspended = account.suspended.is_some() || !read_plan(view, tenant)?.status().allows_login();
-    Ok(is_suspended.then_some("suspended"))
+    if is_suspended {
+        Ok(Some("suspended"))
+    } else {
+        Ok(None)
+    }
 }
 
 /// The header of a message in the spool. Blocks.
@@ -372,7 +378,7 @@ pub(crate) fn is_former_address(
 /// A milter may have rewritten From, and users of this machine may send from addresses that no account has. In those places only
 /// the address of a group counts, which the sender can have had only as a member. In From, so does the sender's address of before a
 /// rename.
-fn authors(
+fn addresses_to_check(
     view: &View,
     directory: &DirectorySnapshot,
     (tenant, sender): (TenantId, AccountId),

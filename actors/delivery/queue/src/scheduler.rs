@@ -42,7 +42,7 @@ const MANY_QUEUES: usize = 64;
 const CROWDED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After a read, the scheduler waits this many times as long as the read took: with many domains it uses 5 % of a thread.
-const READ_SHARE: u32 = 20;
+const REST_PER_READ_TIME: u32 = 20;
 
 /// Messages to the scheduler.
 pub enum Msg {
@@ -132,11 +132,11 @@ impl Actor for Scheduler {
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         match msg {
-            Msg::Due(domain, due) => state.due(ctx, domain, due),
-            Msg::Paused(domain, until) => state.paused(ctx, domain, until),
-            Msg::Missed => state.missed(ctx),
+            Msg::Due(domain, due) => state.handle_due(ctx, domain, due),
+            Msg::Paused(domain, until) => state.handle_paused(ctx, domain, until),
+            Msg::Missed => state.handle_missed(ctx),
             Msg::Read => state.read(ctx),
-            Msg::Found(found) => state.found(ctx, found),
+            Msg::Found(found) => state.handle_found(ctx, found),
         }
         Ok(())
     }
@@ -150,7 +150,7 @@ impl Actor for Scheduler {
 
 impl State {
     /// Starts the queue of a domain that has mail, or plans a read for the time when it can send.
-    fn due(&mut self, ctx: &Context<Msg>, domain: DomainName, due: Timestamp) {
+    fn handle_due(&mut self, ctx: &Context<Msg>, domain: DomainName, due: Timestamp) {
         self.is_notified = true;
         self.args.has_mail.store(true, Relaxed);
 
@@ -167,7 +167,7 @@ impl State {
         }
     }
 
-    fn paused(&mut self, ctx: &Context<Msg>, domain: DomainName, until: Timestamp) {
+    fn handle_paused(&mut self, ctx: &Context<Msg>, domain: DomainName, until: Timestamp) {
         let was_known = self.pauses.remove(&domain).is_some();
         if was_known || self.pauses.len() < MAX_PAUSES {
             self.pauses.insert(domain.clone(), until);
@@ -176,11 +176,11 @@ impl State {
         // After the pause, everything is due that was before.
         let is_over = until <= self.args.node.clock.timestamp();
         let due = if is_over { Timestamp::EPOCH } else { until };
-        self.due(ctx, domain, due);
+        self.handle_due(ctx, domain, due);
     }
 
     /// After lost notifications any pause may have ended, and any queue may have new mail.
-    fn missed(&mut self, ctx: &Context<Msg>) {
+    fn handle_missed(&mut self, ctx: &Context<Msg>) {
         self.pauses.clear();
         for queue in self.args.queues.all_running() {
             let _ = queue.cast(remote::Msg::Wake(None));
@@ -229,8 +229,8 @@ impl State {
         let scheduler = ctx.address();
         self.reader.spawn("read", async move {
             let read = move |store: &Store| due_domains(store, &config, tenant, last, time);
-            let found = node.try_read(read).await.unwrap_or_else(|why| {
-                tracing::error!(target: "angarium::queue", %why, "cannot read which domains have mail");
+            let found = node.try_read(read).await.unwrap_or_else(|error| {
+                tracing::error!(target: "angarium::queue", why = %error, "cannot read which domains have mail");
                 DueDomains {
                     has_any: true,
                     ..DueDomains::default()
@@ -242,9 +242,9 @@ impl State {
     }
 
     /// Starts the queues of the domains that were found, and plans the next read.
-    fn found(&mut self, ctx: &Context<Msg>, found: DueDomains) {
+    fn handle_found(&mut self, ctx: &Context<Msg>, found: DueDomains) {
         self.is_reading = false;
-        self.rest_until = self.args.node.clock.timestamp() + found.took * READ_SHARE;
+        self.rest_until = self.args.node.clock.timestamp() + found.took * REST_PER_READ_TIME;
 
         // Only a read from the start can show that there is no mail.
         let is_from_start = self.last.is_none();

@@ -14,7 +14,7 @@ use store::{
     view::View,
 };
 
-use crate::remote::replies::known_words;
+use crate::replies::recognised_phrases;
 
 /// Stands for the text of a reply.
 pub(crate) const NOT_SHOWN: &str = "(text not shown: it may quote a secret link)";
@@ -66,7 +66,7 @@ fn quotes_moderator_link(text: &str) -> bool {
 }
 
 /// Removes the text of those replies in an event that may quote a link: of all, if the session `has_secret_link`.
-pub(crate) fn remove_quotations(event: &mut ClientEvent, has_secret_link: bool) {
+pub(crate) fn redact_secret_links(event: &mut ClientEvent, has_secret_link: bool) {
     let remove = |reply: &mut ServerReply| {
         if has_secret_link || reply.lines().any(quotes_link) {
             *reply = without_text(reply);
@@ -94,7 +94,7 @@ pub(crate) fn without_text(reply: &ServerReply) -> ServerReply {
     let status = reply.enhanced_code().map(|status| status.to_string());
 
     let mut words = Vec::from_iter(status.as_deref());
-    words.extend(known_words(reply));
+    words.extend(recognised_phrases(reply));
     words.push(NOT_SHOWN);
     reply.with_text(&words.join(" "))
 }

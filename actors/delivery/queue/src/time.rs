@@ -18,10 +18,11 @@ use message::{envelope::Hold, time::Timestamp};
 use runtime::clock::{Clock, SetBack};
 use store::record::spool::{SpoolMessage, SpoolRecipient};
 
-use crate::schedule::MAX_CLOCK_OFFSET;
+/// The most by which the clock of another cluster node may be ahead of ours. A node that is further ahead accepts no mail.
+pub(crate) const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
 
 /// Two readings of the clock that are at most this far apart are of the same moment.
-const READING_TIME: Duration = Duration::from_secs(1);
+const CLOCK_READ_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// A running queue returns mail within this time after its expiry, because no retry and no pause lasts much over a day.
 const MAX_OVERDUE: Duration = Duration::from_hours(2 * 24);
@@ -40,7 +41,7 @@ impl QueueTime {
     #[must_use]
     pub fn of(clock: &Clock) -> Self {
         let mut time = Self::new(clock.timestamp(), clock.steady());
-        if time.latest().since(time.earliest()) <= READING_TIME {
+        if time.latest().since(time.earliest()) <= CLOCK_READ_TOLERANCE {
             time.system = time.steady;
         }
 
@@ -104,7 +105,7 @@ impl QueueTime {
     #[must_use]
     pub fn has_shifted_since(self, earlier: Self) -> bool {
         let lead = |time: Self| i128::from(time.system.as_millis()) - i128::from(time.steady.as_millis());
-        lead(self).abs_diff(lead(earlier)) > READING_TIME.as_millis()
+        lead(self).abs_diff(lead(earlier)) > CLOCK_READ_TOLERANCE.as_millis()
     }
 
     /// Whether [`Self::for_hold`] is the same for all mail.

@@ -30,7 +30,7 @@ use supervision::Tasks;
 
 use super::selection::{Filter, QueuedMessage, Selection, SelectionReader};
 use crate::{
-    attempt::{DueRecipient, Failure, shortened, subject},
+    attempt::{DueRecipient, Failure, crash_subject, truncate_for_record},
     bounce::Settler,
     time::QueueTime,
 };
@@ -39,7 +39,7 @@ use crate::{
 const ACTOR: &str = "/shell";
 
 /// Messages that are changed at the same time.
-const PART: usize = 256;
+const BATCH_SIZE: usize = 256;
 
 /// Remarks that are kept.
 const MAX_NOTES: usize = 20;
@@ -69,21 +69,21 @@ macro_rules! changes {
             type Answer = Changed;
 
             async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-                change(context, call, self.selection, $action).await
+                change_selected_mail(context, call, self.selection, $action).await
             }
         }
     )+};
 }
 
-const DELIVERED: &str = "a delivery cannot be undone";
+const DELIVERY_IS_FINAL: &str = "a delivery cannot be undone";
 
 changes! {
     /// Hold mail until it is released
     QueueHold: Spec::change("queue hold", "queue release"), Action::Hold;
     /// Try mail now, also if it is held
-    QueueRelease: Spec::permanent("queue release", DELIVERED), Action::Release;
+    QueueRelease: Spec::permanent("queue release", DELIVERY_IS_FINAL), Action::Release;
     /// Try mail now that waits for its next attempt
-    QueueRetry: Spec::permanent("queue retry", DELIVERED), Action::Retry;
+    QueueRetry: Spec::permanent("queue retry", DELIVERY_IS_FINAL), Action::Retry;
     /// Return mail to its senders now, with a report
     QueueBounce: Spec::permanent("queue bounce", "the senders are told").on(Server::Running), Action::Bounce;
     /// Delete mail; its senders are not told
@@ -100,11 +100,11 @@ pub struct QueueReroute {
 }
 
 impl Operation for QueueReroute {
-    const SPEC: Spec = Spec::permanent("queue reroute", DELIVERED).argument("message");
+    const SPEC: Spec = Spec::permanent("queue reroute", DELIVERY_IS_FINAL).argument("message");
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        change(context, call, self.selection, Action::Reroute(self.to.0)).await
+        change_selected_mail(context, call, self.selection, Action::Reroute(self.to.0)).await
     }
 }
 
@@ -117,7 +117,7 @@ impl Action {
     /// The recipients that it can concern.
     fn concerns(&self, context: &AdminContext, queued: &QueuedMessage, recipient: &SpoolRecipient) -> bool {
         let time = QueueTime::of(&context.clock);
-        let is_scheduled = scheduled(queued, recipient, time).is_some();
+        let is_scheduled = scheduled_time(queued, recipient, time).is_some();
         let waits = match recipient.state {
             RecipientState::Held { .. } => false,
             // Due recipients are tried anyway.
@@ -126,6 +126,7 @@ impl Action {
             }
         };
         let is_held = matches!(recipient.state, RecipientState::Held { .. });
+
         match self {
             // An event has no other way, and no sender.
             Self::Reroute(_) | Self::Bounce if matches!(recipient.route, Route::Webhook(_)) => false,
@@ -175,7 +176,7 @@ impl Action {
     }
 }
 
-async fn change(
+async fn change_selected_mail(
     context: &AdminContext,
     call: &Call,
     mut selection: Selection,
@@ -186,14 +187,18 @@ async fn change(
             "which messages? Name their ids or a filter; --older-than 0s is for all",
         ));
     }
+
     selection.name_tenant(context).await?;
     let undo = format!("queue release{}", selection.when_held());
     if matches!(action, Action::Release) {
         selection.spare_quarantine();
     }
+
     let reader = selection.reader(context).await?;
-    let (mut messages, mut recipients) = (0, 0);
-    let (work, mut counting) = (QueueChange::new(context, call, action.clone()), reader.clone());
+    let mut messages = 0;
+    let mut recipients = 0;
+    let work = QueueChange::new(context, call, action.clone());
+    let mut counting = reader.clone();
     while let Some(part) = work.part(&mut counting).await? {
         messages += part.len();
         recipients += part.iter().map(|queued| queued.recipients.len()).sum::<usize>();
@@ -201,15 +206,17 @@ async fn change(
             return Err(Problem::failed("interrupted; nothing was changed"));
         }
     }
+
     let mail = format!(
         "{} for {}",
-        counted(messages, "message"),
-        counted(recipients, "recipient")
+        format_count(messages, "message"),
+        format_count(recipients, "recipient")
     );
     let (what, nothing) = action.describe(&mail);
     if messages == 0 {
         return Err(Problem::failed(nothing));
     }
+
     let mut change = call.change(what).with("messages", messages).touching(recipients);
     if matches!(action, Action::Hold) {
         change = change.undone_by(undo);
@@ -227,7 +234,8 @@ pub async fn hold_submitted(
     account: AccountId,
 ) -> Result<usize, Problem> {
     let reader = Selection::of_login(account).reader(context).await?;
-    let (work, mut counting) = (QueueChange::new(context, call, Action::Hold), reader.clone());
+    let work = QueueChange::new(context, call, Action::Hold);
+    let mut counting = reader.clone();
     let mut messages = 0;
     while let Some(part) = work.part(&mut counting).await? {
         messages += part.len();
@@ -261,7 +269,8 @@ struct QueueChange {
 
 impl QueueChange {
     fn new(context: &AdminContext, call: &Call, action: Action) -> Self {
-        let (context, call) = (context.clone(), call.clone());
+        let context = context.clone();
+        let call = call.clone();
         Self {
             context,
             call,
@@ -271,10 +280,12 @@ impl QueueChange {
 
     /// The next messages with the recipients that are concerned; perhaps none, although others follow.
     async fn part(&self, reader: &mut SelectionReader) -> Result<Option<Vec<QueuedMessage>>, Problem> {
-        let Some(mut part) = reader.part(PART).await? else {
+        let Some(mut part) = reader.part(BATCH_SIZE).await? else {
             return Ok(None);
         };
-        let (action, context) = (&self.action, &self.context);
+        let action = &self.action;
+        let context = &self.context;
+
         // The queue of a tenant also has events for the operator's webhooks, which the tenant must not suppress.
         let tenant = self.call.caller.reach.tenant();
         let may_change = |recipient: &SpoolRecipient| match &recipient.route {
@@ -290,7 +301,9 @@ impl QueueChange {
     }
 
     async fn run(self, mut reader: SelectionReader, total: usize) -> Result<Notes, Problem> {
-        let (mut done, mut notes, mut paused) = (0, Vec::new(), HashSet::new());
+        let mut done = 0;
+        let mut notes = Vec::new();
+        let mut paused = HashSet::new();
         while let Some(part) = self.part(&mut reader).await? {
             done += part.len();
             let mut steps = Tasks::nested();
@@ -313,23 +326,26 @@ impl QueueChange {
             while let Some(ended) = steps.join_next().await {
                 notes.extend(ended?);
             }
-            let is_wanted = self.call.output.progress(
-                "messages changed",
-                done as u64,
-                (total > 0).then_some(total as u64),
-            );
+
+            let known_total = if total > 0 { Some(total as u64) } else { None };
+            let is_wanted = self
+                .call
+                .output
+                .progress("messages changed", done as u64, known_total);
             if !is_wanted && done < total {
                 return Err(Problem::failed(format!(
                     "interrupted after {done} of {total} messages; repeat it for the others"
                 )));
             }
         }
+
         if matches!(self.action, Action::Release | Action::Retry) {
             // Afterwards, so that deliveries begin with everything.
             for (tenant, domain) in paused {
                 resume(&self.context, tenant, domain).await?;
             }
         }
+
         if notes.len() > MAX_NOTES {
             let more = notes.len() - MAX_NOTES;
             notes.truncate(MAX_NOTES);
@@ -342,7 +358,7 @@ impl QueueChange {
     async fn apply(self, queued: QueuedMessage) -> Result<Vec<String>, Problem> {
         if let (Action::Release, Ok(running)) = (&self.action, self.context.running()) {
             // Earlier crashes must not hold it again.
-            running.forgive(subject(queued.id));
+            running.forgive(crash_subject(queued.id));
             let has_crashed = queued.recipients.iter().any(|(_, recipient)| {
                 matches!(&recipient.state, RecipientState::Held { why, .. } if why.kind == ReasonKind::Crashed)
             });
@@ -350,6 +366,7 @@ impl QueueChange {
                 super::other_nodes::forgive(&self.context, queued.id).await;
             }
         }
+
         let mut notes = Vec::new();
         for (number, recipient) in &queued.recipients {
             let Some(command) = self.command(&queued, *number, recipient).await? else {
@@ -371,6 +388,7 @@ impl QueueChange {
                     continue;
                 }
             }
+
             match self.context.propose_until_taken(command).await {
                 Ok(()) => {}
                 Err(ProposeError::Rejected(
@@ -379,7 +397,7 @@ impl QueueChange {
                     "{} of {} was tried in the meantime",
                     recipient.address, queued.id
                 )),
-                Err(why) => return Err(why.into()),
+                Err(error) => return Err(error.into()),
             }
         }
         Ok(notes)
@@ -395,8 +413,9 @@ impl QueueChange {
         let time = QueueTime::of(&self.context.clock);
         let now = time.system();
         let why = Reason::new(ReasonKind::Operator, trail_entry(&self.action, &self.call));
-        let scheduled = scheduled(queued, recipient, time);
+        let scheduled = scheduled_time(queued, recipient, time);
         let next_due = scheduled.unwrap_or(now);
+
         let (settlement, route) = match (&self.action, &recipient.state) {
             (Action::Delete, _) => {
                 return Ok(Some(Command::Remove(Remove {
@@ -422,9 +441,10 @@ impl QueueChange {
                     RecipientState::Held { why, .. } => Settlement::Held { why: why.clone() },
                     RecipientState::Due(_) => Settlement::Deferred { next_due, why },
                 };
-                (settlement, Some(by_way_of(&recipient.route, to)))
+                (settlement, Some(reroute_via(&recipient.route, to)))
             }
         };
+
         Ok(Some(Command::Settle(Settle {
             tenant: queued.tenant,
             message: queued.id,
@@ -448,6 +468,7 @@ impl QueueChange {
             text += &format!(": {words}");
         }
         let failure = Failure::explained(ReasonKind::Operator, EnhancedCode::new(5, 0, 0), text);
+
         let settler = Settler {
             node: &self.context,
             directory: self.context.service::<Directory>()?,
@@ -460,20 +481,26 @@ impl QueueChange {
             number,
         };
         let attempt = recipient.attempts.saturating_add(1);
-        Ok(Command::Settle(settler.failed(due, attempt, &failure).await))
+        Ok(Command::Settle(
+            settler.settle_failure(due, attempt, &failure).await,
+        ))
     }
 }
 
 /// The time at which its sender wants the message to be sent (RFC 4865), if the recipient still waits for that.
-fn scheduled(queued: &QueuedMessage, recipient: &SpoolRecipient, time: QueueTime) -> Option<Timestamp> {
+fn scheduled_time(queued: &QueuedMessage, recipient: &SpoolRecipient, time: QueueTime) -> Option<Timestamp> {
     let hold = queued.message.options.hold?;
     let wanted = hold.due(queued.message.arrived);
     let was_released =
         matches!(recipient.state, RecipientState::Due(due) if due != wanted) && !recipient.awaits_release();
-    (wanted > time.for_hold(hold, queued.message.arrived) && !was_released).then_some(wanted)
+    if wanted > time.for_hold(hold, queued.message.arrived) && !was_released {
+        Some(wanted)
+    } else {
+        None
+    }
 }
 
-fn by_way_of(route: &Route, to: &DomainName) -> Route {
+fn reroute_via(route: &Route, to: &DomainName) -> Route {
     match route {
         Route::Forward { return_path, .. } => Route::Forward {
             domain: to.clone(),
@@ -515,7 +542,7 @@ pub(super) async fn resume(
     Ok(context.propose_until_taken(Command::PauseDomain(command)).await?)
 }
 
-pub(crate) fn counted(count: usize, one: &str) -> String {
+pub(crate) fn format_count(count: usize, one: &str) -> String {
     match count {
         1 => format!("1 {one}"),
         count => format!("{count} {one}s"),
@@ -536,5 +563,5 @@ fn trail_entry(action: &Action, call: &Call) -> String {
     if let Some(reason) = &call.reason {
         text += &format!(": {reason}");
     }
-    shortened(text)
+    truncate_for_record(text)
 }

@@ -71,6 +71,7 @@ impl Operation for QueueDomains {
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
         let limit = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT) as usize;
         let domains = waiting_domains(context, self.tenant, self.paused, limit).await?;
+
         let mut running: HashMap<String, Row> = HashMap::new();
         if let Ok(tree) = context.running() {
             for path in domains.iter().map(|domain| domain.path()) {
@@ -78,7 +79,9 @@ impl Operation for QueueDomains {
                 running.extend(row.filter(|row| row.phase.is_running()).map(|row| (path, row)));
             }
         }
-        let (config, now) = (context.config(), context.clock.timestamp());
+
+        let config = context.config();
+        let now = context.clock.timestamp();
         let row = |domain: WaitingDomain| {
             let row = running.get(&domain.path());
             let state = row.map_or_else(|| domain.state(now), phase);
@@ -135,15 +138,18 @@ async fn waiting_domains(
         for (tenant, name) in listed(&view, only.as_deref())? {
             let record = records::tenant(&view, tenant)?;
             let branch = record.map_or_else(|| tenant.get().to_string(), |record| record.name);
-            let (first, mut place) = (found.len(), None);
+            let first = found.len();
+            let mut place = None;
             while found.len() < limit {
                 place = spool::domain_after(&view, tenant, place.as_ref())?;
                 let Some((_, domain)) = &place else {
                     break;
                 };
+
                 let pause = spool::pause(&view, tenant, domain)?;
                 // A domain can be in several partitions.
                 let is_listed = found.iter().skip(first).any(|known| known.domain == *domain);
+
                 if !is_listed && (pause.is_some() || !is_paused) {
                     let mut waiting = WaitingDomain {
                         branch: branch.clone(),
@@ -216,8 +222,8 @@ impl WaitingDomain {
             state,
             recipients: self.recipients as u64,
             next_attempt: Some(self.next().into()),
-            why: why.map(|why| why.kind.name()),
-            last_error: why.map(|why| why.text.clone()),
+            why: why.map(|reason| reason.kind.name()),
+            last_error: why.map(|reason| reason.text.clone()),
             failures: self.pause.as_ref().map_or(0, |pause| pause.failures),
             since: self.pause.as_ref().map(|pause| pause.since.into()),
             route,

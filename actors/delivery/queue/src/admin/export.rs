@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::record::spool::{RecipientState, Route};
 
-use super::selection::need;
+use super::selection::require_queued;
 
 /// Print the envelope and the text of a message in the queue, for another server; this is a step of adopt
 #[derive(Deserialize, JsonSchema)]
@@ -46,7 +46,7 @@ impl Operation for QueueExport {
     type Answer = ExportedMessage;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<ExportedMessage, Problem> {
-        let queued = need(context, self.message.0).await?;
+        let queued = require_queued(context, self.message.0).await?;
         let directory = current_snapshot(context).await?;
         let mut exported = ExportedMessage {
             from: match &queued.message.reverse_path {

@@ -16,7 +16,7 @@ use store::{
 };
 
 /// How long a repetition is recognised.
-const REMEMBERED: Duration = Duration::from_hours(30 * 24);
+const DUPLICATE_WINDOW: Duration = Duration::from_hours(30 * 24);
 
 /// Take over a message from the queue of another server; its text follows the request
 #[derive(Deserialize, JsonSchema)]
@@ -41,11 +41,8 @@ impl Operation for QueueImport {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let name = format!("imported/{}", self.id);
         let wanted = name.clone();
-        if context
-            .read(move |store| saved(&store.snapshot(), &TRACKED, DEFAULT_TENANT, &wanted))
-            .await?
-            .is_some()
-        {
+        let previous = context.read(move |store| saved(&store.snapshot(), &TRACKED, DEFAULT_TENANT, &wanted));
+        if previous.await?.is_some() {
             return Ok(Changed {
                 receipt: None,
                 answer: Some(Notes::default()),
@@ -75,6 +72,7 @@ impl Operation for QueueImport {
             BodyKind::EightBitMime
         };
         spooled.arrival.add_mark(Mark::Imported(&self.id));
+
         let directory = current_snapshot(context).await?;
         for to in &self.to {
             add_recipient(&mut spooled, &directory, to)?;
@@ -88,11 +86,12 @@ impl Operation for QueueImport {
             DEFAULT_TENANT,
             &name,
             &Tracked {
-                expires: context.clock.latest() + REMEMBERED,
+                expires: context.clock.latest() + DUPLICATE_WINDOW,
             },
         )?
         .replacing::<Tracked>(None)?;
         let accept = Accept::generated(spooled, blob.sealed.clone(), "/shell");
+
         let at = context.clone();
         let work = async move {
             at.propose_until_taken(Command::Batch(Batch(vec![

@@ -15,15 +15,15 @@ use store::{
 };
 
 use super::{
-    selection::{Filter, QueuedMessage, Selection, need},
-    why::{Why, explain_all},
+    selection::{Filter, QueuedMessage, Selection, require_queued},
+    why::{WaitExplanation, explain_all},
 };
 
 /// Messages that a list shows by default, and at most.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 100_000;
 /// Messages in one part of a list.
-const PART: usize = 1000;
+const BATCH_SIZE: usize = 1000;
 /// Different reasons that are collected before they are shown.
 const MAX_REASONS: usize = 100;
 
@@ -66,7 +66,7 @@ impl Operation for QueueList {
         let after = self.after.map(|after| after.0);
         let mut reader = self.filter.reader(context, after).await?;
         loop {
-            let messages = reader.part(left.min(PART)).await?.unwrap_or_default();
+            let messages = reader.part(left.min(BATCH_SIZE)).await?.unwrap_or_default();
             left -= messages.len();
             let now = context.clock.timestamp();
             let rows = messages
@@ -96,7 +96,8 @@ fn state(queued: &QueuedMessage, recipient: &SpoolRecipient, now: Timestamp) -> 
 
 fn rows(queued: &QueuedMessage, tenant: Option<&str>, now: Timestamp) -> Vec<QueueRow> {
     let row = |(number, recipient): &(RecipientNumber, SpoolRecipient)| {
-        let ((state, when), why) = (state(queued, recipient, now), queued.reason(recipient));
+        let (state, when) = state(queued, recipient, now);
+        let why = queued.reason(recipient);
         QueueRow {
             tenant: tenant.map(str::to_owned),
             message: queued.id.to_string(),
@@ -104,11 +105,11 @@ fn rows(queued: &QueuedMessage, tenant: Option<&str>, now: Timestamp) -> Vec<Que
             address: recipient.address.shown().to_string(),
             state,
             when: when.into(),
-            why: why.map(|why| why.kind.name()),
+            why: why.map(|reason| reason.kind.name()),
             attempts: recipient.attempts,
             arrived: queued.message.arrived.into(),
             size: Octets(queued.message.octets),
-            last_error: why.map(|why| why.text.clone()),
+            last_error: why.map(|reason| reason.text.clone()),
         }
     };
     queued.recipients.iter().map(row).collect()
@@ -169,9 +170,12 @@ impl Operation for QueueShow {
     type Answer = QueueDetails;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<QueueDetails, Problem> {
-        let queued = need(context, self.message.0).await?;
-        let pending = pending(context, &queued).await?;
-        let (tenant, id, message) = (queued.tenant, queued.id, queued.message);
+        let queued = require_queued(context, self.message.0).await?;
+        let pending = describe_pending(context, &queued).await?;
+
+        let tenant = queued.tenant;
+        let id = queued.id;
+        let message = queued.message;
         let accepted = context
             .read(move |store| trail::accepted(&store.snapshot(), tenant, id))
             .await?;
@@ -179,6 +183,7 @@ impl Operation for QueueShow {
             Some(TrailEvent::Accepted { arrival, .. }) => *arrival,
             _ => Arrival::new(message.arrived),
         };
+
         let options = message.options.to_string();
         Ok(QueueDetails {
             message: queued.id.to_string(),
@@ -192,7 +197,7 @@ impl Operation for QueueShow {
             verdicts: arrival.verdicts,
             size: Octets(message.octets),
             priority: format!("{:?}", message.priority).to_lowercase(),
-            options: (!options.is_empty()).then_some(options),
+            options: if options.is_empty() { None } else { Some(options) },
             recipients: u32::from(message.recipients),
             pending,
         })
@@ -212,10 +217,11 @@ impl Operation for QueueWhy {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let mut reader = self.selection.reader(context).await?;
-        let (mut rows, mut done) = (Vec::<QueueRecipient>::new(), 0);
-        while let Some(part) = reader.part(PART).await? {
+        let mut rows = Vec::<QueueRecipient>::new();
+        let mut done = 0;
+        while let Some(part) = reader.part(BATCH_SIZE).await? {
             for queued in part {
-                for row in pending(context, &queued).await? {
+                for row in describe_pending(context, &queued).await? {
                     match rows.iter_mut().find(|known| known.waits_for_the_same(&row)) {
                         Some(known) => known.others += 1,
                         None => rows.push(row),
@@ -238,44 +244,53 @@ impl QueueRecipient {
     }
 }
 
-async fn pending(context: &AdminContext, queued: &QueuedMessage) -> Result<Vec<QueueRecipient>, Problem> {
-    let (whys, now) = (explain_all(context, queued).await?, context.clock.timestamp());
+async fn describe_pending(
+    context: &AdminContext,
+    queued: &QueuedMessage,
+) -> Result<Vec<QueueRecipient>, Problem> {
+    let explanations = explain_all(context, queued).await?;
+    let now = context.clock.timestamp();
     let snapshot = directory::current_snapshot(context).await?;
-    let row = |((number, recipient), why): (&(RecipientNumber, SpoolRecipient), Why)| QueueRecipient {
-        message: queued.id.to_string(),
-        recipient: number.get(),
-        address: recipient.address.shown().to_string(),
-        others: 0,
-        route: match &recipient.route {
-            route if directory::provider_senders::leads_to_provider(route) => {
-                crate::remote::provider::PROVIDER.to_owned()
-            }
-            Route::Local(account) => match snapshot.address(*account) {
-                Some(address) => format!("account {}", address.shown()),
-                None => format!("account {account}"),
+
+    let row = |((number, recipient), explanation): (&(RecipientNumber, SpoolRecipient), WaitExplanation)| {
+        QueueRecipient {
+            message: queued.id.to_string(),
+            recipient: number.get(),
+            address: recipient.address.shown().to_string(),
+            others: 0,
+            route: match &recipient.route {
+                route if directory::provider_senders::leads_to_provider(route) => {
+                    crate::remote::provider::PROVIDER.to_owned()
+                }
+                Route::Local(account) => match snapshot.address(*account) {
+                    Some(address) => format!("account {}", address.shown()),
+                    None => format!("account {account}"),
+                },
+                Route::Remote(domain) => format!("domain {domain}"),
+                Route::Forward { domain, return_path } => {
+                    format!("domain {domain}, return path {return_path}")
+                }
+                Route::Webhook(route) => format!("hook/{}", webhook_of(&route.queue).unwrap_or_default()),
+                Route::Archive(route) => format!("archive at {}", route.domain),
+                Route::Discard => "discard".to_owned(),
+                Route::List => "mailing list".to_owned(),
+                Route::Members { .. } => "members of the mailing list".to_owned(),
+                Route::Tenant(_) if context.store.tenant().is_some() => "this server".to_owned(),
+                Route::Tenant(tenant) => format!("tenant {}", tenant.get()),
             },
-            Route::Remote(domain) => format!("domain {domain}"),
-            Route::Forward { domain, return_path } => format!("domain {domain}, return path {return_path}"),
-            Route::Webhook(route) => format!("hook/{}", webhook_of(&route.queue).unwrap_or_default()),
-            Route::Archive(route) => format!("archive at {}", route.domain),
-            Route::Discard => "discard".to_owned(),
-            Route::List => "mailing list".to_owned(),
-            Route::Members { .. } => "members of the mailing list".to_owned(),
-            Route::Tenant(_) if context.store.tenant().is_some() => "this server".to_owned(),
-            Route::Tenant(tenant) => format!("tenant {}", tenant.get()),
-        },
-        state: state(queued, recipient, now).0,
-        attempts: recipient.attempts,
-        why: why.reason,
-        since: why.since.into(),
-        next_attempt: why.next.map(Into::into),
-        expires: why.expires.map(Into::into),
-        setting: why
-            .setting
-            // The configuration is not shown to tenants.
-            .filter(|_| context.store.tenant().is_none())
-            .map(|key| context.origin(key).unwrap_or_else(|| key.to_owned())),
-        advice: why.advice,
+            state: state(queued, recipient, now).0,
+            attempts: recipient.attempts,
+            why: explanation.reason,
+            since: explanation.since.into(),
+            next_attempt: explanation.next.map(Into::into),
+            expires: explanation.expires.map(Into::into),
+            setting: explanation
+                .setting
+                // The configuration is not shown to tenants.
+                .filter(|_| context.store.tenant().is_none())
+                .map(|key| context.origin(key).unwrap_or_else(|| key.to_owned())),
+            advice: explanation.advice,
+        }
     };
-    Ok(queued.recipients.iter().zip(whys).map(row).collect())
+    Ok(queued.recipients.iter().zip(explanations).map(row).collect())
 }

@@ -8,12 +8,12 @@ use store::key::Partition;
 use supervision::Running;
 
 use super::queue_state::QueueState;
-use crate::attempt::subject;
+use crate::attempt::crash_subject;
 
 const STATE_SERVICE: &str = "local_queue_state";
 const FORGIVE_SERVICE: &str = "forgive_crashes";
 
-const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Lets other nodes ask about the local deliveries of this one.
 pub fn serve(admin: &AdminContext) {
@@ -35,7 +35,7 @@ pub fn serve(admin: &AdminContext) {
     let context = admin.clone();
     admin.serve(FORGIVE_SERVICE, move |message: MessageId| {
         if let Ok(running) = context.running() {
-            running.forgive(subject(message));
+            running.forgive(crash_subject(message));
         }
         ready(())
     });
@@ -45,7 +45,7 @@ pub fn serve(admin: &AdminContext) {
 pub(super) async fn forgive(context: &AdminContext, message: MessageId) {
     if context.divides_work() {
         context
-            .ask_others::<()>(FORGIVE_SERVICE, &message, ANSWER_LIMIT)
+            .ask_others::<()>(FORGIVE_SERVICE, &message, ANSWER_TIMEOUT)
             .await;
     }
 }
@@ -65,7 +65,7 @@ pub(super) async fn local_state(
         Ok(QueueState::local(running, branch, message).await)
     } else {
         context
-            .ask(number, STATE_SERVICE, &(branch, message), ANSWER_LIMIT)
+            .ask(number, STATE_SERVICE, &(branch, message), ANSWER_TIMEOUT)
             .await
     };
     match answer {

@@ -6,7 +6,7 @@ use message::{DomainName, id::MessageId};
 use serde::{Deserialize, Serialize};
 use supervision::{Phase, Row, Running, Value};
 
-use crate::attempt::subject;
+use crate::attempt::crash_subject;
 
 /// The state of a queue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,12 +79,13 @@ impl QueueState {
         let mut deliveries = running
             .tree(&format!("{branch}/queues/local/deliveries"))
             .into_iter();
-        if let Some(row) = deliveries.find(|row| row.subject == Some(subject(message))) {
+        if let Some(row) = deliveries.find(|row| row.subject == Some(crash_subject(message))) {
             return Self::Delivering {
                 actor: row.path,
                 time: row.oldest,
             };
         }
+
         let is_idle = |row: &Row| row.phase == Phase::Idle;
         if running.tree_to(branch, 0).iter().all(is_idle) {
             // It is started for the message.
@@ -93,12 +94,14 @@ impl QueueState {
                 waiting: 0,
             };
         }
+
         let queue = format!("{branch}/queues/local/queue");
         match running.tree(&queue).first() {
             Some(row) if row.suspended => return Self::suspended(&queue),
             Some(row) if row.phase == Phase::Up => {}
             _ => return Self::down(&queue),
         }
+
         // If it is busy or was just restarted, it does not answer, and the number is not known.
         let state = running.inspect(&queue).await.unwrap_or_default();
         let count = |name: &str| state.value(name).and_then(Value::as_u64).unwrap_or(0);
@@ -124,6 +127,7 @@ impl QueueState {
                 _ => {}
             }
         }
+
         // It only runs while it has something to do.
         let state = running.inspect(&queue).await.unwrap_or_default();
         let id = message.to_string();
@@ -134,6 +138,7 @@ impl QueueState {
                 time: None,
             };
         }
+
         let waiting = state.value("waiting").and_then(Value::as_u64).unwrap_or(0);
         Self::Running {
             is_busy: waiting > 0,

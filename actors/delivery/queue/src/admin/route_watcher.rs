@@ -35,7 +35,7 @@ use super::{
     changes::resume,
     selection::{Filter, QueuedMessage},
 };
-use crate::{remote::routing, schedule::is_held_back};
+use crate::{remote::routing, schedule::is_scheduled_by_sender};
 
 /// In [`TRACKED`] it precedes the digest and the name of a route.
 const PREFIX: &str = "route/";
@@ -44,13 +44,13 @@ const PREFIX: &str = "route/";
 const OUTBOUND: &str = "[outbound]";
 
 /// Lets attempts on the old routes record their failures first.
-const DELAY: Duration = Duration::from_secs(1);
+const SETTLE_DELAY: Duration = Duration::from_secs(1);
 
 /// The wait after the store has failed.
-const RETRY: Duration = Duration::from_secs(30);
+const STORE_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Messages that are changed at the same time.
-const PART: usize = 256;
+const BATCH_SIZE: usize = 256;
 
 /// The actor. It takes no messages.
 pub struct RouteWatcher;
@@ -71,7 +71,7 @@ impl Actor for RouteWatcher {
     async fn pre_start(ctx: &Context<()>, context: AdminContext) -> Result<State, ActorError> {
         let mut routes = ctx.tasks();
         let config = ctx.settings().shared_of();
-        routes.spawn("routes", follow(context.clone(), config, Cause::Start));
+        routes.spawn("routes", follow_routes(context.clone(), config, Cause::Start));
 
         let mut edges = ctx.tasks();
         edges.spawn("edges", follow_edges(context.clone()));
@@ -90,9 +90,10 @@ impl Actor for RouteWatcher {
         state.routes.shutdown().await;
 
         let config = ctx.settings().shared_of();
-        state
-            .routes
-            .spawn("routes", follow(state.context.clone(), config, Cause::Reload));
+        state.routes.spawn(
+            "routes",
+            follow_routes(state.context.clone(), config, Cause::Reload),
+        );
         Ok(())
     }
 }
@@ -105,7 +106,7 @@ enum Cause {
 
 /// What has changed.
 #[derive(Clone)]
-struct Changes {
+struct RouteChanges {
     config: Arc<Config>,
     /// The routes that were added, changed or removed.
     names: BTreeSet<String>,
@@ -117,15 +118,15 @@ struct Changes {
     at: Timestamp,
 }
 
-async fn follow(context: AdminContext, config: Arc<Config>, cause: Cause) {
+async fn follow_routes(context: AdminContext, config: Arc<Config>, cause: Cause) {
     if cause == Cause::Reload {
-        sleep(DELAY).await;
+        sleep(SETTLE_DELAY).await;
     }
 
     let at = context.clock.timestamp();
-    while let Err(error) = compare(&context, &config, cause, at).await {
+    while let Err(error) = compare_routes(&context, &config, cause, at).await {
         tracing::warn!(target: "angarium::queue", %error, "cannot look for mail whose route has changed");
-        sleep(RETRY).await;
+        sleep(STORE_RETRY_DELAY).await;
     }
 }
 
@@ -135,21 +136,21 @@ async fn follow_edges(context: AdminContext) {
     };
 
     while links.changed().await.is_ok() {
-        sleep(DELAY).await;
-        let changes = Changes {
+        sleep(SETTLE_DELAY).await;
+        let changes = RouteChanges {
             config: context.config(),
             names: BTreeSet::new(),
             may_have_new_files: false,
             has_new_link: true,
             at: context.clock.timestamp(),
         };
-        if let Err(error) = retry(&context, changes).await {
+        if let Err(error) = retry_affected_mail(&context, changes).await {
             tracing::warn!(target: "angarium::queue", %error, "cannot look for mail that has waited for an edge");
         }
     }
 }
 
-async fn compare(
+async fn compare_routes(
     context: &AdminContext,
     config: &Arc<Config>,
     cause: Cause,
@@ -165,7 +166,7 @@ async fn compare(
             .routes
             .values()
             .any(|route| route.user.is_some() || route.ca_file.is_some());
-    let changes = Changes {
+    let changes = RouteChanges {
         config: Arc::clone(config),
         names: names.map(str::to_owned).collect(),
         may_have_new_files: has_files && cause == Cause::Reload,
@@ -175,11 +176,15 @@ async fn compare(
     // At the first start there is nothing to compare with.
     let is_first_start = old.is_empty() && cause == Cause::Start;
     if !is_first_start && (changes.may_have_new_files || !changes.names.is_empty()) {
-        retry(context, changes).await?;
+        retry_affected_mail(context, changes).await?;
     }
 
     for digest in old.symmetric_difference(&new) {
-        let record = new.contains(digest).then_some(&Tracked { expires: ON_RELEASE });
+        let record = if new.contains(digest) {
+            Some(&Tracked { expires: ON_RELEASE })
+        } else {
+            None
+        };
         context.save(TRACKED, SYSTEM_TENANT, digest, record).await?;
     }
     Ok(())
@@ -216,17 +221,17 @@ fn saved_digests(view: &View) -> Result<BTreeSet<String>, StoreError> {
 }
 
 /// Makes the concerned recipients due, and ends the pauses of their domains.
-async fn retry(context: &AdminContext, changes: Changes) -> Result<(), Problem> {
+async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> Result<(), Problem> {
     let mut reader = Filter::default().reader(context, None).await?;
     let mut paused = HashSet::new();
 
-    while let Some(mut part) = reader.part(PART).await? {
+    while let Some(mut part) = reader.part(BATCH_SIZE).await? {
         let directory = context.service::<Directory>()?.snapshot();
         let shared = changes.clone();
         let read = context.node.read(move |store| {
             let view = store.snapshot();
             part.retain_mut(|queued| {
-                queued.retain(|queued, recipient| shared.concern(&view, &directory, queued, recipient))
+                queued.retain(|queued, recipient| shared.affect(&view, &directory, queued, recipient))
             });
             part
         });
@@ -270,7 +275,7 @@ async fn retry(context: &AdminContext, changes: Changes) -> Result<(), Problem> 
 
 /// `None` if the recipient waits only for the pause of its domain.
 fn make_due(
-    changes: &Changes,
+    changes: &RouteChanges,
     queued: &QueuedMessage,
     number: RecipientNumber,
     recipient: &SpoolRecipient,
@@ -300,9 +305,9 @@ fn make_due(
     }))
 }
 
-impl Changes {
+impl RouteChanges {
     /// Whether a recipient waits after a failure, and may now have better luck. Blocks.
-    fn concern(
+    fn affect(
         &self,
         view: &View,
         directory: &DirectorySnapshot,
@@ -314,7 +319,7 @@ impl Changes {
         };
         let is_held = matches!(recipient.state, RecipientState::Held { .. })
             || recipient.awaits_release()
-            || is_held_back(&queued.message, recipient);
+            || is_scheduled_by_sender(&queued.message, recipient);
         if is_held || queued.message.arrived > self.at || matches!(recipient.route, Route::Webhook(_)) {
             return false;
         }

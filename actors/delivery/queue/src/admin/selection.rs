@@ -33,7 +33,7 @@ use store::{
 /// Messages that are read to find those of one part.
 const MAX_SCANNED: usize = 100_000;
 /// Messages that are read from the store at once.
-const PAGE: usize = 256;
+const PAGE_SIZE: usize = 256;
 
 /// Messages of the queue.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -119,16 +119,16 @@ impl Filter {
     fn apply(&self, mut queued: QueuedMessage, time: QueueTime) -> Option<QueuedMessage> {
         let has_any = self.has_message(&queued.message, time)
             && queued.retain(|queued, recipient| self.has_recipient(queued, recipient));
-        has_any.then_some(queued)
+        if has_any { Some(queued) } else { None }
     }
 
     fn has_recipient(&self, queued: &QueuedMessage, recipient: &SpoolRecipient) -> bool {
         let domain = self.domain.as_ref();
         let identity = self.recipient.as_ref();
-        let kind = queued.reason(recipient).map(|why| why.kind);
+        let kind = queued.reason(recipient).map(|reason| reason.kind);
         domain.is_none_or(|domain| recipient.route.remote_domain() == Some(&domain.0))
             && identity.is_none_or(|identity| has_identity(&recipient.address, &identity.0))
-            && self.why.as_ref().is_none_or(|why| kind == Some(why.0))
+            && self.why.as_ref().is_none_or(|wanted| kind == Some(wanted.0))
             && !(self.spares_quarantine && recipient.is_quarantined())
             && (!self.held || matches!(recipient.state, RecipientState::Held { .. }))
     }
@@ -218,7 +218,7 @@ pub(super) async fn find(context: &AdminContext, id: MessageId) -> Result<Option
         .await
 }
 
-pub(super) async fn need(context: &AdminContext, id: MessageId) -> Result<QueuedMessage, Problem> {
+pub(super) async fn require_queued(context: &AdminContext, id: MessageId) -> Result<QueuedMessage, Problem> {
     find(context, id).await?.ok_or_else(|| {
         Problem::not_found(format!(
             "message {id} is not in the queue; trace {id} shows what happened to it"
@@ -316,12 +316,13 @@ impl Selection {
         if self.message.is_empty() {
             return Ok(reader);
         }
+
         let filter = &reader.filter;
         let time = QueueTime::of(&context.clock);
         let ids: BTreeSet<_> = self.message.into_iter().map(|id| id.0).collect();
         let mut messages = VecDeque::new();
         for id in ids {
-            let queued = need(context, id).await?;
+            let queued = require_queued(context, id).await?;
             if filter.tenant.is_none() || reader.tenants.iter().any(|(tenant, _)| *tenant == queued.tenant) {
                 messages.extend(filter.apply(queued, time));
             }
@@ -353,6 +354,7 @@ impl Filter {
                 Ok::<_, Problem>((tenants, after.transpose()?))
             })
             .await?;
+
         Ok(SelectionReader {
             context: context.clone(),
             filter,
@@ -385,7 +387,8 @@ impl SelectionReader {
                 Ok(Some(found))
             }
             Remaining::After(after) => {
-                let (tenants, filter) = (Arc::clone(&self.tenants), Arc::clone(&self.filter));
+                let tenants = Arc::clone(&self.tenants);
+                let filter = Arc::clone(&self.filter);
                 let after = *after;
                 let read = move |store: &Store| read_part(store, &tenants, after, &filter, time, limit);
                 let (found, last) = self.context.read(read).await?;
@@ -420,7 +423,9 @@ fn read_part(
     limit: usize,
 ) -> Result<(Vec<QueuedMessage>, Option<QueuePosition>), ReadError> {
     let snapshot = store.snapshot();
-    let (mut found, mut scanned) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut scanned = 0;
+
     let first = after.map_or_else(TenantId::default, |(tenant, _)| tenant);
     for (tenant, _) in tenants.iter().filter(|(tenant, _)| *tenant >= first) {
         let tenant = *tenant;
@@ -432,7 +437,7 @@ fn read_part(
             }
             let mut position = started.map(|after| message_key(tenant, after).bytes);
             loop {
-                let page = spool::messages(&snapshot, tenant, partition, position.as_deref(), PAGE)?;
+                let page = spool::messages(&snapshot, tenant, partition, position.as_deref(), PAGE_SIZE)?;
                 for (id, message) in page.rows {
                     scanned += 1;
                     if filter.has_message(&message, time) {

@@ -21,7 +21,7 @@ use store::{
 
 use super::{
     selection::find,
-    why::{Why, explain_all},
+    why::{WaitExplanation, explain_all},
 };
 
 /// Show what happened to a message, step by step
@@ -51,22 +51,25 @@ impl Operation for Trace {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let message = self.message.0;
         // Subscribed before the trail is read, so that no step is missed.
-        let changes = match self.follow {
-            true => Some(context.running().map(|_| context.store.changes())?),
-            false => None,
+        let changes = if self.follow {
+            Some(context.running().map(|_| context.store.changes())?)
+        } else {
+            None
         };
+
         let mut sent = BTreeSet::new();
-        let mut rows = steps(context, message, &mut sent).await?;
-        let waiting = waiting(context, message).await?;
+        let mut rows = read_new_steps(context, message, &mut sent).await?;
+        let waiting = explain_waiting(context, message).await?;
         if waiting.is_empty() {
             // The message may have left the queue after its trail was read.
-            rows.extend(steps(context, message, &mut sent).await?);
+            rows.extend(read_new_steps(context, message, &mut sent).await?);
         }
         if rows.is_empty() && waiting.is_empty() {
             return Err(Problem::failed(format!(
                 "message {message} is unknown, or its trail has expired"
             )));
         }
+
         let is_done = waiting.is_empty();
         rows.extend(waiting);
         match changes {
@@ -103,10 +106,11 @@ async fn follow(
         if !is_concerned {
             continue;
         }
-        let mut rows = steps(context, message, &mut sent).await?;
-        let waiting = waiting(context, message).await?;
+
+        let mut rows = read_new_steps(context, message, &mut sent).await?;
+        let waiting = explain_waiting(context, message).await?;
         if waiting.is_empty() {
-            rows.extend(steps(context, message, &mut sent).await?);
+            rows.extend(read_new_steps(context, message, &mut sent).await?);
             return Ok(rows);
         }
         rows.extend(waiting);
@@ -115,7 +119,7 @@ async fn follow(
 }
 
 /// Reads the steps that were not sent yet.
-async fn steps(
+async fn read_new_steps(
     context: &AdminContext,
     message: MessageId,
     sent: &mut BTreeSet<TrailKey>,
@@ -129,6 +133,7 @@ async fn steps(
             }
         })
         .await?;
+
     let new = steps.into_iter().filter(|(key, _)| sent.insert(*key));
     let row = |(key, step): (TrailKey, TrailStep)| TraceRow {
         at: step.at.into(),
@@ -140,19 +145,19 @@ async fn steps(
 }
 
 /// Why pending recipients wait; nothing when there are none.
-async fn waiting(context: &AdminContext, message: MessageId) -> Result<Vec<TraceRow>, Problem> {
+async fn explain_waiting(context: &AdminContext, message: MessageId) -> Result<Vec<TraceRow>, Problem> {
     let Some(queued) = find(context, message).await? else {
         return Ok(Vec::new());
     };
-    let whys = explain_all(context, &queued).await?;
+    let explanations = explain_all(context, &queued).await?;
     let numbers = queued.recipients.iter().map(|(number, _)| number.get());
-    let row = |(number, why): (u16, Why)| TraceRow {
+    let row = |(number, explanation): (u16, WaitExplanation)| TraceRow {
         at: context.clock.timestamp().into(),
         recipient: Some(number),
-        event: format!("waiting: {}", why.reason),
+        event: format!("waiting: {}", explanation.reason),
         actor: None,
     };
-    Ok(numbers.zip(whys).map(row).collect())
+    Ok(numbers.zip(explanations).map(row).collect())
 }
 
 /// Whether a change concerns a message in the queue.

@@ -175,10 +175,13 @@ impl Find {
             Some(Ok(id)) if self.after.is_none() => VisibleMessage::read(view, id, caller)?,
             _ => None,
         };
-        let (mut found, mut next) = (Vec::from_iter(named), None);
+
+        let mut found = Vec::from_iter(named);
+        let mut next = None;
         if found.is_empty() {
             let limit = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT) as usize;
-            let (wanted, mut examined) = (fold(search), 0);
+            let wanted = fold(search);
+            let mut examined = 0;
             trail::newest_first(view, self.after.as_deref().copied(), &mut |tenant, id, first| {
                 found.extend(
                     VisibleMessage::of(view, tenant, id, &first, caller)
@@ -192,6 +195,7 @@ impl Find {
                 ControlFlow::Break(())
             })?;
         }
+
         let items = found
             .iter()
             .map(|it| it.row(view, &trail::of_message(view, it.tenant, it.id)?));
@@ -241,7 +245,9 @@ impl VisibleMessage {
         else {
             return None;
         };
-        let (reach, headline) = (&caller.reach, &first.headline);
+
+        let reach = &caller.reach;
+        let headline = &first.headline;
         let sender = match reverse_path {
             ReversePath::Address(sender) => Some(sender),
             ReversePath::Null => None,
@@ -255,9 +261,13 @@ impl VisibleMessage {
             Some((number, recipient_name(view, reach, is_sender, address, alias)?))
         });
         let recipients: Vec<_> = named.collect();
+
         let decoded =
             |value: &[u8]| (!value.is_empty()).then(|| header_value(value).replace(['\r', '\n'], ""));
-        (!recipients.is_empty()).then(|| Self {
+        if recipients.is_empty() {
+            return None;
+        }
+        Some(Self {
             tenant,
             id,
             at: first.at.into(),

@@ -27,7 +27,8 @@ impl Operation for WebhookDelete {
         let (owner, webhook) = find(context, &self.id).await?;
         check_not_configured(&webhook, "webhooks.url")?;
         let change = call.change(format!("delete {}", described(&webhook)));
-        let (at, call) = (context.clone(), call.clone());
+        let at = context.clone();
+        let call = call.clone();
         let work = async move {
             replace(&at, owner, Some(webhook), None).await?;
             match queue_of(&self.id) {

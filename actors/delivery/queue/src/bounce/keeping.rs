@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use message::{AccountId, EmailAddress, MessageId, RecipientOptions};
+use message::{AccountId, MessageId, RecipientOptions};
 use operation_schema::Problem;
 use store::{
     apply::Rejected,
@@ -27,7 +27,10 @@ use store::{
     },
 };
 
-use super::{Settler, original_address};
+use super::{
+    Settler,
+    notice::{address_written_to, concerns_address},
+};
 use crate::{
     attempt::Failure,
     forwarded::{FailedForward, Forwarder, ForwarderKind, failed_forward},
@@ -37,20 +40,13 @@ use crate::{
 const MEMORY_MARGIN: Duration = Duration::from_hours(24);
 
 /// What happens to a message that cannot be delivered.
-pub(super) enum Keeping {
+pub(super) enum WhereKept {
     /// It is not kept.
-    No,
+    Nowhere,
     /// It is held in the queue.
     Held,
     /// The account that has forwarded it has stored it already, or a copy for it is queued.
     InAccount,
-}
-
-/// Whether a failure is about the recipient's address or mailbox, and not about one message. RFC 3463 §3.2 and §3.3
-pub(super) const fn concerns_address(failure: &Failure) -> bool {
-    let status = failure.status;
-    // X.1.7 and X.1.8 are about the sender's address, and X.2.3 is about the size of the message.
-    !matches!((status.subject, status.detail), (1, 7 | 8) | (2, 3)) && matches!(status.subject, 1 | 2)
 }
 
 impl Settler<'_> {
@@ -58,15 +54,15 @@ impl Settler<'_> {
     ///
     /// # Errors
     /// Fails if the store cannot be read or written. The attempt must then be repeated.
-    pub(super) async fn keep(
+    pub(super) async fn keep_forwarded(
         &self,
         id: MessageId,
         view: &SpoolView,
         failure: &Failure,
-    ) -> Result<Keeping, Problem> {
+    ) -> Result<WhereKept, Problem> {
         // With `queue bounce`, an administrator gives the message up.
         if failure.kind == ReasonKind::Operator || view.message.login.is_some() {
-            return Ok(Keeping::No);
+            return Ok(WhereKept::Nowhere);
         }
 
         let tenant = self.tenant;
@@ -77,30 +73,32 @@ impl Settler<'_> {
             .try_read(move |store| failed_forward(&store.snapshot(), &directory, tenant, id, &spooled));
         let forwarder = match found.await? {
             Some(FailedForward::Of(forwarder)) => forwarder,
-            Some(FailedForward::KeptCopy) => return Ok(Keeping::Held),
-            None => return Ok(Keeping::No),
+            Some(FailedForward::KeptCopy) => return Ok(WhereKept::Held),
+            None => return Ok(WhereKept::Nowhere),
         };
 
         match forwarder.kind {
             // A notice would go to the author of the forwarded message.
-            ForwarderKind::ReturnedBounce => return Ok(Keeping::No),
-            ForwarderKind::List if concerns_address(failure) => return Ok(Keeping::No),
+            ForwarderKind::ReturnedBounce => return Ok(WhereKept::Nowhere),
+            ForwarderKind::List if concerns_address(failure) => return Ok(WhereKept::Nowhere),
             _ => self.tell_recipient(id, view, &forwarder, failure).await?,
         }
 
         Ok(match forwarder.kind {
-            ForwarderKind::Account { has_copy: true, .. } => Keeping::InAccount,
+            ForwarderKind::Account { has_copy: true, .. } => WhereKept::InAccount,
             // If the account was deleted meanwhile, the delivery of the copy fails, and the copy is held.
             ForwarderKind::Account {
                 account: Some(account),
                 original,
                 ..
             } => {
-                let copy = self.copy_for(id, view, &forwarder, Route::Local(account)).await;
+                let copy = self
+                    .build_returned_copy(id, view, &forwarder, Route::Local(account))
+                    .await;
                 self.queue_once(copy, account, original).await?;
-                Keeping::InAccount
+                WhereKept::InAccount
             }
-            _ => Keeping::Held,
+            _ => WhereKept::Held,
         })
     }
 
@@ -121,7 +119,13 @@ impl Settler<'_> {
     }
 
     /// The message for the account that has redirected it, with the same data.
-    async fn copy_for(&self, id: MessageId, view: &SpoolView, forwarder: &Forwarder, route: Route) -> Accept {
+    async fn build_returned_copy(
+        &self,
+        id: MessageId,
+        view: &SpoolView,
+        forwarder: &Forwarder,
+        route: Route,
+    ) -> Accept {
         let message = &view.message;
         let mut copy = Spooled {
             reverse_path: message.reverse_path.clone(),
@@ -139,22 +143,12 @@ impl Settler<'_> {
         // The recorded recipient chooses the sender of a reply, so mail to a mask must arrive at the mask again.
         copy.recipients = vec![Addressee {
             address: forwarder.address.clone(),
-            original: written_to(view, forwarder).to_string(),
+            original: address_written_to(view, forwarder).to_string(),
             route,
             options: RecipientOptions::default(),
         }];
 
-        let headline = Headline::of(&self.beginning(id, view).await);
+        let headline = Headline::of(&self.read_first_chunk(id, view).await);
         Accept::sharing(copy, headline, self.actor)
     }
-}
-
-/// The address to which the author has written.
-pub(super) fn written_to(view: &SpoolView, forwarder: &Forwarder) -> EmailAddress {
-    let named = original_address(&view.recipient);
-    // A redirect records that address only if it is an alias, and only on the way to another server.
-    if named == view.recipient.address || view.recipient.route.remote_domain().is_none() {
-        return forwarder.address.clone();
-    }
-    named
 }

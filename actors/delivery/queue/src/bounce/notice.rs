@@ -31,14 +31,12 @@ use store::{
     },
 };
 
-use super::{
-    Settler,
-    keeping::{concerns_address, written_to},
-    write_report,
-};
+use super::Settler;
 use crate::{
     attempt::{Cause, Failure},
     forwarded::{Forwarder, ForwarderKind},
+    generated::write_signed_message,
+    provenance::original_address,
 };
 
 /// The least time between two notices for the same readers.
@@ -48,7 +46,7 @@ const NOTICE_INTERVAL: Duration = Duration::from_hours(24);
 const CLOCK_TOLERANCE: Duration = Duration::from_hours(1);
 
 /// Who gets a notice.
-struct Readers {
+struct NoticeReaders {
     /// The name of the record that they were told.
     record_name: String,
     routes: Routes,
@@ -71,12 +69,13 @@ impl Settler<'_> {
             return Ok(());
         }
 
-        let Some(readers) = self.readers(view, forwarder, failure).await else {
+        let Some(readers) = self.find_notice_readers(view, forwarder, failure).await else {
             return Ok(());
         };
         let Some((first_reader, _)) = readers.routes.first().cloned() else {
             return Ok(());
         };
+
         let now = self.node.clock.timestamp();
         let last = self.node.read_saved(TRACKED, self.tenant, &readers.record_name);
         let last = last.await?;
@@ -91,6 +90,7 @@ impl Settler<'_> {
         let told = Save::new(&TRACKED, self.tenant, &readers.record_name, &told)?.replacing(last.as_ref())?;
         let body = notice_body(about, view, forwarder, failure);
         let notice = self.write_notice(about, forwarder, &first_reader, readers.routes, &body);
+
         let batch = Batch(vec![Command::Save(told), Command::Accept(notice.await?)]);
         match self.node.propose_until_taken(Command::Batch(batch)).await {
             // With `Stale`, the attempt for another message was faster.
@@ -99,13 +99,18 @@ impl Settler<'_> {
         }
     }
 
-    async fn readers(&self, view: &SpoolView, forwarder: &Forwarder, failure: &Failure) -> Option<Readers> {
+    async fn find_notice_readers(
+        &self,
+        view: &SpoolView,
+        forwarder: &Forwarder,
+        failure: &Failure,
+    ) -> Option<NoticeReaders> {
         let directory = self.directory.snapshot();
         match forwarder.kind {
             ForwarderKind::Account {
                 account: Some(account),
                 ..
-            } => Some(Readers {
+            } => Some(NoticeReaders {
                 record_name: format!("{account}/forwarding-notice"),
                 routes: vec![(directory.address(account)?.clone(), Route::Local(account))],
             }),
@@ -119,7 +124,7 @@ impl Settler<'_> {
                         routes.push((moderator, route));
                     }
                 }
-                Some(Readers {
+                Some(NoticeReaders {
                     record_name: record_name(&forwarder.address),
                     routes,
                 })
@@ -130,8 +135,12 @@ impl Settler<'_> {
                 let may_take_other_mail = failure.status.class == 5
                     && !concerns_address(failure)
                     && suppression(self.node, self.tenant, target).await.is_none();
-                may_take_other_mail.then(|| Readers {
-                    // By the target, because a catch-all has any number of addresses.
+                if !may_take_other_mail {
+                    return None;
+                }
+
+                Some(NoticeReaders {
+                    // The record is named after the target, because a catch-all has any number of addresses.
                     record_name: record_name(target),
                     routes: vec![(target.clone(), Route::Remote(domain.clone()))],
                 })
@@ -149,8 +158,9 @@ impl Settler<'_> {
         routes: Routes,
         body: &str,
     ) -> Result<Accept, Problem> {
-        let (domain, keys) = self.signer(&forwarder.address).await?;
+        let (domain, keys) = self.find_signing_domain(&forwarder.address).await?;
         let from = EmailAddress::new(LocalPart::postmaster(), domain)?;
+
         let id: MessageId = self.node.ids.id();
         let host = &self.config.server.hostname;
         let date = self.node.clock.timestamp().rfc5322();
@@ -162,7 +172,7 @@ impl Settler<'_> {
 
         let text = text_part(&header, body);
         let (mut spooled, sealed) =
-            write_report(self.node, self.tenant, id, &text, keys.as_deref(), to, routes).await?;
+            write_signed_message(self.node, self.tenant, id, &text, keys.as_deref(), to, routes).await?;
         for reader in &mut spooled.recipients {
             reader.original = reader.address.to_string();
             spooled.options.utf8 |= reader.address.needs_utf8();
@@ -187,17 +197,17 @@ fn notice_body(about: MessageId, view: &SpoolView, forwarder: &Forwarder, failur
     };
     // A redirect to an alias on this server must not tell where that leads.
     let target = match view.recipient.route {
-        Route::Local(_) => super::original_address(&view.recipient),
+        Route::Local(_) => original_address(&view.recipient),
         _ => view.recipient.address.clone(),
     };
     let mut body = format!(
         "A message{sender} for {} could not be forwarded to {target}.\n\n",
-        written_to(view, forwarder)
+        address_written_to(view, forwarder)
     );
 
     body += &match &failure.cause {
         Cause::Reply { reply, .. } => format!("The next server has replied: {reply:.700}\n\n"),
-        Cause::Explained(why) => format!("The reason: {why:.700}\n\n"),
+        Cause::Explained(reason) => format!("The reason: {reason:.700}\n\n"),
         Cause::Internal(_) => format!("The status was {}.\n\n", failure.status),
     };
     body += &match forwarder.kind {
@@ -214,4 +224,21 @@ fn notice_body(about: MessageId, view: &SpoolView, forwarder: &Forwarder, failur
         _ => format!("The message is held as {about}. The sender of this notice can release it.\n"),
     };
     body + "You get at most one such notice a day, so further messages may have been kept.\n"
+}
+
+/// Whether a failure is about the recipient's address or mailbox, and not about one message. RFC 3463 §3.2 and §3.3
+pub(super) const fn concerns_address(failure: &Failure) -> bool {
+    let status = failure.status;
+    // X.1.7 and X.1.8 are about the sender's address, and X.2.3 is about the size of the message.
+    !matches!((status.subject, status.detail), (1, 7 | 8) | (2, 3)) && matches!(status.subject, 1 | 2)
+}
+
+/// The address to which the author has written.
+pub(super) fn address_written_to(view: &SpoolView, forwarder: &Forwarder) -> EmailAddress {
+    let named = original_address(&view.recipient);
+    // A redirect records that address only if it is an alias, and only on the way to another server.
+    if named == view.recipient.address || view.recipient.route.remote_domain().is_none() {
+        return forwarder.address.clone();
+    }
+    named
 }

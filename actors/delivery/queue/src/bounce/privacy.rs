@@ -9,7 +9,11 @@ use crate::attempt::Cause;
 const REDIRECTED_FROM: &[u8] = b"X-Sieve-Redirected-From:";
 
 /// The cause with the `named` address in place of the `target`. `None` if it would still tell the target's local part.
-pub(super) fn cause(cause: Cause, target: &EmailAddress, named: &EmailAddress) -> Option<Cause> {
+pub(super) fn hide_target_in_cause(
+    cause: Cause,
+    target: &EmailAddress,
+    named: &EmailAddress,
+) -> Option<Cause> {
     let Cause::Reply { host, reply } = cause else {
         return Some(cause);
     };
@@ -25,7 +29,7 @@ pub(super) fn cause(cause: Cause, target: &EmailAddress, named: &EmailAddress) -
 }
 
 /// The beginning of a message without the fields that a member's redirect has added.
-pub(super) fn returned(message: &[u8], target: &EmailAddress) -> Bytes {
+pub(super) fn hide_target_in_header(message: &[u8], target: &EmailAddress) -> Bytes {
     let (header, body) = header_and_body(message);
     let target = format!("<{target}>");
 

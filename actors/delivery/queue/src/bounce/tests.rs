@@ -4,12 +4,12 @@ use config::Profile;
 use directory::DirectorySnapshot;
 use fixture::{Fixture, LOGIN};
 use message::{
-    address::DomainName,
-    envelope::{EnvelopeId, Return},
+    address::{DomainName, EmailAddress},
+    envelope::{EnvelopeId, Notify, Return},
 };
 use runtime::admin::DEFAULT_TENANT;
 use store::{
-    command::Command,
+    command::{Command, Spooled},
     record::{reason::ReasonKind, spool::RecipientNumber},
 };
 
@@ -71,7 +71,7 @@ impl Test {
             message: spooled.message,
             number: RecipientNumber::new(0),
         };
-        let settle = self.settler().failed(recipient, attempt, failure).await;
+        let settle = self.settler().settle_failure(recipient, attempt, failure).await;
         let (settlement, report) = (settle.settlement.clone(), settle.accept.clone());
         self.fixture.propose(Command::Settle(settle)).await.unwrap();
         let text = report.map(|report| {

@@ -16,10 +16,10 @@ use store::record::{
 };
 
 use super::classify;
-use crate::attempt::shortened;
+use crate::attempt::truncate_for_record;
 
 /// The reason in the trail, on every path.
-pub(crate) const JUNK_STAYS: &str = "junk is not forwarded (outbound.forward_junk)";
+pub(crate) const JUNK_NOT_FORWARDED: &str = "junk is not forwarded (outbound.forward_junk)";
 
 /// Whether junk may go to an address that is not on this server.
 pub(crate) fn may_get_junk(config: &Config, directory: &DirectorySnapshot, to: &EmailAddress) -> bool {
@@ -48,7 +48,7 @@ pub(crate) fn hold_junk(
     }
     let why = Reason::new(
         ReasonKind::Quarantined,
-        shortened(format!("{JUNK_STAYS}: {junk}")),
+        truncate_for_record(format!("{JUNK_NOT_FORWARDED}: {junk}")),
     );
     Some(Settlement::Held { why })
 }

@@ -25,13 +25,13 @@ use store::{
 };
 
 use super::report::{FailureReport, ReportedFailure, is_mail_system};
-use crate::{bounce::original_address, remote::replies::status_for_envelope};
+use crate::{provenance::original_address, replies::status_for_envelope};
 
 /// The newest messages among which a Message-ID is looked for. There is no index of them.
-const MAX_SEARCHED: usize = 1000;
+const MAX_SEARCHED_MESSAGES: usize = 1000;
 
 /// A shorter queue id could be guessed.
-const MIN_QUEUE_ID: usize = 8;
+const MIN_QUEUE_ID_LENGTH: usize = 8;
 
 /// Smart hosts that send their bounces from another domain.
 const BOUNCE_DOMAINS: [(&str, &str); 5] = [
@@ -139,6 +139,7 @@ impl Bounce {
         let Some(wanted) = report.message_id() else {
             return Ok(None);
         };
+
         let mut found = None;
         let mut searched = 0;
         trail::newest_first(view, Some(self.id), &mut |tenant, id, step| {
@@ -146,7 +147,7 @@ impl Bounce {
             if tenant == self.tenant && step.headline.message_id == wanted {
                 found = Some(id);
             }
-            if found.is_some() || searched == MAX_SEARCHED {
+            if found.is_some() || searched == MAX_SEARCHED_MESSAGES {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())
@@ -158,12 +159,13 @@ impl Bounce {
     fn is_for_sender(&self, sent: &SentMessage) -> bool {
         let sender = sent.sender.base().lookup_key();
         let addresses = [&self.recipient.address, &original_address(&self.recipient)];
-        addresses
+        let is_to_return_path = addresses
             .iter()
-            .any(|address| address.base().lookup_key() == sender)
-            || sent
-                .login
-                .is_some_and(|account| self.recipient.route == Route::Local(account))
+            .any(|address| address.base().lookup_key() == sender);
+        let is_to_submitter = sent
+            .login
+            .is_some_and(|account| self.recipient.route == Route::Local(account));
+        is_to_return_path || is_to_submitter
     }
 
     fn prove_failure(
@@ -305,7 +307,7 @@ impl<'t> Receipt<'t> {
             is_provider: reply
                 .strip_prefix('(')
                 .is_some_and(|notes| notes.starts_with(ReplyMark::PROVIDER)),
-            queue_id: queue_id.filter(|id| id.len() >= MIN_QUEUE_ID),
+            queue_id: queue_id.filter(|id| id.len() >= MIN_QUEUE_ID_LENGTH),
         })
     }
 }

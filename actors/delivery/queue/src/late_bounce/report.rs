@@ -12,13 +12,13 @@ use search::transfer::TransferDecoder;
 use smtp::client::{ClientPhase, ReplyReader};
 use store::record::trail::MAX_TRAIL_RECIPIENTS;
 
-use crate::remote::replies::judge;
+use crate::replies::judge;
 
 /// Ids that are looked up for one bounce.
 const MAX_IDS: usize = 8;
 
 /// Bytes at the beginning of the body in which the older forms are read.
-const MAX_EXPLANATION: usize = 8 << 10;
+const MAX_EXPLANATION_BYTES: usize = 8 << 10;
 
 const UNKNOWN_CAUSE: EnhancedCode = EnhancedCode::new(5, 0, 0);
 
@@ -55,7 +55,7 @@ impl FailureReport {
             .iter()
             .find(|part| part.media.as_str().ends_with("-headers"))
         {
-            body += &decoded(message, returned).unwrap_or_default();
+            body += &decode_part(message, returned).unwrap_or_default();
         }
 
         // What follows the returned message belongs to it.
@@ -64,17 +64,20 @@ impl FailureReport {
             .take_while(|part| part.media.as_str() != "message/rfc822");
         let status = own_parts.find(|part| part.media.as_str().ends_with("delivery-status"));
         let status = status
-            .and_then(|part| decoded(message, part))
+            .and_then(|part| decode_part(message, part))
             .filter(|fields| fields.contains('@'));
+
         let author = PostHeader(header).author();
         let failures = match status {
-            Some(status) => from_status(&status),
+            Some(status) => failures_in_dsn(&status),
             // A vacation reply has the envelope of a bounce, and any text.
-            None if author.as_ref().is_none_or(is_mail_system) => {
-                from_text(header, body.get(..body.floor_char_boundary(MAX_EXPLANATION))?)
-            }
+            None if author.as_ref().is_none_or(is_mail_system) => failures_in_plain_text(
+                header,
+                body.get(..body.floor_char_boundary(MAX_EXPLANATION_BYTES))?,
+            ),
             None => return None,
         };
+
         if failures.is_empty() {
             return None;
         }
@@ -89,7 +92,7 @@ impl FailureReport {
 
     pub(super) fn failure_of(&self, address: &EmailAddress) -> Option<&ReportedFailure> {
         self.failures.iter().find(|failure| {
-            failure.is_final_recipient(address) || is_same(failure.original.as_ref(), address)
+            failure.is_final_recipient(address) || is_same_address(failure.original.as_ref(), address)
         })
     }
 
@@ -107,7 +110,7 @@ impl FailureReport {
 
 impl ReportedFailure {
     pub(super) fn is_final_recipient(&self, address: &EmailAddress) -> bool {
-        is_same(self.recipient.as_ref().or(self.original.as_ref()), address)
+        is_same_address(self.recipient.as_ref().or(self.original.as_ref()), address)
     }
 
     /// What the same reply would have meant in a session.
@@ -181,11 +184,11 @@ fn was_relayed(header: &[u8]) -> bool {
     })
 }
 
-fn is_same(one: Option<&EmailAddress>, other: &EmailAddress) -> bool {
+fn is_same_address(one: Option<&EmailAddress>, other: &EmailAddress) -> bool {
     one.is_some_and(|one| one.domain() == other.domain() && one.lookup_key() == other.lookup_key())
 }
 
-fn decoded(message: &[u8], part: &MimePart) -> Option<String> {
+fn decode_part(message: &[u8], part: &MimePart) -> Option<String> {
     let content =
         message.get(usize::try_from(part.body_start).ok()?..usize::try_from(part.body_end).ok()?)?;
     let mut bytes = Vec::new();
@@ -194,7 +197,7 @@ fn decoded(message: &[u8], part: &MimePart) -> Option<String> {
 }
 
 /// Each recipient has a paragraph of fields. RFC 3464 §2.3
-fn from_status(status: &str) -> Vec<ReportedFailure> {
+fn failures_in_dsn(status: &str) -> Vec<ReportedFailure> {
     let mut failures = Vec::new();
     for paragraph in status.split("\r\n\r\n").take(MAX_TRAIL_RECIPIENTS + 1) {
         let mut failure = ReportedFailure::default();
@@ -214,8 +217,8 @@ fn from_status(status: &str) -> Vec<ReportedFailure> {
                 }
             }
             match &*name {
-                b"final-recipient" => failure.recipient = address(without_type),
-                b"original-recipient" => failure.original = address(without_type),
+                b"final-recipient" => failure.recipient = parse_address(without_type),
+                b"original-recipient" => failure.original = parse_address(without_type),
                 b"action" => {
                     has_failed = ["failed", "failure", "expired"].contains(&&*first_word.to_ascii_lowercase())
                 }
@@ -233,7 +236,7 @@ fn from_status(status: &str) -> Vec<ReportedFailure> {
 }
 
 /// Exim names the recipients in a header field, and qmail and GMX begin a paragraph with `<address>:` for each.
-fn from_text(header: &[u8], body: &str) -> Vec<ReportedFailure> {
+fn failures_in_plain_text(header: &[u8], body: &str) -> Vec<ReportedFailure> {
     let mut names = Vec::new();
     for (name, value) in split_header(header).filter_map(split_field) {
         if name == b"x-failed-recipients" {
@@ -245,6 +248,7 @@ fn from_text(header: &[u8], body: &str) -> Vec<ReportedFailure> {
             );
         }
     }
+
     if let Some((explanation, _)) = body.split_once("\n--- ")
         && !explanation.to_ascii_lowercase().contains("warning")
         && names.is_empty()
@@ -270,7 +274,7 @@ fn from_text(header: &[u8], body: &str) -> Vec<ReportedFailure> {
             .skip_while(|line| line.is_empty());
         let reason = Vec::from_iter(lines.take_while(|line| !line.is_empty() && !names.contains(line)));
         failures.push(ReportedFailure {
-            recipient: address(name),
+            recipient: parse_address(name),
             diagnosis: reason.join(" "),
             ..ReportedFailure::default()
         });
@@ -278,7 +282,7 @@ fn from_text(header: &[u8], body: &str) -> Vec<ReportedFailure> {
     failures
 }
 
-fn address(text: &str) -> Option<EmailAddress> {
+fn parse_address(text: &str) -> Option<EmailAddress> {
     let text = text.trim().trim_matches(['<', '>']);
     let after_route = text.strip_prefix('@').and_then(|routed| routed.split_once(':'));
     EmailAddress::parse_utf8(after_route.map_or(text, |(_, address)| address)).ok()

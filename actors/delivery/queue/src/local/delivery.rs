@@ -53,7 +53,7 @@ use tokio::{
 };
 
 use crate::{
-    attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded},
+    attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded_by_route},
     late_bounce, local,
     schedule::must_wait,
     scheduled::{self, AttemptedMail},
@@ -63,7 +63,6 @@ use crate::{
 pub use invitation::CalendarLocks;
 pub use recent::{RecentAccounts, RecentDeliveries};
 pub use scripts::CompiledScripts;
-pub(crate) use scripts::arrival::root_cause;
 
 /// After this many crashes on a message it is appended without its summary and without scripts: they may be the reason.
 const MAX_CRASHES_SCANNING: u32 = 2;
@@ -72,7 +71,7 @@ const MAX_CRASHES_SCANNING: u32 = 2;
 const MAX_CRASHES: u32 = 4;
 
 /// A message that was accepted in this time is read without the thread pool, because it is still in memory.
-const IN_MEMORY: Duration = Duration::from_secs(10);
+const IN_MEMORY_AGE: Duration = Duration::from_secs(10);
 
 /// Messages to a local delivery actor.
 pub enum Msg {
@@ -242,14 +241,14 @@ impl From<Failure> for AttemptError {
 }
 
 impl From<ActorError> for AttemptError {
-    fn from(why: ActorError) -> Self {
-        Self::Crash(why)
+    fn from(error: ActorError) -> Self {
+        Self::Crash(error)
     }
 }
 
 impl From<BlobError> for AttemptError {
-    fn from(why: BlobError) -> Self {
-        Failure::local_error(why).into()
+    fn from(error: BlobError) -> Self {
+        Failure::local_error(error).into()
     }
 }
 
@@ -281,7 +280,7 @@ impl State {
             self.done(recipient, false);
             return Ok(());
         };
-        let command = self.command(&attempt, result).await?;
+        let command = self.command_for_result(&attempt, result).await?;
         self.read_ahead(&command).await?;
         self.record(ctx, attempt, command).await
     }
@@ -302,10 +301,11 @@ impl State {
         let view = if let Some(spooled) = spooled {
             let view = spooled.view(recipient.number);
             let view = view.ok_or_else(|| ActorError::because("the message has no such recipient"))?;
-            let is_in_memory = spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < IN_MEMORY;
+            let is_in_memory = spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < IN_MEMORY_AGE;
             if is_in_memory && deaths == 0 && !matches!(view.recipient.route, Route::Discard) {
                 // After an error it is read again on the thread pool, which reports the error.
-                let (tenant, blob) = (self.args.tenant, spooled.blob.id);
+                let tenant = self.args.tenant;
+                let blob = spooled.blob.id;
                 let read = move |store: &Store| store.blob_chunk(tenant, blob, 0).ok();
                 // Another node may have received it, and a database may not answer.
                 text = if node.store.is_remote() {
@@ -321,8 +321,8 @@ impl State {
                     view
                 }
                 Ok(_) => return Ok(None),
-                Err(why) => {
-                    tracing::error!(target: "angarium::queue", message = %recipient.message, %why, "cannot read the spool");
+                Err(error) => {
+                    tracing::error!(target: "angarium::queue", message = %recipient.message, why = %error, "cannot read the spool");
                     return Ok(None);
                 }
             }
@@ -354,19 +354,19 @@ impl State {
             message,
             recipients: vec![attempt.recipient.number],
         };
-        if let Some(hold) = scheduled::hold(&args.node, &args.directory, attempted).await {
+        if let Some(hold) = scheduled::hold_if_stopped(&args.node, &args.directory, attempted).await {
             return Ok(self.settle(attempt, hold?, None));
         }
         if attempt.crashes.count >= MAX_CRASHES {
             return Ok(self.settle(attempt, attempt.crashes.hold(), None));
         }
 
-        if late_bounce::is_possible(message)
+        if late_bounce::has_bounce_envelope(message)
             && attempt.fetched().is_none()
             && attempt.deaths < MAX_CRASHES_SCANNING
         {
             let SpoolView { recipient, blob, .. } = &attempt.spool;
-            Box::pin(late_bounce::follow(
+            Box::pin(late_bounce::record_failures(
                 &args.node,
                 args.tenant,
                 attempt.recipient.message,
@@ -379,8 +379,8 @@ impl State {
 
         match &attempt.spool.recipient.route {
             Route::Local(account) => self.append(attempt, *account).await,
-            Route::Discard => Ok(self.settle(attempt, discarded(), None)),
-            Route::Tenant(_) => Box::pin(self.pass_on(attempt)).await,
+            Route::Discard => Ok(self.settle(attempt, discarded_by_route(), None)),
+            Route::Tenant(_) => Box::pin(self.copy_to_tenant(attempt)).await,
             Route::List | Route::Members { .. } => Box::pin(self.deliver_to_list(attempt)).await,
             Route::Remote(_) | Route::Forward { .. } | Route::Webhook(_) | Route::Archive(_) => {
                 Err(ActorError::because("a remote recipient is in the local queue").into())
@@ -400,7 +400,7 @@ impl State {
             return Err(self.explain_missing_inbox(account).await.into());
         };
 
-        let mut findings = self.findings(attempt, account, owner).await?;
+        let mut findings = self.judge_for_account(attempt, account, owner).await?;
         if directory
             .tenant_of_mask(&attempt.spool.recipient.address)
             .is_some()
@@ -413,6 +413,7 @@ impl State {
         if directory.has_sender_rules() {
             Box::pin(self.apply_sender_rules(attempt, &directory, account, &mut findings)).await?;
         }
+
         let prefix = [
             findings.private_fields.as_bytes(),
             &attempt.spool.message.screening.fields,
@@ -464,7 +465,7 @@ impl State {
         match self.args.node.try_read(read).await {
             Ok(None) => account_deleted(),
             Ok(Some(_)) => Failure::local_error("the account has no INBOX"),
-            Err(why) => Failure::local_error(why),
+            Err(error) => Failure::local_error(error),
         }
     }
 

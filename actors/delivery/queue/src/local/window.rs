@@ -83,6 +83,7 @@ impl ActiveWindow {
         if self.assigned.get(&worker) != Some(&recipient) {
             return false;
         }
+
         self.assigned.remove(&worker);
         self.recipients.remove(&recipient);
         self.crashes.remove(&recipient.message);
@@ -92,8 +93,11 @@ impl ActiveWindow {
 
     /// Assigns nothing more to a delivery actor if it is free, and returns whether it is.
     pub(super) fn retire(&mut self, worker: u32) -> bool {
-        let place = self.free.iter().position(|free| *free == worker);
-        place.map(|place| self.free.swap_remove(place)).is_some()
+        let Some(index) = self.free.iter().position(|free| *free == worker) else {
+            return false;
+        };
+        self.free.swap_remove(index);
+        true
     }
 
     /// Removes the recipients that wait, unless their message is wanted.
@@ -118,6 +122,7 @@ impl ActiveWindow {
         let worker = *self.free.last()?;
         let recipient = self.waiting.pop_front()?;
         let spooled = self.recipients.get(&recipient)?.clone();
+
         self.free.pop();
         self.assigned.insert(worker, recipient);
         let crashes = self.crashes.get(&recipient.message).copied().unwrap_or(0);

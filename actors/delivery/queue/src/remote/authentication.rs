@@ -20,11 +20,8 @@ use store::{
     view::View,
 };
 
-use super::{
-    replies::RefusalCause,
-    saved_refusals::{SavedRefusals, is_current, read_current},
-};
-use crate::{attempt::shortened, schedule::is_waiting};
+use super::saved_refusals::{SavedRefusals, is_current, read_current};
+use crate::{attempt::truncate_for_record, replies::RefusalCause, schedule::is_waiting};
 
 /// Precedes the names of the saved refusals, which are `SITE CAUSE SUBJECT`.
 const PREFIX: &str = "unauthenticated/";
@@ -37,7 +34,7 @@ const MAX_SUBJECTS_OF_SMALL_SITE: usize = 2;
 
 /// The ends of the names of the mail servers of large providers. Outlook.com comes first, because it asks more of senders than
 /// Microsoft 365, whose servers are in the same domain.
-const LARGE_PROVIDERS: [&str; 9] = [
+const LARGE_PROVIDER_DOMAINS: [&str; 9] = [
     "olc.protection.outlook.com",
     "outlook.com",
     "mx.microsoft",
@@ -109,7 +106,7 @@ impl AuthenticationRefusal {
     /// Whether the site has so many users that the refusal is urgent.
     #[must_use]
     pub fn is_of_large_provider(&self) -> bool {
-        LARGE_PROVIDERS.contains(&self.site.as_str())
+        LARGE_PROVIDER_DOMAINS.contains(&self.site.as_str())
     }
 
     /// The reason in a few words, which follow "because".
@@ -172,20 +169,26 @@ impl AuthenticationRefusals {
 
     /// The refusals of the site of a server, also those that no longer count.
     pub(super) fn of_site(&self, host: &str) -> Vec<AuthenticationRefusal> {
-        let saved = self.0.starting_with(&format!("{} ", site(host))).into_iter();
+        let saved = self.0.starting_with(&format!("{} ", site_name(host))).into_iter();
         saved
             .filter_map(|(name, record)| AuthenticationRefusal::read(&name, record))
             .collect()
     }
 
     /// Whether the site of a server has given this refusal within [`HOLD_TIME`].
-    pub(super) fn holds(&self, host: &str, cause: RefusalCause, subject: &str, now: Timestamp) -> bool {
-        let record = self.0.get(&name(&site(host), cause, subject));
+    pub(super) fn was_refused_recently(
+        &self,
+        host: &str,
+        cause: RefusalCause,
+        subject: &str,
+        now: Timestamp,
+    ) -> bool {
+        let record = self.0.get(&record_name(&site_name(host), cause, subject));
         record.is_some_and(|record| is_waiting(record.since, record.until, now))
     }
 
     /// Notes a refusal. Returns whether it was saved, which a repetition within [`HOLD_TIME`] is not.
-    pub(super) async fn refused(
+    pub(super) async fn note_refusal(
         &self,
         node: &Node,
         host: &str,
@@ -194,8 +197,9 @@ impl AuthenticationRefusals {
         reply: &str,
         now: Timestamp,
     ) -> bool {
-        let site = site(host);
-        if self.holds(host, cause, subject, now) || !self.has_room(&site, cause, subject, now) {
+        let site = site_name(host);
+        if self.was_refused_recently(host, cause, subject, now) || !self.has_room(&site, cause, subject, now)
+        {
             return false;
         }
 
@@ -205,23 +209,29 @@ impl AuthenticationRefusals {
             failures: 1,
             since: now,
             until: now + HOLD_TIME,
-            why: Reason::new(ReasonKind::Refused, shortened(reply.to_owned())),
+            why: Reason::new(ReasonKind::Refused, truncate_for_record(reply.to_owned())),
         };
-        self.0.insert(node, &name(&site, cause, subject), record).await;
+        self.0
+            .insert(node, &record_name(&site, cause, subject), record)
+            .await;
         true
     }
 
     /// Ends a refusal, because its site has taken such mail.
     pub(super) async fn end(&self, node: &Node, refusal: &AuthenticationRefusal) {
         let AuthenticationRefusal { site, subject, .. } = refusal;
-        if self.0.remove(node, &name(site, refusal.cause, subject)).await {
+        if self
+            .0
+            .remove(node, &record_name(site, refusal.cause, subject))
+            .await
+        {
             tracing::info!(target: "angarium::outbound", site, subject, "a site takes mail again that it could not authenticate");
         }
     }
 
     /// Whether a site may raise an alert for this domain or address.
     fn has_room(&self, site: &str, cause: RefusalCause, subject: &str, now: Timestamp) -> bool {
-        if LARGE_PROVIDERS.contains(&site) {
+        if LARGE_PROVIDER_DOMAINS.contains(&site) {
             return true;
         }
 
@@ -242,23 +252,23 @@ impl AuthenticationRefusals {
 
 /// Whether a server belongs to a large provider.
 pub(super) fn is_of_large_provider(host: &str) -> bool {
-    LARGE_PROVIDERS.contains(&site(host).as_str())
+    LARGE_PROVIDER_DOMAINS.contains(&site_name(host).as_str())
 }
 
 /// The servers that judge mail alike.
-fn site(host: &str) -> String {
+fn site_name(host: &str) -> String {
     let host = host.to_ascii_lowercase();
     let is_within = |domain: &&str| {
         let rest = host.strip_suffix(*domain);
         rest.is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
     };
-    match LARGE_PROVIDERS.into_iter().find(is_within) {
+    match LARGE_PROVIDER_DOMAINS.into_iter().find(is_within) {
         Some(provider) => provider.to_owned(),
         None => site_of(&host),
     }
 }
 
-fn name(site: &str, cause: RefusalCause, subject: &str) -> String {
+fn record_name(site: &str, cause: RefusalCause, subject: &str) -> String {
     let word = CAUSES.iter().find(|(known, _)| *known == cause);
     let word = word
         .map(|(_, word)| *word)

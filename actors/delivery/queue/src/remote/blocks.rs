@@ -6,8 +6,6 @@
 //! A refusal of mail that a stranger has caused diverts nothing. It is shown only if it comes from a large provider or a smart host,
 //! because a stranger can have any number of servers that claim a block.
 
-mod texts;
-
 use std::time::Duration;
 
 use config::Config;
@@ -24,15 +22,14 @@ use store::{
     view::View,
 };
 
-pub use self::texts::Blocker;
-pub(crate) use self::texts::is_block;
 use super::{
     authentication::is_of_large_provider,
     saved_refusals::{SavedRefusals, read_current},
     target::Target,
 };
+pub use crate::replies::block_texts::Blocker;
 use crate::{
-    attempt::shortened,
+    attempt::truncate_for_record,
     schedule::{is_waiting, retry_wait},
 };
 
@@ -66,15 +63,15 @@ impl Blocks {
     }
 
     /// Whether a server is taken to block this one without asking it again.
-    pub(super) fn holds(&self, target: &Target, host: &str, now: Timestamp) -> bool {
-        let site = site(target, host);
+    pub(super) fn is_blocked_by(&self, target: &Target, host: &str, now: Timestamp) -> bool {
+        let site = site_name(target, host);
         self.0
             .get(&site)
             .is_some_and(|block| is_waiting(block.since, block.until, now))
     }
 
     /// A server has refused the address of this one.
-    pub(super) async fn refused(
+    pub(super) async fn note_refusal(
         &self,
         node: &Node,
         config: &Config,
@@ -83,11 +80,11 @@ impl Blocks {
         reply: &str,
     ) {
         let now = node.clock.timestamp();
-        if self.holds(target, host, now) {
+        if self.is_blocked_by(target, host, now) {
             return;
         }
 
-        let site = site(target, host);
+        let site = site_name(target, host);
         let failures = self
             .0
             .get(&site)
@@ -98,14 +95,14 @@ impl Blocks {
             failures,
             since: now,
             until: now + retry_wait(config, failures),
-            why: Reason::new(ReasonKind::Refused, shortened(reply.to_owned())),
+            why: Reason::new(ReasonKind::Refused, truncate_for_record(reply.to_owned())),
         };
         tracing::warn!(target: "angarium::outbound", site, reply, "a site blocks the address of this server");
         self.0.insert(node, &site, block).await;
     }
 
     /// A server has refused the address of this one, for mail that a stranger has caused.
-    pub(super) async fn refused_mail_of_stranger(
+    pub(super) async fn note_refusal_of_strangers_mail(
         &self,
         node: &Node,
         target: &Target,
@@ -118,7 +115,7 @@ impl Blocks {
         }
 
         let now = node.clock.timestamp();
-        let site = site(target, host);
+        let site = site_name(target, host);
         let last = self.0.get(&site);
         if let Some(last) = &last
             && is_waiting(last.since, last.until.max(last.since + REPEAT_TIME), now)
@@ -131,19 +128,19 @@ impl Blocks {
             failures: last.map_or(0, |last| last.failures),
             since: now,
             until: now,
-            why: Reason::new(ReasonKind::Refused, shortened(reply.to_owned())),
+            why: Reason::new(ReasonKind::Refused, truncate_for_record(reply.to_owned())),
         };
         tracing::warn!(target: "angarium::outbound", site, reply, "a site blocks the address of this server");
         self.0.insert(node, &site, block).await;
     }
 
     /// A server has taken a message.
-    pub(super) async fn accepted(&self, node: &Node, target: &Target, host: &str) {
+    pub(super) async fn note_acceptance(&self, node: &Node, target: &Target, host: &str) {
         if self.0.is_empty() {
             return;
         }
 
-        let site = site(target, host);
+        let site = site_name(target, host);
         if self.0.remove(node, &site).await {
             tracing::info!(target: "angarium::outbound", site, "a site no longer blocks this server");
         }
@@ -152,7 +149,7 @@ impl Blocks {
 
 /// The servers that block together, and the source address. It follows from the server that has replied, so that no domain can
 /// speak for a provider by naming it in its MX records.
-fn site(target: &Target, host: &str) -> String {
+fn site_name(target: &Target, host: &str) -> String {
     let host = host.to_ascii_lowercase();
     let domain = site_of(&host);
     let site = match (&target.server, host.split_once('.')) {

@@ -1,27 +1,14 @@
 //! A connection to another mail server, over which messages are sent one after the other.
 
-use std::{
-    net::IpAddr,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{net::IpAddr, time::Duration};
 
 use auth::{Secret, sasl::Bindings};
-use bytes::Bytes;
 use config::TlsRequired;
 use invariant::Invariant;
-use message::{
-    EmailAddress, RecipientOptions,
-    conversion::{ConversionTarget, EncodingConverter},
-    id::TenantId,
-    long_lines::LongLineFinder,
-};
+use message::{EmailAddress, RecipientOptions, conversion::EncodingConverter};
 use mx::{ConnectAttempt, Connector, HostError, ServerChoice};
 use net::{ServerName, Socket, TlsClient, TlsFailure, TlsPolicy, TlsRequirement};
-use runtime::{
-    clock::Clock,
-    node::{Node, SendPermit},
-};
+use runtime::{clock::Clock, node::SendPermit};
 use smtp::{
     Mail,
     client::{
@@ -29,29 +16,32 @@ use smtp::{
         ServerExtensions, SmtpClient, StartTls,
     },
 };
-use store::{blob::BlobRef, record::reason::ReasonKind, store::Store};
+use store::record::reason::ReasonKind;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     time::{Instant, timeout, timeout_at},
 };
 
 use super::{
-    replies::{Judgement, is_throttled, judge},
+    message_text::MessageText,
     target::{Target, Unreachable},
 };
-use crate::secret_links::remove_quotations;
+use crate::{
+    replies::{Judgement, is_throttled, judge},
+    secret_links::redact_secret_links,
+};
 
 /// Octets that are read at once. Replies are short.
-const READ_SIZE: usize = 4096;
+const READ_BUFFER_BYTES: usize = 4096;
 /// How long to wait for a server with which the session has ended.
-const END_TIME: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A connection over which messages can be sent.
 pub(crate) struct Connection {
     client: SmtpClient,
     /// With or without TLS.
     stream: Socket,
-    input: Box<[u8; READ_SIZE]>,
+    input: Box<[u8; READ_BUFFER_BYTES]>,
     clock: Clock,
     /// Name and address of the server.
     pub(super) server: String,
@@ -99,8 +89,8 @@ impl ConnectionKey {
     }
 }
 
-fn insecure(why: TlsFailure) -> (HostError, ReasonKind) {
-    (why.into(), ReasonKind::Tls)
+fn tls_error(error: TlsFailure) -> (HostError, ReasonKind) {
+    (error.into(), ReasonKind::Tls)
 }
 
 /// How a connection is encrypted.
@@ -138,6 +128,7 @@ impl Connection {
         let client = target.session(connector).await?;
         let tls = target.tls_client(connector)?;
         let mechanism = target.mechanism().or(mechanism);
+
         let mut kind = None;
         while let Some(found) = attempt.next().await {
             let server = format!("{} [{}]", found.host.to_str(), found.address.ip());
@@ -148,39 +139,42 @@ impl Connection {
                 let peer = (found.host.to_str().into_owned(), found.address.ip());
                 Self::greet(&tls, settings, mechanism, stream, key.clone(), peer, clock)
             };
+
             let mut greeted = connect(found.stream, found.tls.level).await;
             match &greeted {
                 Ok(connection) => {
                     let failure = &connection.security.failure;
                     attempt.count(&found.tls, Some(found.address.ip()), failure.as_ref());
                 }
-                Err((HostError::Tls(why), _)) => {
-                    attempt.count(&found.tls, Some(found.address.ip()), Some(why));
+                Err((HostError::Tls(error), _)) => {
+                    attempt.count(&found.tls, Some(found.address.ip()), Some(error));
                 }
                 Err(_) => {}
             }
+
             // Whoever can break the handshake must not get a password for it.
-            if let Err((HostError::Tls(why), _)) = &greeted
+            if let Err((HostError::Tls(error), _)) = &greeted
                 && found.tls.level == TlsRequired::Optional
                 && client.login.is_none()
             {
-                tracing::info!(target: "angarium::outbound", server, %why, "sending in clear text");
+                tracing::info!(target: "angarium::outbound", server, why = %error, "sending in clear text");
                 greeted = match attempt.dial(found.address).await {
                     Ok(stream) => connect(stream, TlsRequired::None).await,
-                    Err(why) => Err((
-                        HostError::Connect(why.to_string().into()),
+                    Err(error) => Err((
+                        HostError::Connect(error.to_string().into()),
                         ReasonKind::Unreachable,
                     )),
                 };
             }
+
             match greeted {
                 Ok(connection) => return Ok(connection),
-                Err((why, of_host)) => {
-                    if of_host == ReasonKind::Login {
+                Err((error, failure_kind)) => {
+                    if failure_kind == ReasonKind::Login {
                         target.forget_token(connector).await;
                     }
-                    kind = Some(of_host);
-                    attempt.failed(found.host, Some(found.address.ip()), why);
+                    kind = Some(failure_kind);
+                    attempt.failed(found.host, Some(found.address.ip()), error);
                 }
             }
         }
@@ -200,6 +194,7 @@ impl Connection {
         if let Some(login) = &mut settings.login {
             login.nonce = rand::random();
         }
+
         let mut security = ConnectionSecurity {
             is_proven: false,
             shown: "not encrypted".to_owned(),
@@ -207,14 +202,15 @@ impl Connection {
         };
         let mut bindings = None;
         if key.target.has_implicit_tls {
-            let of_tls;
-            (stream, security, of_tls) = secure(tls, stream, &key.tls).await?;
-            bindings = Some(of_tls);
+            let tls_bindings;
+            (stream, security, tls_bindings) = do_tls_handshake(tls, stream, &key.tls).await?;
+            bindings = Some(tls_bindings);
         }
+
         let mut connection = Self {
             client: SmtpClient::new(settings, bindings, clock.tick()),
             stream,
-            input: Box::new([0; READ_SIZE]),
+            input: Box::new([0; READ_BUFFER_BYTES]),
             clock,
             server: format!("{host} [{address}]"),
             host,
@@ -233,16 +229,16 @@ impl Connection {
         }
 
         loop {
-            match connection.event().await {
+            match connection.next_event().await {
                 ClientEvent::Ready => return Ok(connection),
                 ClientEvent::StartTls => {
                     let bindings;
                     (connection.stream, connection.security, bindings) =
-                        secure(tls, connection.stream, &connection.key.tls).await?;
+                        do_tls_handshake(tls, connection.stream, &connection.key.tls).await?;
                     connection.client.tls_established(bindings, clock.tick());
                 }
-                ClientEvent::Failed(phase, why) => {
-                    return Err(greeting_failed(connection.target(), phase, &why));
+                ClientEvent::Failed(phase, error) => {
+                    return Err(classify_greeting_failure(connection.target(), phase, &error));
                 }
                 ClientEvent::SendText | ClientEvent::Finished(_) => {}
             }
@@ -301,7 +297,7 @@ impl Connection {
         let next = next.filter(|_| !self.has_secret_link);
 
         loop {
-            match self.event().await {
+            match self.next_event().await {
                 ClientEvent::SendText => self.send_text(text, next, permit).await,
                 ClientEvent::Finished(results) => {
                     while !self.has_begun
@@ -321,10 +317,10 @@ impl Connection {
     }
 
     fn note_failure(&mut self, event: &ClientEvent) {
-        if let ClientEvent::Failed(phase, why) = event {
-            self.failure = Some(format!("{phase}: {why}"));
+        if let ClientEvent::Failed(phase, error) = event {
+            self.failure = Some(format!("{phase}: {error}"));
             self.has_failed_after_mail = matches!(phase, ClientPhase::Recipient | ClientPhase::Data);
-            if let ClientError::Refused(reply) = why {
+            if let ClientError::Refused(reply) = error {
                 self.last_refusal = Some(judge(*phase, reply, false));
             }
         }
@@ -342,12 +338,17 @@ impl Connection {
                 let mut lines = Vec::new();
                 // It has succeeded when the message was signed.
                 let converted = converter.feed(octets, &mut lines);
-                chunk = converted.is_ok().then(|| lines.into());
+                chunk = if converted.is_ok() {
+                    Some(lines.into())
+                } else {
+                    None
+                };
             }
             let Some(chunk) = chunk else {
                 // Without its end, the server does not deliver the message.
                 return self.client.disconnected();
             };
+
             self.client.text(&chunk, self.clock.tick());
             // The last chunk goes with the end of the message.
             if number + 1 < text.blob.chunks {
@@ -357,6 +358,7 @@ impl Connection {
                 return;
             }
         }
+
         if let Some(converter) = converter {
             let mut lines = Vec::new();
             if converter.finish(&mut lines).is_err() {
@@ -364,6 +366,7 @@ impl Connection {
             }
             self.client.text(&lines, self.clock.tick());
         }
+
         // Another node may have become the leader, and would send the message, too.
         if !permit.confirm().await {
             return self.client.disconnected();
@@ -376,17 +379,20 @@ impl Connection {
     pub(super) async fn send_last(mut self, envelope: &Envelope, text: &[u8]) -> Result<(), String> {
         self.begin(envelope);
         let failure = loop {
-            match self.event().await {
+            match self.next_event().await {
                 ClientEvent::SendText => {
                     self.client.text(text, self.clock.tick());
                     self.client.end_text(self.clock.tick());
                 }
                 ClientEvent::Finished(results) => break results.into_iter().find_map(Result::err),
-                ClientEvent::Failed(phase, why) => return Err(format!("{}: {phase}: {why}", self.server)),
+                ClientEvent::Failed(phase, error) => {
+                    return Err(format!("{}: {phase}: {error}", self.server));
+                }
                 ClientEvent::Ready | ClientEvent::StartTls => {}
             }
         };
-        let result = failure.map_or(Ok(()), |why| Err(format!("{}: {why}", self.server)));
+
+        let result = failure.map_or(Ok(()), |error| Err(format!("{}: {error}", self.server)));
         self.quit().await;
         result
     }
@@ -395,11 +401,11 @@ impl Connection {
     pub(super) async fn quit(mut self) {
         self.client.quit(self.clock.tick());
         // The reply does not matter.
-        let _ = timeout(END_TIME, self.event()).await;
+        let _ = timeout(CLOSE_TIMEOUT, self.next_event()).await;
     }
 
     /// Exchanges data with the server until something has happened.
-    async fn event(&mut self) -> ClientEvent {
+    async fn next_event(&mut self) -> ClientEvent {
         loop {
             self.flush().await;
             if let Some(event) = self.poll() {
@@ -408,20 +414,20 @@ impl Connection {
             if self.client.has_ended() {
                 return ClientEvent::Failed(ClientPhase::Closed, ClientError::Disconnected);
             }
-            self.receive(self.limit()).await;
+            self.receive(self.deadline_instant()).await;
         }
     }
 
     /// The next event, if there is one. Every reply of the server passes here before it is judged or recorded.
     fn poll(&mut self) -> Option<ClientEvent> {
         let mut event = self.client.poll()?;
-        remove_quotations(&mut event, self.has_secret_link);
+        redact_secret_links(&mut event, self.has_secret_link);
         Some(event)
     }
 
-    fn limit(&self) -> Instant {
+    fn deadline_instant(&self) -> Instant {
         let limit = self.clock.instant(self.client.deadline());
-        limit.unwrap_or_else(|| Instant::now() + END_TIME)
+        limit.unwrap_or_else(|| Instant::now() + CLOSE_TIMEOUT)
     }
 
     /// Sends the output.
@@ -430,14 +436,15 @@ impl Connection {
         if output.is_empty() {
             return;
         }
-        let limit = self.limit();
+
+        let limit = self.deadline_instant();
         let write = async {
             self.stream.write_all(&output).await?;
             self.stream.flush().await
         };
         if !matches!(timeout_at(limit, write).await, Ok(Ok(()))) {
             // The server may have said why.
-            self.receive(Instant::now() + END_TIME).await;
+            self.receive(Instant::now() + CLOSE_TIMEOUT).await;
             self.client.disconnected();
         }
     }
@@ -458,12 +465,16 @@ impl Connection {
 }
 
 /// Why a session has ended before it could take mail.
-fn greeting_failed(target: &Target, phase: ClientPhase, why: &ClientError) -> (HostError, ReasonKind) {
-    let kind = match why {
-        ClientError::TlsNotOffered => return insecure(TlsFailure::NotOffered),
+fn classify_greeting_failure(
+    target: &Target,
+    phase: ClientPhase,
+    error: &ClientError,
+) -> (HostError, ReasonKind) {
+    let kind = match error {
+        ClientError::TlsNotOffered => return tls_error(TlsFailure::NotOffered),
         // Some servers offer TLS and close the connection when it begins.
         _ if phase == ClientPhase::StartTls => {
-            return insecure(TlsFailure::Handshake(why.to_string().into()));
+            return tls_error(TlsFailure::Handshake(error.to_string().into()));
         }
         ClientError::Refused(reply) if is_throttled(phase, reply) => ReasonKind::Throttled,
         // A failed login at a provider returns the message, which a temporary refusal must not do.
@@ -475,16 +486,16 @@ fn greeting_failed(target: &Target, phase: ClientPhase, why: &ClientError) -> (H
         ClientError::TimedOut | ClientError::Disconnected => ReasonKind::ConnectionLost,
         _ => ReasonKind::Refused,
     };
-    (HostError::Smtp(format!("{phase}: {why}").into()), kind)
+    (HostError::Smtp(format!("{phase}: {error}").into()), kind)
 }
 
 /// Does the TLS handshake. The bindings tie a log-in to this connection.
-async fn secure(
+async fn do_tls_handshake(
     client: &TlsClient,
     stream: Socket,
     tls: &TlsRequirement,
 ) -> Result<(Socket, ConnectionSecurity, Bindings), (HostError, ReasonKind)> {
-    let secured = client.handshake(stream, tls).await.map_err(insecure)?;
+    let secured = client.handshake(stream, tls).await.map_err(tls_error)?;
     let bindings = Bindings {
         exporter: secured.exporter().map(Secret::new),
         end_point: None,
@@ -495,76 +506,4 @@ async fn secure(
         failure: secured.verified.err().filter(|_| tls.policy != TlsPolicy::None),
     };
     Ok((Box::new(secured.stream), security, bindings))
-}
-
-/// The text of a message in the store.
-pub(super) struct MessageText<'m> {
-    pub(super) node: &'m Node,
-    pub(super) tenant: TenantId,
-    pub(super) blob: &'m BlobRef,
-    /// Header fields that precede the data: its seal, the results of its checks, and its signatures.
-    pub(super) fields: Bytes,
-    /// The first chunk, which is read only once.
-    pub(super) first: &'m OnceLock<Bytes>,
-    pub(super) conversion: Option<ConversionTarget>,
-    pub(super) beginning: Option<Arc<NewBeginning>>,
-    pub(super) has_secret_link: bool,
-}
-
-/// What is sent in place of the first chunks of a message whose header is replaced.
-pub(super) struct NewBeginning {
-    /// The new header, and the part of the body that those chunks have.
-    pub(super) text: Bytes,
-    pub(super) replaced_chunks: u32,
-}
-
-impl NewBeginning {
-    /// `None` if the stored chunk with this number is sent.
-    pub(super) fn chunk(&self, number: u32) -> Option<Bytes> {
-        if number == 0 {
-            return Some(self.text.clone());
-        }
-        (number < self.replaced_chunks).then(Bytes::new)
-    }
-}
-
-impl MessageText<'_> {
-    async fn chunk(&self, number: u32) -> Option<Bytes> {
-        if let (0, Some(first)) = (number, self.first.get()) {
-            return Some(first.clone());
-        }
-        let (tenant, blob) = (self.tenant, self.blob.clone());
-        let read = move |store: &Store| store.blob_reader(tenant, &blob).chunk(number);
-        let chunk = self.node.try_read(read).await;
-        if let Err(why) = &chunk {
-            tracing::error!(target: "angarium::queue", blob = %self.blob.id, %why, "cannot read a message");
-        }
-        let chunk = chunk.ok()?;
-        if number == 0 {
-            self.first.get_or_init(|| chunk.clone());
-        }
-        Some(chunk)
-    }
-
-    /// Whether its body has a line that is too long for SMTP.
-    pub(super) async fn has_long_lines(&self) -> Result<bool, DeliveryFailure> {
-        let mut finder = LongLineFinder::default();
-        for number in 0..self.blob.chunks {
-            let chunk = self.chunk(number).await.ok_or(DeliveryFailure::Interrupted)?;
-            if finder.feed(&chunk) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// Whether it can be sent to a server that takes only ASCII.
-    pub(super) async fn is_ascii(&self) -> bool {
-        for number in 0..self.blob.chunks {
-            if !self.chunk(number).await.is_some_and(|chunk| chunk.is_ascii()) {
-                return false;
-            }
-        }
-        true
-    }
 }

@@ -14,6 +14,7 @@ mod detours;
 mod mail;
 mod maildir;
 mod new_author;
+mod outcomes;
 mod pause;
 mod provider;
 mod record;
@@ -21,7 +22,13 @@ mod signing;
 mod transaction;
 mod webhook;
 
-use std::{collections::HashMap, mem, pin::pin, sync::Arc, time::Duration};
+use std::{
+    collections::{HashMap, VecDeque},
+    mem,
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
 
 use config::Config;
 use directory::{Directory, provider_senders::is_provider_queue};
@@ -47,12 +54,13 @@ use self::{mail::DueMail, record::Proposed};
 use super::{
     Msg,
     lanes::{Connecting, Lane},
-    pool::{AwaitedLimit, ConnectionPool, Lease},
+    pool::{ConnectionPool, Lease},
     routing::{self, MailServers},
     target::{NextHop, RouteFacts, Unreachable},
+    traffic::AwaitedLimit,
 };
 use crate::{
-    attempt::{Crashes, Failure, discarded},
+    attempt::{Crashes, Failure, discarded_by_route},
     late_bounce,
     scheduled::{self, AttemptedMail},
 };
@@ -61,7 +69,7 @@ use crate::{
 const MAX_CRASHES: u32 = 2;
 
 /// Messages that were read longer ago are read again before they are sent, as an administrator may have changed them.
-const FRESH_TIME: Duration = Duration::from_secs(1);
+const REREAD_AFTER: Duration = Duration::from_secs(1);
 
 /// How long a shutdown waits for the response to a webhook. Events may arrive twice, so the next process repeats the request.
 const WEBHOOK_GRACE: Duration = Duration::from_secs(1);
@@ -112,10 +120,10 @@ pub struct DeliverySummary {
 
 impl DeliverySummary {
     /// The end of a delivery that has failed outside an attempt. Each message is read, and the first may be the cause.
-    pub(super) fn crashed(lane: Lane, messages: &[MessageId], why: String) -> Self {
+    pub(super) fn crashed(lane: Lane, messages: &[MessageId], panic_text: String) -> Self {
         Self {
             lane,
-            crash: messages.first().map(|first| (*first, why)),
+            crash: messages.first().map(|first| (*first, panic_text)),
             again: messages.iter().skip(1).copied().collect(),
             ..Self::default()
         }
@@ -141,7 +149,7 @@ struct Progress {
 }
 
 /// What an attempt for a message has led to.
-enum Attempted {
+enum AttemptEnd {
     /// A connection was leased. That may have taken long, so the message is tried anew.
     Connected,
     /// The servers refuse the address of this one, so the message is tried anew on the fallback route, or over the other IP version.
@@ -176,18 +184,17 @@ impl Delivery {
         let count = messages.len();
         let permit = self.node.send_permit().await;
         let (mut mails, pause) = self.read(messages).await?;
-        let mut read = Instant::now();
+        let mut read_at = Instant::now();
         // Some may be unreadable.
         let is_unsettled = mails.len() < count;
 
         let mut forwarded = Vec::new();
         if needs_servers && self.lane == Lane::Main {
-            forwarded.extend(
-                mails
-                    .iter()
-                    .filter(|mail| mail.is_caused_by_stranger)
-                    .map(|mail| mail.id),
-            );
+            for mail in &mails {
+                if mail.is_caused_by_stranger {
+                    forwarded.push(mail.id);
+                }
+            }
             mails.retain(|mail| !mail.is_caused_by_stranger);
         }
 
@@ -207,30 +214,28 @@ impl Delivery {
                 ..DeliverySummary::default()
             },
         };
+
         let mut tried = Vec::new();
         while let Some(mail) = mails.pop_front() {
             let has_begun = progress
                 .lease
                 .as_ref()
                 .is_some_and(|lease| lease.connection.has_begun);
-            let is_fresh = read.elapsed() < FRESH_TIME;
+            let is_fresh = read_at.elapsed() < REREAD_AFTER;
             if !is_fresh && !has_begun {
                 mails.push_front(mail);
                 let rest = mails.iter().map(|mail| mail.id).collect();
                 (mails, _) = self.read(rest).await?;
-                read = Instant::now();
+                read_at = Instant::now();
                 continue;
             }
+
             // The envelope of the next message is pipelined, unless that message is large, may have changed, or may have to be held.
-            let next = mails
-                .front()
-                .filter(|next| is_fresh && next.text.get().is_some() && !self.crashes.contains_key(&next.id))
-                .filter(|next| self.hold_junk(next).is_none())
-                .filter(|next| next.message.options.hold.is_none());
+            let next = mails.front().filter(|next| is_fresh && self.may_pipeline(next));
             let attempted = catching(pin!(self.attempt(&mail, next, &mut progress))).await;
             match attempted {
-                Ok(Attempted::Proposed(proposed)) => tried.push((mail, proposed)),
-                Ok(Attempted::Connected) => {
+                Ok(AttemptEnd::Proposed(proposed)) => tried.push((mail, proposed)),
+                Ok(AttemptEnd::Connected) => {
                     if !mem::replace(&mut progress.summary.has_connected, true) {
                         self.connecting.set(false);
                         // The queue is there as long as its tasks.
@@ -239,22 +244,44 @@ impl Delivery {
                     mails.push_front(mail);
                     continue;
                 }
-                Ok(Attempted::Diverted) => mails.push_front(mail),
-                Ok(Attempted::Stopped) => {
+                Ok(AttemptEnd::Diverted) => mails.push_front(mail),
+                Ok(AttemptEnd::Stopped) => {
                     mails.push_front(mail);
                     break;
                 }
-                Err(why) => {
+                Err(error) => {
                     // Its connection may have sent a part of the message.
                     progress.lease = None;
-                    progress.summary.crash = Some((mail.id, why));
+                    progress.summary.crash = Some((mail.id, error));
                     break;
                 }
             }
+
             if progress.summary.is_paused || progress.lease.as_ref().is_some_and(Lease::must_give_way) {
                 break;
             }
         }
+
+        Ok(self.finish(progress, mails, tried).await)
+    }
+
+    /// Whether the envelope of a message may be pipelined behind the previous message (RFC 2920). That is ruled out for a message
+    /// whose text was too large to read ahead, and for a message that may have to be held.
+    fn may_pipeline(&self, next: &DueMail) -> bool {
+        next.text.get().is_some()
+            && !self.crashes.contains_key(&next.id)
+            && self.hold_junk(next).is_none()
+            && next.message.options.hold.is_none()
+    }
+
+    /// Ends a delivery: returns its connection to the pool, waits until the store has the results of the `tried` messages, and
+    /// registers the queue with the site limits for which its mail now waits.
+    async fn finish(
+        &self,
+        progress: Progress,
+        untried: VecDeque<DueMail>,
+        tried: Vec<(DueMail, Vec<Proposed>)>,
+    ) -> DeliverySummary {
         let Progress {
             lease,
             mut summary,
@@ -262,21 +289,23 @@ impl Delivery {
             awaited,
             ..
         } = progress;
-        summary.again = mails.into_iter().map(|mail| mail.id).collect();
+        summary.again = untried.into_iter().map(|mail| mail.id).collect();
         if let Some(lease) = lease {
             lease.end().await;
         }
+
         for (mail, proposed) in tried {
             self.confirm_all(&mail, proposed, &mut summary).await;
         }
         for limit in awaited.into_values() {
             Box::pin(self.pool.add_waiter(self.tenant, &self.domain, limit)).await;
         }
+
         drop(permit);
-        Ok(summary)
+        summary
     }
 
-    fn attempted<'m>(&self, mail: &'m DueMail) -> AttemptedMail<'m> {
+    fn attempted_mail<'m>(&self, mail: &'m DueMail) -> AttemptedMail<'m> {
         AttemptedMail {
             tenant: self.tenant,
             id: mail.id,
@@ -286,23 +315,27 @@ impl Delivery {
     }
 
     /// Tries to deliver a message. The envelope of `next` may be pipelined behind it.
-    async fn attempt(&self, mail: &DueMail, next: Option<&DueMail>, progress: &mut Progress) -> Attempted {
+    async fn attempt(&self, mail: &DueMail, next: Option<&DueMail>, progress: &mut Progress) -> AttemptEnd {
         let started = Instant::now();
         let crashes = self.crashes.get(&mail.id);
+        let is_for_archive =
+            matches!(mail.recipients.first(), Some((_, first)) if matches!(first.route, Route::Archive(_)));
+
         let outcomes = if let Some(crashes) = crashes.filter(|it| it.count >= MAX_CRASHES) {
             mail.for_all(Ok(crashes.hold()))
         } else if let Some(holds) = self.hold_junk(mail) {
             holds
         } else if let Some(id) = webhook_of(&self.domain) {
             if !progress.permit.confirm().await || *self.is_draining.borrow() {
-                return Attempted::Stopped;
+                return AttemptEnd::Stopped;
             }
             tokio::select! {
                 outcomes = Box::pin(self.call_webhook(id, mail)) => outcomes,
-                () = self.draining_for(WEBHOOK_GRACE) => return Attempted::Stopped,
+                () = self.wait_past_shutdown(WEBHOOK_GRACE) => return AttemptEnd::Stopped,
             }
-        } else if !matches!(mail.recipients.first(), Some((_, it)) if matches!(it.route, Route::Archive(_)))
-            && let Some(hold) = scheduled::hold(&self.node, &self.directory, self.attempted(mail)).await
+        } else if !is_for_archive
+            && let Some(hold) =
+                scheduled::hold_if_stopped(&self.node, &self.directory, self.attempted_mail(mail)).await
         {
             mail.for_all(hold)
         } else if let Some(pause) = &self.pause {
@@ -312,10 +345,10 @@ impl Delivery {
         } else {
             if let Some((_, recipient)) = mail.recipients.first()
                 && crashes.is_none()
-                && late_bounce::is_possible(&mail.message)
+                && late_bounce::has_bounce_envelope(&mail.message)
             {
                 // The bounce of forwarded mail, on its way back to the sender.
-                Box::pin(late_bounce::follow(
+                Box::pin(late_bounce::record_failures(
                     &self.node,
                     self.tenant,
                     mail.id,
@@ -331,23 +364,24 @@ impl Delivery {
                     Ok(outcomes) => outcomes,
                     Err(attempted) => return attempted,
                 },
-                Ok(NextHop::Maildir(_)) if !progress.permit.confirm().await => return Attempted::Stopped,
+                Ok(NextHop::Maildir(_)) if !progress.permit.confirm().await => return AttemptEnd::Stopped,
                 Ok(NextHop::Maildir(template)) => Box::pin(self.write_maildirs(mail, template)).await,
-                Ok(NextHop::Discard) => mail.for_all(Ok(discarded())),
-                Err(why) => Box::pin(self.unreachable(mail, why, progress)).await,
+                Ok(NextHop::Discard) => mail.for_all(Ok(discarded_by_route())),
+                Err(error) => Box::pin(self.handle_unreachable(mail, error, progress)).await,
             }
         };
+
         let lease = progress.lease.as_ref();
         let lacks_dsn = lease.is_some_and(|lease| !lease.connection.extensions().dsn);
         let proposed = self
             .record(mail, outcomes, lacks_dsn, progress.held_until.take())
             .await;
         QUEUE_ATTEMPTS_TIME.took(started.elapsed());
-        Attempted::Proposed(proposed)
+        AttemptEnd::Proposed(proposed)
     }
 
     /// Ends so long after the queue has begun to shut down.
-    async fn draining_for(&self, time: Duration) {
+    async fn wait_past_shutdown(&self, time: Duration) {
         drop(self.is_draining.clone().wait_for(|is| *is).await);
         sleep(time).await;
     }

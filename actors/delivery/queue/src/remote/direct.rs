@@ -15,7 +15,7 @@ use super::{
     pool::ConnectionPool,
     target::{NextHop, RouteFacts, Unreachable},
 };
-use crate::reports::postmaster;
+use crate::generated::postmaster;
 
 /// Makes one attempt, by the routes of the configuration. `text` is in ASCII, and begins with further header fields.
 ///
@@ -27,8 +27,10 @@ pub async fn send_directly(
     to: &EmailAddress,
     text: &[u8],
 ) -> Result<(), Problem> {
-    let failed = |why: Unreachable| Problem::failed(why.why.text);
-    let (id, now, host): (MessageId, _, _) = (node.ids.id(), node.clock.timestamp(), &config.server.hostname);
+    let failed = |error: Unreachable| Problem::failed(error.why.text);
+    let id: MessageId = node.ids.id();
+    let now = node.clock.timestamp();
+    let host = &config.server.hostname;
     let (from, keys) = match postmaster(node, directory, host).await {
         Ok((from, keys)) => (from, Some(keys)),
         Err(_) => (
@@ -40,6 +42,7 @@ pub async fn send_directly(
         "From: <{from}>\r\nTo: <{to}>\r\nDate: {}\r\nMessage-ID: <{id}@{host}>\r\nAuto-Submitted: auto-generated\r\n",
         now.rfc5322()
     );
+
     let mail = Mail {
         reverse_path: ReversePath::Address(from),
         declared_size: None,
@@ -47,6 +50,7 @@ pub async fn send_directly(
         options: Default::default(),
         verp: None,
     };
+
     let facts = RouteFacts {
         domain: to
             .domain()
@@ -82,10 +86,11 @@ pub async fn send_directly(
     let connector = pool.mail_connector(config).map_err(failed)?;
     let settings = target.attempt(config, false);
     let attempt = connector.attempt(&target.server, &settings, now).await;
-    let mut attempt = attempt.map_err(|why| failed(why.into()))?;
+    let mut attempt = attempt.map_err(|error| failed(error.into()))?;
     pool.avoid_missing_reverse_name(&connector, &target, &mut attempt, now)
         .await;
     let connection = pool.open(&connector, attempt, &target).await;
+
     let envelope = (mail, vec![(to.clone(), Default::default())]);
     connection
         .map_err(failed)?

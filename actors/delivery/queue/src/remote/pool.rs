@@ -4,6 +4,7 @@ mod connector;
 mod hops;
 pub mod keeper;
 mod pauses;
+mod reverse_names;
 mod waiters;
 
 use std::{collections::HashMap, net::IpAddr, ops::Deref, sync::Arc, time::Duration};
@@ -20,29 +21,28 @@ use store::record::reason::ReasonKind;
 use tokio::{sync::Notify, time::Instant};
 
 pub use self::hops::ChosenRoute;
-pub(crate) use self::waiters::AwaitedLimit;
-use self::{connector::ConnectorOf, pauses::blame};
+pub(super) use self::reverse_names::version_of;
+use self::{connector::CachedConnector, pauses::find_blamed_traffic, reverse_names::CheckedSources};
 use super::{
     authentication::AuthenticationRefusals,
     blocks::Blocks,
     connection::{Connection, ConnectionKey},
-    reverse_names::CheckedSources,
     saved_refusals::SavedRefusals,
     site::{Permit, Site},
     target::{Target, Unreachable},
-    traffic::{Origin, Traffic},
+    traffic::{AwaitedLimit, Origin, Traffic},
     uncommitted::UncommittedResults,
     warm_up::WarmUp,
 };
 
 /// Messages over one connection.
-const MAX_MESSAGES: u32 = 50;
+const MAX_MESSAGES_PER_CONNECTION: u32 = 50;
 /// Sites that are remembered. When there are more, the limits of those without connections begin anew.
 const MAX_SITES: usize = 16_384;
 /// Queues that are woken when a limit ends early.
 const MAX_WAITERS: usize = 16_384;
 /// An attempt to connect that took so long has shown that the site does not answer, unlike one that was refused.
-const NO_ANSWER_TIME: Duration = Duration::from_secs(10);
+const SILENCE_THRESHOLD: Duration = Duration::from_secs(10);
 
 /// The connections. Copies share them.
 #[derive(Clone)]
@@ -50,7 +50,7 @@ pub struct ConnectionPool(Arc<PoolParts>);
 
 struct PoolParts {
     node: Node,
-    connector: Mutex<Option<ConnectorOf>>,
+    connector: Mutex<Option<CachedConnector>>,
     sites: Mutex<HashMap<String, Arc<Site>>>,
     uncommitted: UncommittedResults,
     blocks: Blocks,
@@ -165,7 +165,8 @@ impl ConnectionPool {
         // The site may have been paused during the wait.
         self.check_pauses(&site, origin)?;
 
-        let (begun, started) = (clock.timestamp(), clock.tick());
+        let begun = clock.timestamp();
+        let started = clock.tick();
         let lease = |connection| Lease {
             connection: Box::new(connection),
             target: target.clone(),
@@ -189,7 +190,7 @@ impl ConnectionPool {
             Err(unreachable) if avoided.is_some() => Err(unreachable),
             Ok(connection) => Ok(Some(lease(connection))),
             Err(mut unreachable) => {
-                let is_silent = clock.tick() >= started + NO_ANSWER_TIME;
+                let is_silent = clock.tick() >= started + SILENCE_THRESHOLD;
                 if is_silent || unreachable.why.kind == ReasonKind::Throttled {
                     let why = unreachable.why.clone();
                     let awaited = self.count_failure(&site, origin.widest(), begun, why).await;
@@ -232,10 +233,6 @@ impl ConnectionPool {
         &self.0.authentication
     }
 
-    pub(super) fn checked_sources(&self) -> &CheckedSources {
-        &self.0.checked_sources
-    }
-
     /// Reads what was saved about source addresses, pauses and blocks.
     async fn load(&self) -> Result<(), operation_schema::Problem> {
         self.0.warm_up.load(&self.0.node).await?;
@@ -247,7 +244,7 @@ impl ConnectionPool {
 
     /// Adjusts the limits of the site to the replies for a message, and counts the message for the warm-up. Returns the limit of
     /// the site if the replies have lowered it.
-    pub(super) async fn learn(
+    pub(super) async fn learn_from_replies(
         &self,
         lease: &Lease,
         results: &[RecipientResult],
@@ -256,7 +253,7 @@ impl ConnectionPool {
     ) -> Option<AwaitedLimit> {
         let site = &lease.permit.site;
         let connection = &lease.connection;
-        if let Some((traffic, why)) = blame(connection, results, origin) {
+        if let Some((traffic, why)) = find_blamed_traffic(connection, results, origin) {
             // Connections are halved once for all that were open. For a part of the mail each refusal counts.
             let begun = if traffic == Traffic::All {
                 lease.begun
@@ -270,7 +267,7 @@ impl ConnectionPool {
             self.count_success(site, origin).await;
             self.0
                 .blocks
-                .accepted(&self.0.node, &lease.target, &connection.host)
+                .note_acceptance(&self.0.node, &lease.target, &connection.host)
                 .await;
             // Smart hosts do not judge the address.
             if let ServerChoice::Domain(_) = lease.target.server {
@@ -310,7 +307,7 @@ impl ConnectionPool {
 
 /// Whether a connection must carry no further message, even if the server would take one.
 const fn is_used_up(connection: &Connection) -> bool {
-    connection.messages >= MAX_MESSAGES || connection.has_secret_link
+    connection.messages >= MAX_MESSAGES_PER_CONNECTION || connection.has_secret_link
 }
 
 impl Lease {
@@ -331,7 +328,7 @@ impl Lease {
 
     /// Lets the connection begin no further message.
     pub(super) fn use_up(&mut self) {
-        self.connection.messages = self.connection.messages.max(MAX_MESSAGES);
+        self.connection.messages = self.connection.messages.max(MAX_MESSAGES_PER_CONNECTION);
     }
 
     /// Whether it can carry another message.
@@ -341,7 +338,7 @@ impl Lease {
 
     /// Whether it can carry two more messages.
     pub(super) fn has_room(&self) -> bool {
-        self.connection.messages + 1 < MAX_MESSAGES && !self.permit.holds_up_submissions()
+        self.connection.messages + 1 < MAX_MESSAGES_PER_CONNECTION && !self.permit.holds_up_submissions()
     }
 
     /// Whether forwarded mail must leave the connection to submitted mail now. An envelope that was pipelined is completed first.

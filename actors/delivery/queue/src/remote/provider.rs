@@ -29,7 +29,7 @@ use super::{
 pub const PROVIDER: &str = "the provider of a connected account";
 
 /// The time for resolving, connecting and logging in.
-const LOGIN_TIME: Duration = Duration::from_secs(45);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The status after a refused password. The message is returned at once: that tells the user, whereas further attempts could lock
 /// the account at the provider. RFC 4954 §6
@@ -77,7 +77,11 @@ impl ProviderLogin<'_> {
         config: &Config,
         clock: Clock,
     ) -> Result<Connection, Unreachable> {
-        let mut error = match timeout(LOGIN_TIME, Box::pin(self.try_addresses(network, config, clock))).await
+        let mut error = match timeout(
+            LOGIN_TIMEOUT,
+            Box::pin(self.try_addresses(network, config, clock)),
+        )
+        .await
         {
             Ok(Ok(connection)) => return Ok(connection),
             Ok(Err(error)) => error,

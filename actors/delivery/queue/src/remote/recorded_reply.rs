@@ -3,7 +3,7 @@
 use smtp::client::{ClientPhase, ReplyReader};
 use store::record::marks::ReplyMark;
 
-use super::replies::{Judgement, judge};
+use crate::replies::{Judgement, judge};
 
 /// Judges the reply in the reason of a recipient, or in that of a refused session. `None` if the reason has no reply.
 ///

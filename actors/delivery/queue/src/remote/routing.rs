@@ -14,7 +14,7 @@ use store::{
 };
 
 use super::target::{RouteFacts, Unreachable};
-use crate::bounce::original_address;
+use crate::provenance::original_address;
 
 /// The primary mail servers of a domain, or why they are unknown. Empty if no setting needs them.
 pub(crate) type MailServers = Result<Vec<String>, Unreachable>;

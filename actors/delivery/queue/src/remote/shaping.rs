@@ -14,14 +14,14 @@ const MESSAGES_PER_INCREASE: u32 = 20;
 const FAILURES_BEFORE_PAUSE: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_secs(10 * 60);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2 * 60 * 60);
-const PAUSES: Backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
+const PAUSE_BACKOFF: Backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
 
 /// Mail that a pause holds back is due after it in the order in which it came, with the distances divided by this.
 const TURN_DIVISOR: u32 = 100;
 
 /// When mail is tried that a pause holds back now. Mail that has waited longer goes first, so that a few messages that are refused
 /// each time cannot begin every new pause before the others have had their turn.
-pub(super) fn next_turn(pause: &SiteLimit, now: Timestamp) -> Timestamp {
+pub(super) fn retry_time_after_pause(pause: &SiteLimit, now: Timestamp) -> Timestamp {
     pause.until + now.since(pause.since) / TURN_DIVISOR
 }
 
@@ -48,7 +48,7 @@ impl Shaping {
     }
 
     /// The site has taken a message, which ends its pause. Returns whether it gets more connections, of which there are at most `most`.
-    pub(super) fn succeeded(&mut self, most: u32) -> bool {
+    pub(super) fn note_success(&mut self, most: u32) -> bool {
         self.limit.failures = 0;
         self.limit.until = self.limit.since;
         self.messages += 1;
@@ -62,7 +62,7 @@ impl Shaping {
 
     /// The site is throttling this server, or does not answer. Returns whether that is new: connections that had begun before its last failure
     /// tell nothing more.
-    pub(super) fn failed(
+    pub(super) fn note_failure(
         &mut self,
         begun: Timestamp,
         now: Timestamp,
@@ -82,7 +82,7 @@ impl Shaping {
         let pause = if wants_long_pause {
             LONGEST_PAUSE
         } else {
-            PAUSES.wait_after(limit.failures.saturating_sub(FAILURES_BEFORE_PAUSE - 1))
+            PAUSE_BACKOFF.wait_after(limit.failures.saturating_sub(FAILURES_BEFORE_PAUSE - 1))
         };
         limit.until = now + pause;
         limit.why = why;
@@ -108,7 +108,7 @@ impl Shaping {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::remote::replies::asks_for_long_pause;
+    use crate::replies::asks_for_long_pause;
 
     const MOST: u32 = 4;
 
@@ -141,14 +141,14 @@ mod tests {
             match taken {
                 Some(count) => {
                     for _ in 0..count {
-                        shaping.succeeded(MOST);
+                        shaping.note_success(MOST);
                     }
                 }
                 None => {
                     let is_long = asks_for_long_pause(why);
-                    assert!(shaping.failed(begun, now, why.into(), is_long), "{why}");
+                    assert!(shaping.note_failure(begun, now, why.into(), is_long), "{why}");
                     // Other connections are told the same.
-                    assert!(!shaping.failed(begun, now, why.into(), is_long));
+                    assert!(!shaping.note_failure(begun, now, why.into(), is_long));
                 }
             }
             let until = shaping.pause(now).map_or(now, |pause| pause.until);
@@ -164,7 +164,7 @@ mod tests {
         let refused_at = Timestamp::EPOCH + LONGEST_PAUSE;
         let now = refused_at + second;
         let mut paused = Shaping::new(None);
-        paused.failed(refused_at, refused_at, "slow down".into(), true);
+        paused.note_failure(refused_at, refused_at, "slow down".into(), true);
 
         let mut retried = paused.clone();
         assert!(!retried.end_pause(refused_at - second, now));
@@ -172,8 +172,10 @@ mod tests {
         assert!(retried.end_pause(now, now));
         assert_eq!((retried.pause(now), retried.limit.failures), (None, 1));
 
-        assert!(next_turn(&paused.limit, refused_at) < next_turn(&paused.limit, now));
-        paused.succeeded(MOST);
+        assert!(
+            retry_time_after_pause(&paused.limit, refused_at) < retry_time_after_pause(&paused.limit, now)
+        );
+        paused.note_success(MOST);
         assert_eq!((paused.pause(now), paused.limit.failures), (None, 0));
     }
 }

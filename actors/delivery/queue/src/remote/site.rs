@@ -24,10 +24,10 @@ use super::{
 };
 
 /// Queues that use or await connections to one site. More would leave no room for the queues of other sites.
-const MAX_USERS: usize = 128;
+const MAX_DELIVERIES: usize = 128;
 
 /// The same for forwarded mail, which is counted apart so that it cannot crowd out submitted mail.
-const MAX_FORWARDING_USERS: usize = 80;
+const MAX_FORWARDING_DELIVERIES: usize = 80;
 
 pub(super) struct Site {
     /// With the address of this machine, as sites limit each sender.
@@ -68,9 +68,11 @@ impl Site {
     /// A site with the limit that was saved for it, if any.
     pub(super) async fn load(node: &Node, name: String) -> Self {
         let saved = node.read_saved(SITE_LIMITS, SYSTEM_TENANT, &name).await;
-        let saved = saved.unwrap_or_else(|why| {
-            tracing::error!(target: "angarium::outbound", site = name, %why, "cannot read the limit of a site");
-None });
+        let saved = saved.unwrap_or_else(|error| {
+            tracing::error!(target: "angarium::outbound", site = name, why = %error, "cannot read the limit of a site");
+None
+});
+
         Self {
             name,
             waiting_submissions: Arc::default(),
@@ -120,18 +122,28 @@ None });
             // Each delivery of forwarded mail has a reference to the share, whether it waits or sends.
             let forwarding_users = Arc::strong_count(&state.forwarding_share.free) - 1;
             let is_crowded = if is_forwarded {
-                forwarding_users >= MAX_FORWARDING_USERS
+                forwarding_users >= MAX_FORWARDING_DELIVERIES
             } else {
-                Arc::strong_count(self).saturating_sub(forwarding_users) > MAX_USERS
+                Arc::strong_count(self).saturating_sub(forwarding_users) > MAX_DELIVERIES
             };
             if is_crowded {
                 return None;
             }
-            let share = is_forwarded.then(|| Arc::clone(&state.forwarding_share.free));
+
+            let share = if is_forwarded {
+                Some(Arc::clone(&state.forwarding_share.free))
+            } else {
+                None
+            };
             (Arc::clone(&state.connections.free), share)
         };
 
-        let _waiting = (!is_forwarded).then(|| Arc::clone(&self.waiting_submissions));
+        // The clone marks this delivery as waiting, until the function returns.
+        let _waiting = if is_forwarded {
+            None
+        } else {
+            Some(Arc::clone(&self.waiting_submissions))
+        };
         let mut permit = Permit {
             site: Arc::clone(self),
             connection: None,
@@ -154,7 +166,11 @@ None });
     pub(super) fn take_surplus(&self) -> Option<Connection> {
         let mut state = self.lock();
         let has_surplus = state.idle.len() > state.connections.free.available_permits();
-        has_surplus.then(|| state.idle.remove(0).0)
+        if has_surplus {
+            Some(state.idle.remove(0).0)
+        } else {
+            None
+        }
     }
 
     pub(super) fn keep_idle(&self, connection: Connection) {
@@ -173,11 +189,12 @@ None });
     }
 
     /// The site has accepted a message. A reduced limit that was saved is deleted. Returns whether there was one.
-    pub(super) async fn succeeded(&self, node: &Node) -> bool {
+    pub(super) async fn note_success(&self, node: &Node) -> bool {
         let had_failed = {
             let mut state = self.lock();
-            let (most, had_failed) = (state.most, state.shaping.limit.failures > 0);
-            if state.shaping.succeeded(most) {
+            let most = state.most;
+            let had_failed = state.shaping.limit.failures > 0;
+            if state.shaping.note_success(most) {
                 state.resize();
                 let connections = state.shaping.limit.connections;
                 tracing::debug!(target: "angarium::outbound", site = self.name, connections, "sending more to a site");
@@ -191,26 +208,35 @@ None });
     }
 
     /// The site has throttled a connection that was leased at `begun`, or has not answered it.
-    pub(super) async fn failed(&self, node: &Node, begun: Timestamp, why: Reason, wants_long_pause: bool) {
+    pub(super) async fn note_failure(
+        &self,
+        node: &Node,
+        begun: Timestamp,
+        why: Reason,
+        wants_long_pause: bool,
+    ) {
         let limit = {
             let mut state = self.lock();
             if !state
                 .shaping
-                .failed(begun, node.clock.timestamp(), why, wants_long_pause)
+                .note_failure(begun, node.clock.timestamp(), why, wants_long_pause)
             {
                 return;
             }
             state.resize();
             state.shaping.limit.clone()
         };
-        let (connections, until, why) = (limit.connections, limit.until, &limit.why);
+
+        let connections = limit.connections;
+        let until = limit.until;
+        let why = &limit.why;
         tracing::info!(target: "angarium::outbound", site = self.name, connections, %until, %why, "sending less to a site");
         self.save(node, Some(&limit)).await;
     }
 
     async fn save(&self, node: &Node, limit: Option<&SiteLimit>) {
-        if let Err(why) = Box::pin(node.save(SITE_LIMITS, SYSTEM_TENANT, &self.name, limit)).await {
-            tracing::warn!(target: "angarium::outbound", site = self.name, %why, "cannot save the limit of a site");
+        if let Err(error) = Box::pin(node.save(SITE_LIMITS, SYSTEM_TENANT, &self.name, limit)).await {
+            tracing::warn!(target: "angarium::outbound", site = self.name, why = %error, "cannot save the limit of a site");
         }
     }
 }
@@ -268,7 +294,8 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         let mut state = self.site.lock();
-        let (connection_limit, forwarding_limit) = (state.connection_limit(), state.forwarding_limit());
+        let connection_limit = state.connection_limit();
+        let forwarding_limit = state.forwarding_limit();
         state
             .connections
             .give_back(self.connection.take(), connection_limit);

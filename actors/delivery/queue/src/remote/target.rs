@@ -20,7 +20,11 @@ use store::record::{
     reason::{Reason, ReasonKind},
 };
 
-use super::{pool::AwaitedLimit, recorded_reply::judge_recorded, replies::RefusalCause, traffic::Traffic};
+use super::{
+    recorded_reply::judge_recorded,
+    traffic::{AwaitedLimit, Traffic},
+};
+use crate::replies::{RefusalCause, block_texts::is_block};
 
 /// The status when no server could be connected to. RFC 3463 §3.5
 pub(crate) const NO_ANSWER: EnhancedCode = EnhancedCode::new(4, 4, 1);
@@ -29,7 +33,7 @@ pub(crate) const NO_ANSWER: EnhancedCode = EnhancedCode::new(4, 4, 1);
 const REFUSED: EnhancedCode = EnhancedCode::new(5, 7, 1);
 
 /// The field before the signatures of a message that must arrive even if TLS fails. RFC 8689 §5
-pub(crate) const WITHOUT_TLS: &str = "TLS-Required: No\r\n";
+pub(crate) const TLS_OPTIONAL_FIELD: &str = "TLS-Required: No\r\n";
 
 /// Why a message cannot be sent on.
 #[derive(Clone)]
@@ -73,10 +77,10 @@ impl RefusedSession {
 }
 
 impl Unreachable {
-    pub(crate) fn temporary(kind: ReasonKind, why: impl ToString) -> Self {
+    pub(crate) fn temporary(kind: ReasonKind, reason: impl ToString) -> Self {
         Self {
             status: NO_ANSWER,
-            why: Reason::new(kind, why.to_string()),
+            why: Reason::new(kind, reason.to_string()),
             until: None,
             block: None,
             awaited: None,
@@ -92,12 +96,14 @@ impl Unreachable {
             Some(_) => ReasonKind::Unreachable,
             None => return Self::temporary(ReasonKind::Unreachable, "no server answered in time"),
         });
+
         let block = failures.iter().find_map(|failure| match &failure.why {
-            HostError::Smtp(reply) if super::blocks::is_block(reply) => {
+            HostError::Smtp(reply) if is_block(reply) => {
                 Some((failure.host.to_str().into_owned(), reply.to_string()))
             }
             _ => None,
         });
+
         let reverse_name = failures.iter().find_map(RefusedSession::for_reverse_name);
         let failures: Vec<_> = failures.iter().map(ToString::to_string).collect();
         Self {
@@ -109,16 +115,17 @@ impl Unreachable {
 
     /// A new source address has reached its daily limit.
     pub(super) fn spent(source: &MailSource, until: Timestamp) -> Self {
-        let why = format!("mail is sent from a new address, {source}, which has sent its messages of today");
+        let reason =
+            format!("mail is sent from a new address, {source}, which has sent its messages of today");
         Self {
             until: Some(until),
-            ..Self::temporary(ReasonKind::WarmUp, why)
+            ..Self::temporary(ReasonKind::WarmUp, reason)
         }
     }
 
     /// The site gets none of this mail for a while.
     pub(super) fn paused(site: &str, traffic: Traffic<'_>, limit: SiteLimit) -> Self {
-        let why = format!(
+        let reason = format!(
             "{site} gets no {traffic} until {}, because of: {}",
             limit.until, limit.why
         );
@@ -126,21 +133,21 @@ impl Unreachable {
         Self {
             until: Some(limit.until),
             awaited: Some(Box::new(AwaitedLimit { name, limit })),
-            ..Self::temporary(ReasonKind::Throttled, why)
+            ..Self::temporary(ReasonKind::Throttled, reason)
         }
     }
 }
 
 impl From<RouteError> for Unreachable {
-    fn from(why: RouteError) -> Self {
-        let kind = match why {
+    fn from(error: RouteError) -> Self {
+        let kind = match error {
             RouteError::Loop => ReasonKind::Loop,
             RouteError::Dns(_) | RouteError::PrivateNetwork => ReasonKind::Dns,
             _ => ReasonKind::NoSuchAddress,
         };
         Self {
-            status: why.status(),
-            ..Self::temporary(kind, why)
+            status: error.status(),
+            ..Self::temporary(kind, error)
         }
     }
 }
@@ -233,11 +240,13 @@ impl Login {
     }
 
     async fn prove(&self, connector: &Connector) -> Result<LoginProof, Unreachable> {
-        let unusable = |why| Unreachable::temporary(ReasonKind::Login, why);
+        let unusable = |error| Unreachable::temporary(ReasonKind::Login, error);
         match &self.proof {
             Proof::Password(password) => match read_secret(password) {
                 Ok(text) => Ok(LoginProof::Password(Secret::new(text))),
-                Err(why) => Err(unusable(format!("cannot read the password in {password}: {why}"))),
+                Err(error) => Err(unusable(format!(
+                    "cannot read the password in {password}: {error}"
+                ))),
             },
             Proof::Token(source) => {
                 let token = connector.tokens.get(source).await.map_err(unusable)?;
@@ -319,12 +328,14 @@ impl Target {
             ignores_policies: false,
             login: None,
         };
-        if facts.signatures.starts_with(WITHOUT_TLS.as_bytes()) {
-            (target.tls, target.ignores_policies) = (TlsRequired::Optional, true);
+        if facts.signatures.starts_with(TLS_OPTIONAL_FIELD.as_bytes()) {
+            target.tls = TlsRequired::Optional;
+            target.ignores_policies = true;
         }
         let Some(route) = route else {
             return Ok(target);
         };
+
         target.is_lmtp = route.kind == RouteKind::Lmtp;
         target.takes_one_signature = route.kind == RouteKind::SmartHost && !route.both_signatures;
         target.rewrites_from = route.rewrite_from;
@@ -333,21 +344,24 @@ impl Target {
             RouteKind::Lmtp => TlsRequired::Optional,
             _ => target.tls,
         });
+
         // A forged MX record must not choose a route that turns DANE and MTA-STS off.
         let is_by_mx = config
             .routes
             .iter()
             .any(|(name, other)| std::ptr::eq(other, route) && name.as_ref().starts_with("mx:"));
         target.ignores_policies |= !is_by_mx && route.tls.is_some_and(|tls| tls < TlsRequired::Verified);
+
         target.ca_file.clone_from(&route.ca_file);
         target.login = Login::new(route);
+
         if let (RouteKind::Lmtp, Some(path)) = (route.kind, &route.path) {
             target.server = ServerChoice::Socket(path.clone());
             target.tls = TlsRequired::None;
         } else if let Some(host) = &route.host {
-            let invalid = |why| {
-                let why = format!("the route has an invalid host {:?}: {why}", host.as_str());
-                Unreachable::temporary(ReasonKind::LocalError, why)
+            let invalid = |error| {
+                let text = format!("the route has an invalid host {:?}: {error}", host.as_str());
+                Unreachable::temporary(ReasonKind::LocalError, text)
             };
             target.has_implicit_tls = route.has_implicit_tls();
             target.server = ServerChoice::SmartHost {
@@ -385,6 +399,7 @@ impl Target {
         let listeners = config.listeners.values().flat_map(|listener| &listener.bind);
         let mut own_names = Vec::from_iter(config.hostnames().into_iter().cloned());
         own_names.extend(config.mail_sources().into_iter().map(|source| source.name));
+
         AttemptSettings {
             rules: RouteRules {
                 own_names,

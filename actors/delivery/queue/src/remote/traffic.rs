@@ -12,8 +12,9 @@
 use std::fmt;
 
 use message::{DomainName, Timestamp};
+use store::record::outbound::SiteLimit;
 
-use super::replies::{Judgement, Scope};
+use crate::replies::{Judgement, Scope};
 
 /// What decides about the pauses that apply to a message.
 #[derive(Clone, Copy)]
@@ -98,4 +99,12 @@ impl fmt::Display for Traffic<'_> {
             Self::ForwardedOfDomain(domain) => write!(f, "mail that {domain} forwards"),
         }
     }
+}
+
+/// A limit as it was when a queue began to wait for it.
+#[derive(Clone)]
+pub(crate) struct AwaitedLimit {
+    /// From [`Traffic::name_at`](crate::remote::traffic::Traffic::name_at).
+    pub(crate) name: String,
+    pub(crate) limit: SiteLimit,
 }

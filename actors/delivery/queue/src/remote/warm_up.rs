@@ -60,7 +60,8 @@ impl WarmUp {
 
     /// Counts a message. The age of an address is saved even without a limit, which may be set later.
     pub(super) async fn count(&self, node: &Node, source: &MailSource, first: u32) {
-        let (name, now) = (source_name(source), node.clock.steady());
+        let name = source_name(source);
+        let now = node.clock.steady();
         let address = {
             let mut sources = self.lock();
             let address = sources.entry(name.clone()).or_insert(SourceAddress {
@@ -70,12 +71,13 @@ impl WarmUp {
             count_sent(address, now);
             *address
         };
+
         let is_new = address.day == 0 && address.sent == 1;
         if (is_new || (first > 0 && address.sent.is_multiple_of(SAVE_EVERY)))
-            && let Err(why) =
+            && let Err(error) =
                 Box::pin(node.save(SOURCE_ADDRESSES, SYSTEM_TENANT, &name, Some(&address))).await
         {
-            tracing::warn!(target: "angarium::outbound", %why, "cannot save a source address");
+            tracing::warn!(target: "angarium::outbound", why = %error, "cannot save a source address");
         }
     }
 }
@@ -90,7 +92,11 @@ fn spent_until(address: &SourceAddress, first: u32, now: Timestamp) -> Option<Ti
     let day = day_of(address, now);
     let most = u64::from(first) << day.min(MAX_DOUBLINGS);
     let is_spent = address.since <= now && address.day == day && u64::from(address.sent) >= most;
-    is_spent.then(|| address.since + DAY * (day + 1))
+    if is_spent {
+        Some(address.since + DAY * (day + 1))
+    } else {
+        None
+    }
 }
 
 fn count_sent(address: &mut SourceAddress, now: Timestamp) {
@@ -98,7 +104,8 @@ fn count_sent(address: &mut SourceAddress, now: Timestamp) {
     address.since = address.since.min(now);
     let day = day_of(address, now);
     let before = if address.day == day { address.sent } else { 0 };
-    (address.day, address.sent) = (day, before.saturating_add(1));
+    address.day = day;
+    address.sent = before.saturating_add(1);
 }
 
 /// The days that an address is in use.

@@ -5,10 +5,9 @@ use std::{collections::HashMap, net::IpAddr, sync::Arc};
 use config::Config;
 use message::report::ReportTopic;
 use mx::{Connector, gzip};
-use net::Resolver;
 use parking_lot::Mutex;
 use sender_auth::{
-    Authentication, Dns, DnsFailure, DnsRecord, DnsRecords, Policy, RecordType,
+    Authentication, Policy,
     report::{ReportEntry, ReportMetadata, destinations},
 };
 use store::{
@@ -17,12 +16,12 @@ use store::{
 };
 
 use super::{MAX_REPORTS, ReportAddress, ReportHeader, ReportKind};
-use crate::remote::pool::ConnectionPool;
+use crate::{remote::pool::ConnectionPool, text_resolver::TextResolver};
 
 /// Octets of XML in memory between two saves. Beyond them, only known rows are counted.
-const MAX_UNSAVED_OCTETS: usize = 2 << 20;
+const MAX_UNSAVED_BYTES: usize = 2 << 20;
 /// The same for the report of a domain: about 500 rows. With addresses and numbers it must fit into a record of the store.
-const MAX_REPORT_OCTETS: usize = 200 << 10;
+const MAX_REPORT_BYTES: usize = 200 << 10;
 
 /// Counts messages until the reporter takes the counts. Clones share them.
 #[derive(Clone, Default)]
@@ -41,22 +40,20 @@ impl DmarcCounter {
         let Some(entry) = ReportEntry::of(checked, applied) else {
             return;
         };
-        let (octets, row) = (
-            entry.policy.len() + entry.results.len(),
-            (client.to_canonical(), entry.results),
-        );
+        let octets = entry.policy.len() + entry.results.len();
+        let row = (client.to_canonical(), entry.results);
+
         let mut unsaved = self.0.lock();
-        if !unsaved
-            .domains
-            .get(&entry.domain)
-            .is_some_and(|counts| counts.rows.contains_key(&row))
-        {
-            if unsaved.octets >= MAX_UNSAVED_OCTETS {
+        let known_counts = unsaved.domains.get(&entry.domain);
+        let is_known_row = known_counts.is_some_and(|counts| counts.rows.contains_key(&row));
+        if !is_known_row {
+            if unsaved.octets >= MAX_UNSAVED_BYTES {
                 unsaved.dropped += 1;
                 return;
             }
             unsaved.octets += octets;
         }
+
         let counts = unsaved.domains.entry(entry.domain).or_default();
         counts.policy = entry.policy;
         *counts.rows.entry(row).or_default() += 1;
@@ -81,18 +78,20 @@ impl ReportKind for DmarcCounter {
 
     fn add(domain: &str, counts: &mut DmarcCounts, new: DmarcCounts) {
         counts.policy = new.policy;
+
         let mut octets: usize = counts.rows.keys().map(|(_, results)| results.len()).sum();
         let mut dropped = 0;
         for (row, messages) in new.rows {
             if let Some(known) = counts.rows.get_mut(&row) {
                 *known += messages;
-            } else if octets < MAX_REPORT_OCTETS {
+            } else if octets < MAX_REPORT_BYTES {
                 octets += row.1.len();
                 counts.rows.insert(row, messages);
             } else {
                 dropped += messages;
             }
         }
+
         if dropped > 0 {
             tracing::info!(target: "angarium::outbound", domain, messages = dropped, "DMARC report is full: new rows left out");
         }
@@ -106,6 +105,7 @@ impl ReportKind for DmarcCounter {
         if !config.outbound.dmarc_reports {
             return Err("outbound.dmarc_reports is false".to_owned());
         }
+
         let found = destinations(&TextResolver(&connector.private_dns), domain).await;
         let found = found.or(Err("the DNS lookup of its addresses has failed"))?;
         Ok(found.into_iter().map(ReportAddress::Mail).collect())
@@ -121,20 +121,6 @@ impl ReportKind for DmarcCounter {
         };
         let xml = metadata.compose(&counts.policy, &counts.rows);
         (report.file_name("xml"), gzip(xml.as_bytes()))
-    }
-}
-
-/// For [`destinations`] and DMARC, which ask only for TXT records and whether a name exists.
-pub(crate) struct TextResolver<'a>(pub(crate) &'a Resolver);
-
-impl Dns for TextResolver<'_> {
-    async fn lookup(&self, name: &str, _: RecordType) -> Result<DnsRecords, DnsFailure> {
-        let answer = self.0.txt(name, false).await.or(Err(DnsFailure))?;
-        let records = answer
-            .records
-            .into_iter()
-            .map(|text| DnsRecord::Text(text.into()));
-        Ok(answer.name_exists.then(|| records.collect()))
     }
 }
 

@@ -27,12 +27,12 @@ use store::{
     store::Store,
 };
 
-use super::{DAY, counts_name, received_tls};
+use super::{SECONDS_PER_DAY, daily_record_name, received_tls};
 
 /// Days before today whose reports are kept.
 pub(super) const KEPT_DAYS: u64 = 30;
 /// Octets of a mail with a report.
-const MAX_MAIL_OCTETS: u64 = 4 << 20;
+const MAX_MAIL_BYTES: u64 = 4 << 20;
 /// Reports about one domain and day. They must fit into a record of the store.
 pub(super) const MAX_REPORTS: usize = 100;
 /// Those of one reporter and its subdomains among them.
@@ -40,7 +40,7 @@ const MAX_PER_REPORTER: usize = 20;
 /// Addresses that are listed; the others are added up.
 const MAX_SOURCES: usize = 40;
 
-pub(crate) type NotKept = Box<dyn Error + Send + Sync>;
+pub(crate) type ReportError = Box<dyn Error + Send + Sync>;
 
 /// A report of another server.
 pub(crate) enum Report {
@@ -50,9 +50,9 @@ pub(crate) enum Report {
 
 impl Report {
     /// Reads the report in a message.
-    pub(crate) async fn read(node: &Node, tenant: TenantId, blob: BlobRef) -> Result<Self, NotKept> {
-        node.read(move |store| -> Result<Self, NotKept> {
-            let message = store.blob_reader(tenant, &blob).whole(MAX_MAIL_OCTETS)?;
+    pub(crate) async fn read(node: &Node, tenant: TenantId, blob: BlobRef) -> Result<Self, ReportError> {
+        node.read(move |store| -> Result<Self, ReportError> {
+            let message = store.blob_reader(tenant, &blob).whole(MAX_MAIL_BYTES)?;
             if !ReceivedReport::is_possible(&message) {
                 return Err("it is no report".into());
             }
@@ -66,7 +66,7 @@ impl Report {
     }
 
     /// Keeps its summary for the tenant of the domain. A repeated report is counted once.
-    pub(crate) async fn keep(self, node: &Node) -> Result<(), NotKept> {
+    pub(crate) async fn keep(self, node: &Node) -> Result<(), ReportError> {
         match self {
             Self::Dmarc(report) => keep(node, report).await,
             Self::Tls(report) => received_tls::keep(node, report).await,
@@ -76,13 +76,13 @@ impl Report {
 
 /// The days whose reports are kept, or only today and so many before it.
 pub(super) fn kept_days(node: &Node, days: Option<u32>) -> std::ops::RangeInclusive<u64> {
-    let today = node.clock.steady().as_secs() / DAY;
+    let today = node.clock.steady().as_secs() / SECONDS_PER_DAY;
     today.saturating_sub(days.map_or(KEPT_DAYS, u64::from).min(KEPT_DAYS))..=today
 }
 
 /// The day under which a report is kept.
-pub(super) fn day_of(node: &Node, begin: Timestamp) -> Result<u64, NotKept> {
-    let day = begin.as_secs() / DAY;
+pub(super) fn day_of(node: &Node, begin: Timestamp) -> Result<u64, ReportError> {
+    let day = begin.as_secs() / SECONDS_PER_DAY;
     if !kept_days(node, None).contains(&day) {
         return Err("its period is too old or has not begun".into());
     }
@@ -90,7 +90,7 @@ pub(super) fn day_of(node: &Node, begin: Timestamp) -> Result<u64, NotKept> {
 }
 
 /// Refuses a repeated report, and one too many. `known` has the reporter and id of each report of that day.
-pub(super) fn check_room(known: &[(&str, &str)], reporter: &str, id: &str) -> Result<(), NotKept> {
+pub(super) fn check_room(known: &[(&str, &str)], reporter: &str, id: &str) -> Result<(), ReportError> {
     if known.contains(&(reporter, id)) {
         return Err("it has arrived before".into());
     }
@@ -106,9 +106,10 @@ pub(super) fn check_room(known: &[(&str, &str)], reporter: &str, id: &str) -> Re
     Ok(())
 }
 
-async fn keep(node: &Node, report: ReceivedReport) -> Result<(), NotKept> {
+async fn keep(node: &Node, report: ReceivedReport) -> Result<(), ReportError> {
     let day = day_of(node, report.begin)?;
     let domain: DomainName = report.domain.parse()?;
+
     let sources = report
         .sources
         .into_iter()
@@ -118,14 +119,17 @@ async fn keep(node: &Node, report: ReceivedReport) -> Result<(), NotKept> {
         id: report.id,
         sources: main_sources(sources),
     };
-    add_to_day(node, move |store| addition(store, &domain, day, summary)).await
+    add_to_day(node, move |store| {
+        build_save_command(store, &domain, day, summary)
+    })
+    .await
 }
 
 /// Makes and proposes a command, again if another report was added meanwhile.
 pub(super) async fn add_to_day(
     node: &Node,
-    addition: impl FnOnce(&Store) -> Result<Save, NotKept> + Clone + Send + 'static,
-) -> Result<(), NotKept> {
+    addition: impl FnOnce(&Store) -> Result<Save, ReportError> + Clone + Send + 'static,
+) -> Result<(), ReportError> {
     for _ in 0..=MAX_REPORTS {
         let save = node.read(addition.clone()).await??;
         match node.propose(Command::Save(save)).await {
@@ -137,16 +141,23 @@ pub(super) async fn add_to_day(
 }
 
 /// The command that adds a report to those of its day.
-fn addition(store: &Store, domain: &DomainName, day: u64, summary: DmarcSummary) -> Result<Save, NotKept> {
-    let (view, name) = (store.snapshot(), counts_name(day, domain.as_str()));
+fn build_save_command(
+    store: &Store,
+    domain: &DomainName,
+    day: u64,
+    summary: DmarcSummary,
+) -> Result<Save, ReportError> {
+    let view = store.snapshot();
+    let name = daily_record_name(day, domain.as_str());
     let (tenant, _) = find_domain(&view, domain)?.ok_or("it is not about a local domain")?;
+
     let old = saved(&view, &DMARC_REPORTS, tenant, &name)?;
     let mut reports = old.clone().map(|old| old.reports).unwrap_or_default();
     let known = Vec::from_iter(reports.iter().map(|report| (&*report.reporter, &*report.id)));
     check_room(&known, &summary.reporter, &summary.id)?;
 
     reports.push(summary);
-    let expires = Timestamp::from_secs((day + KEPT_DAYS + 1) * DAY);
+    let expires = Timestamp::from_secs((day + KEPT_DAYS + 1) * SECONDS_PER_DAY);
     Ok(Save::new(&DMARC_REPORTS, tenant, &name, &DmarcDay { expires, reports })?.replacing(old.as_ref())?)
 }
 
@@ -162,6 +173,7 @@ fn main_sources(sources: impl Iterator<Item = SourceCounts>) -> Vec<SourceCounts
             .and_modify(|sum| *sum = add(*sum, source))
             .or_insert(source);
     }
+
     let mut sums: Vec<_> = sums.into_values().collect();
     sums.sort_by_key(|(address, passed, failed)| (address.is_none(), Reverse(passed + failed)));
     if sums.len() > MAX_SOURCES {
@@ -232,10 +244,8 @@ impl DmarcOverview {
     ) -> Result<Self, Problem> {
         let days = kept_days(context, days);
         let read = move |store: &Store| {
-            let (view, names) = (
-                store.snapshot(),
-                days.map(|day| counts_name(day, domain.as_str())),
-            );
+            let view = store.snapshot();
+            let names = days.map(|day| daily_record_name(day, domain.as_str()));
             names
                 .map(|name| saved(&view, &DMARC_REPORTS, tenant, &name))
                 .collect::<Result<Vec<_>, _>>()
@@ -297,7 +307,7 @@ mod tests {
         for id in 2..=MAX_PER_REPORTER {
             assert_eq!(keep(node, report(id)).await.is_ok(), id < MAX_PER_REPORTER);
         }
-        let name = counts_name(begin.as_secs() / DAY, "example.org");
+        let name = daily_record_name(begin.as_secs() / SECONDS_PER_DAY, "example.org");
         let day = saved(&fixture.store.snapshot(), &DMARC_REPORTS, DEFAULT_TENANT, &name);
         assert_eq!(
             day.unwrap().unwrap().reports[0].sources[MAX_SOURCES..],

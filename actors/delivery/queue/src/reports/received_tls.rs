@@ -23,14 +23,14 @@ use store::{
 };
 
 use super::{
-    DAY, counts_name,
-    received::{KEPT_DAYS, MAX_REPORTS, NotKept, add_to_day, check_room, day_of, kept_days},
+    SECONDS_PER_DAY, daily_record_name,
+    received::{KEPT_DAYS, MAX_REPORTS, ReportError, add_to_day, check_room, day_of, kept_days},
 };
 
 /// Causes of failures that are listed.
 const MAX_CAUSES: usize = 40;
 
-pub(super) async fn keep(node: &Node, report: TlsReport) -> Result<(), NotKept> {
+pub(super) async fn keep(node: &Node, report: TlsReport) -> Result<(), ReportError> {
     let day = day_of(node, report.begin)?;
     let domains = node
         .read(move |store| by_local_domain(store, report.domains))
@@ -46,7 +46,10 @@ pub(super) async fn keep(node: &Node, report: TlsReport) -> Result<(), NotKept> 
             failed: sessions.failed,
             failures: sessions.failures,
         };
-        result = add_to_day(node, move |store| addition(store, tenant, &domain, day, summary)).await;
+        result = add_to_day(node, move |store| {
+            build_save_command(store, tenant, &domain, day, summary)
+        })
+        .await;
     }
     result
 }
@@ -55,7 +58,7 @@ pub(super) async fn keep(node: &Node, report: TlsReport) -> Result<(), NotKept> 
 fn by_local_domain(
     store: &Store,
     named: BTreeMap<String, TlsSessions>,
-) -> Result<BTreeMap<(TenantId, DomainName), TlsSessions>, NotKept> {
+) -> Result<BTreeMap<(TenantId, DomainName), TlsSessions>, ReportError> {
     let view = store.snapshot();
     let mut local = BTreeMap::<_, TlsSessions>::new();
     for (name, sessions) in named {
@@ -73,21 +76,21 @@ fn by_local_domain(
     Ok(local)
 }
 
-fn addition(
+fn build_save_command(
     store: &Store,
     tenant: TenantId,
     domain: &DomainName,
     day: u64,
     summary: TlsSummary,
-) -> Result<Save, NotKept> {
-    let name = counts_name(day, domain.as_str());
+) -> Result<Save, ReportError> {
+    let name = daily_record_name(day, domain.as_str());
     let old = saved(&store.snapshot(), &TLS_REPORTS, tenant, &name)?;
     let mut reports = old.clone().map(|old| old.reports).unwrap_or_default();
     let known = Vec::from_iter(reports.iter().map(|report| (&*report.reporter, &*report.id)));
     check_room(&known, &summary.reporter, &summary.id)?;
 
     reports.push(summary);
-    let expires = Timestamp::from_secs((day + KEPT_DAYS + 1) * DAY);
+    let expires = Timestamp::from_secs((day + KEPT_DAYS + 1) * SECONDS_PER_DAY);
     Ok(Save::new(&TLS_REPORTS, tenant, &name, &TlsDay { expires, reports })?.replacing(old.as_ref())?)
 }
 
@@ -154,8 +157,15 @@ impl TlsOverview {
         let days = context
             .read(move |store| {
                 let view = store.snapshot();
-                days.map(|day| saved(&view, &TLS_REPORTS, tenant, &counts_name(day, domain.as_str())))
-                    .collect::<Result<Vec<_>, _>>()
+                days.map(|day| {
+                    saved(
+                        &view,
+                        &TLS_REPORTS,
+                        tenant,
+                        &daily_record_name(day, domain.as_str()),
+                    )
+                })
+                .collect::<Result<Vec<_>, _>>()
             })
             .await?;
 

@@ -1,5 +1,7 @@
 //! What the tests of both reporters share.
 
+use std::sync::Arc;
+
 use config::{Config, Profile};
 use directory::DirectorySnapshot;
 use dkim::{Algorithm, SigningKey};

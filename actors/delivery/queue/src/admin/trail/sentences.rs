@@ -57,26 +57,34 @@ impl Operation for Trail {
     type Answer = MessageTrail;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<MessageTrail, Problem> {
-        let (id, caller) = (self.message.0, call.caller.clone());
+        let id = self.message.0;
+        let caller = call.caller.clone();
         let (visible, mut trail) = context
             .read(move |store| read(&store.snapshot(), id, &caller))
             .await?;
         let Some(queued) = find(context, id).await? else {
             return Ok(trail);
         };
-        for ((number, recipient), why) in queued.recipients.iter().zip(explain_all(context, &queued).await?) {
+
+        for ((number, recipient), explanation) in
+            queued.recipients.iter().zip(explain_all(context, &queued).await?)
+        {
             // A held recipient has a step that says why.
             if let (RecipientState::Due(_), Some(name)) =
                 (&recipient.state, visible.name(*number, &call.caller))
             {
                 let has_crashed = queued
                     .reason(recipient)
-                    .is_some_and(|why| why.kind == ReasonKind::Crashed);
+                    .is_some_and(|reason| reason.kind == ReasonKind::Crashed);
                 trail.steps.push(DescribedStep {
                     at: context.clock.timestamp().into(),
                     kind: "waiting",
                     what: format!("Waiting for delivery to {name}"),
-                    why: (!has_crashed).then_some(why.reason),
+                    why: if has_crashed {
+                        None
+                    } else {
+                        Some(explanation.reason)
+                    },
                     recipient: Some(name),
                     actor: None,
                 });
@@ -90,6 +98,7 @@ fn read(view: &View, id: MessageId, caller: &Caller) -> Result<(VisibleMessage, 
     let unknown = || Problem::not_found(format!("message {id} is unknown, or its trail has expired"));
     let visible = VisibleMessage::read(view, id, caller)?.ok_or_else(unknown)?;
     let stored = trail::of_message(view, visible.tenant, id)?;
+
     let mut steps = Vec::new();
     for (key, step) in &stored {
         if let TrailEvent::Accepted { arrival, .. } = &step.event {
@@ -101,6 +110,7 @@ fn read(view: &View, id: MessageId, caller: &Caller) -> Result<(VisibleMessage, 
             recipient => steps.push(visible.describe(view, step, recipient.flatten(), caller)?),
         }
     }
+
     let trail = MessageTrail {
         message: visible.row(view, &stored)?,
         result: visible.result(&stored),
@@ -134,7 +144,11 @@ fn connection(arrival: &Arrival) -> Option<DescribedStep> {
 
 /// Without a client the verdicts only name the message that has caused this one.
 fn checks(arrival: &Arrival) -> Option<DescribedStep> {
-    (arrival.peer.is_some() && !arrival.verdicts.is_empty()).then(|| DescribedStep {
+    if arrival.peer.is_none() || arrival.verdicts.is_empty() {
+        return None;
+    }
+
+    Some(DescribedStep {
         at: arrival.at.into(),
         kind: "checked",
         what: "The message was checked".to_owned(),
@@ -238,6 +252,7 @@ impl VisibleMessage {
                 why.clone(),
             ),
         };
+
         // The path can name another tenant.
         let actor = (caller.reach == Reach::Server && !step.actor.is_empty()).then(|| step.actor.clone());
         Ok(DescribedStep {

@@ -1,9 +1,8 @@
 //! What an administrator can do about the refusal of another server, by its scope and its cause.
 
-use crate::remote::{
-    blocks::is_block,
-    recorded_reply::judge_recorded,
-    replies::{RefusalCause, Scope},
+use crate::{
+    remote::recorded_reply::judge_recorded,
+    replies::{RefusalCause, Scope, block_texts::is_block},
 };
 
 /// The remedy while a pause holds mail back. The reason says whether that is all mail, forwarded mail, or that of one domain.

@@ -86,7 +86,7 @@ fn a_domain_that_cannot_be_reached_is_explained() {
         ),
         (QueueState::not_running(), "not running", "start the server"),
     ] {
-        let said = why(&Pending {
+        let said = explain_wait(&Pending {
             id: MessageId::from_bytes([0; 16]),
             message: &message(),
             recipient: &recipient,
@@ -300,7 +300,7 @@ fn every_reason_is_explained() {
             "none needed",
         ),
     ] {
-        let said = why(&Pending {
+        let said = explain_wait(&Pending {
             id: MessageId::from_bytes([0; 16]),
             message: &message(),
             recipient: &recipient,
@@ -341,7 +341,7 @@ fn advice(reason: Reason, is_forwarded: bool) -> String {
         config: &config(),
         now: at(100),
     };
-    why(&pending).advice
+    explain_wait(&pending).advice
 }
 
 #[test]

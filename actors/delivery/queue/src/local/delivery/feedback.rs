@@ -20,7 +20,10 @@ use store::{
 use supervision::ActorError;
 
 use super::{DeliveryAttempt, State};
-use crate::reports::received::{NotKept, Report};
+use crate::{
+    provenance::original_address,
+    reports::received::{Report, ReportError},
+};
 
 /// The kind of complaint about unwanted mail. RFC 5965 §7.3
 const ABUSE: &str = "abuse";
@@ -29,7 +32,7 @@ const ABUSE: &str = "abuse";
 const MAX_CHUNKS: u32 = 16;
 
 /// Who has complained about which message of which tenant.
-type Complained = (TenantId, MessageId, EmailAddress);
+type ProvenComplaint = (TenantId, MessageId, EmailAddress);
 
 impl State {
     /// Keeps the summary of a report. The mail is delivered in any case.
@@ -42,17 +45,18 @@ impl State {
 
     /// Whether it is a report to the address that `domain dns` names. At another address, a program may expect it in the INBOX.
     pub(super) async fn is_report_to_postmaster(&self, attempt: &DeliveryAttempt) -> bool {
-        if attempt.deaths > 0
-            || !crate::bounce::original_address(&attempt.spool.recipient)
-                .lookup_key()
-                .starts_with("postmaster@")
-        {
+        if attempt.deaths > 0 {
             return false;
         }
+        let named = original_address(&attempt.spool.recipient);
+        if !named.lookup_key().starts_with("postmaster@") {
+            return false;
+        }
+
         Box::pin(self.read_report(attempt)).await.is_ok()
     }
 
-    async fn read_report(&self, attempt: &DeliveryAttempt) -> Result<Report, NotKept> {
+    async fn read_report(&self, attempt: &DeliveryAttempt) -> Result<Report, ReportError> {
         let screening = &attempt.spool.message.screening;
         if screening.is_checked && !screening.is_author_proven {
             return Err("its mail did not pass DMARC".into());
@@ -61,28 +65,32 @@ impl State {
     }
 
     /// Suppresses the recipients who complain with this message. It is delivered in any case.
-    pub(super) async fn follow_complaint(&self, attempt: &DeliveryAttempt) -> Result<(), ActorError> {
-        let (node, tenant, blob) = (&self.args.node, self.args.tenant, attempt.spool.blob.clone());
+    pub(super) async fn act_on_complaint(&self, attempt: &DeliveryAttempt) -> Result<(), ActorError> {
+        let node = &self.args.node;
+        let tenant = self.args.tenant;
+        let blob = attempt.spool.blob.clone();
         let read = move |store: &Store| {
-            let (reader, mut text) = (store.blob_reader(tenant, &blob), Vec::new());
+            let reader = store.blob_reader(tenant, &blob);
+            let mut text = Vec::new();
             for number in 0..blob.chunks.min(MAX_CHUNKS) {
                 // If it cannot be read, it is not delivered either.
                 text.extend_from_slice(&reader.chunk(number).ok()?);
             }
             let complaint = Complaint::parse(&text).filter(|complaint| complaint.kind == ABUSE)?;
-            Some(complained(&store.snapshot(), &complaint))
+            Some(find_proven_complaints(&store.snapshot(), &complaint))
         };
+
         match node.read(read).await? {
             None => {}
-            Some(Ok(complained)) => {
-                for (tenant, message, address) in complained {
-                    let why = format!("the recipient has complained about message {message}");
-                    suppress(node, tenant, &address, Reason::new(ReasonKind::Suppressed, why)).await;
+            Some(Ok(complaints)) => {
+                for (tenant, message, address) in complaints {
+                    let text = format!("the recipient has complained about message {message}");
+                    suppress(node, tenant, &address, Reason::new(ReasonKind::Suppressed, text)).await;
                 }
             }
-            Some(Err(why)) => {
+            Some(Err(error)) => {
                 let message = attempt.recipient.message;
-                tracing::error!(target: "angarium::queue", %message, %why, "cannot find the subject of a complaint");
+                tracing::error!(target: "angarium::queue", %message, why = %error, "cannot find the subject of a complaint");
             }
         }
         Ok(())
@@ -90,12 +98,13 @@ impl State {
 }
 
 /// The recipients of returned messages who complain. Some providers do not say who it is, which is clear if there was only one.
-fn complained(view: &View, complaint: &Complaint) -> Result<Vec<Complained>, ReadError> {
-    let by: Vec<String> = complaint
+fn find_proven_complaints(view: &View, complaint: &Complaint) -> Result<Vec<ProvenComplaint>, ReadError> {
+    let complainants: Vec<String> = complaint
         .recipients
         .iter()
         .map(EmailAddress::lookup_key)
         .collect();
+
     let mut found = Vec::new();
     for message in &complaint.messages {
         let Some(tenant) = trail::tenant_of(view, *message)? else {
@@ -108,11 +117,15 @@ fn complained(view: &View, complaint: &Complaint) -> Result<Vec<Complained>, Rea
         else {
             continue;
         };
-        let is_only = by.is_empty() && recipients.len() == 1;
-        let recipients = recipients.into_iter().map(|recipient| recipient.address);
-        let complained = recipients.filter(|address| is_only || by.contains(&address.lookup_key()));
-        if arrival.login.is_some() {
-            found.extend(complained.map(|address| (tenant, *message, address)));
+        if arrival.login.is_none() {
+            continue;
+        }
+
+        let is_only_recipient = complainants.is_empty() && recipients.len() == 1;
+        for recipient in recipients {
+            if is_only_recipient || complainants.contains(&recipient.address.lookup_key()) {
+                found.push((tenant, *message, recipient.address));
+            }
         }
     }
     Ok(found)

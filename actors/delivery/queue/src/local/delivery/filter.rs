@@ -41,6 +41,7 @@ impl State {
         if attempt.crashes.count >= MAX_CRASHES_SCANNING {
             restrictions.no_scripts = Some("the delivery crashed repeatedly".to_owned());
         }
+
         loop {
             let job = ScriptJob {
                 args: self.args.clone(),
@@ -51,45 +52,55 @@ impl State {
                 restrictions: restrictions.clone(),
             };
             match self.run_scripts(attempt, job).await {
-                Err(AttemptError::CannotSend(why)) => restrictions.no_sending = Some(why),
+                Err(AttemptError::CannotSend(reason)) => restrictions.no_sending = Some(reason),
                 result => return result,
             }
         }
     }
 
     async fn run_scripts(&self, attempt: &DeliveryAttempt, job: ScriptJob) -> AttemptResult {
-        let (account, is_junk) = (job.account, job.findings.junk.is_some());
+        let account = job.account;
+        let is_junk = job.findings.junk.is_some();
         let decided = self.args.node.read_for(account, move |store| job.decide(store));
         let decision = decided.await?.map_err(Failure::local_error)?;
         let mut notes = decision.plan.notes.clone();
-        let (mut filings, mut sent, mut has_calendar) = (Vec::new(), Vec::new(), false);
+
+        let mut filings = Vec::new();
+        let mut sent = Vec::new();
+        let mut has_calendar = false;
         for copies in decision
             .copies
             .chunk_by(|(_, one), (_, other)| one.header == other.header)
         {
-            let (filing, may_have_calendar) = self.filing(attempt, &decision, copies).await?;
+            let (filing, may_have_calendar) = self.prepare_filing(attempt, &decision, copies).await?;
             filings.push(filing);
             has_calendar |= may_have_calendar;
         }
         self.add_category(attempt, account, &decision, &mut filings).await;
+
         for mail in &decision.plan.sent {
-            let (accept, blob) = self.outgoing(attempt, &decision, mail).await?;
+            let (accept, blob) = self.prepare_outgoing(attempt, &decision, mail).await?;
             notes.push(format!(
                 "the mail to <{}> is message {}",
                 mail.to, accept.spooled.message
             ));
             sent.push((accept, blob));
         }
-        if !decision.plan.is_rejected {
-            sent.extend(self.success_report(attempt).await.map(with_data));
+        if !decision.plan.is_rejected
+            && let Some(report) = self.success_report(attempt).await
+        {
+            sent.push(with_data(report));
         }
-        let unfiled = match decision.plan.is_rejected {
-            true => Settlement::Bounced {
+
+        // This settlement is recorded only if the scripts store no copy.
+        let unfiled = if decision.plan.is_rejected {
+            Settlement::Bounced {
                 why: Reason::new(ReasonKind::Refused, "rejected by a Sieve script of the recipient"),
-            },
-            false => Settlement::Delivered {
+            }
+        } else {
+            Settlement::Delivered {
                 reply: "a Sieve script of the recipient has kept no copy".to_owned(),
-            },
+            }
         };
         let mut deliver = Box::new(Deliver {
             tenant: self.args.tenant,
@@ -104,18 +115,26 @@ impl State {
             tracked: decision.tracked,
             note: String::new(),
         });
-        let entered = match has_calendar {
-            true => self.enter(attempt, &mut deliver, is_junk).await,
-            false => Some(Default::default()),
+
+        let calendar_change = if has_calendar {
+            self.change_calendar(attempt, &mut deliver, is_junk).await
+        } else {
+            Some((Vec::new(), None))
         };
-        let Some((mut commands, entered)) = entered else {
+        let Some((mut commands, calendar_note)) = calendar_change else {
             return Ok(self.defer_for_calendar(attempt));
         };
-        let note = entered.into_iter().chain(notes).collect::<Vec<_>>().join("; ");
+
+        let note = calendar_note
+            .into_iter()
+            .chain(notes)
+            .collect::<Vec<_>>()
+            .join("; ");
         deliver.note = note
             .split_at(note.floor_char_boundary(MAX_NOTE_OCTETS))
             .0
             .to_owned();
+
         if commands.is_empty() {
             return Ok(Command::Deliver(deliver));
         }
@@ -145,7 +164,7 @@ impl State {
 
     /// Prepares copies with the same header. They share the data in the spool, unless the header was edited or too much was added.
     /// Also says whether the message may have a calendar part.
-    async fn filing(
+    async fn prepare_filing(
         &self,
         attempt: &DeliveryAttempt,
         decision: &Decision,
@@ -161,15 +180,14 @@ impl State {
 
         let (fields, replaced) = match copies.first().and_then(|(_, copy)| copy.header.as_deref()) {
             Some(header) => (header, Some(decision.header_octets)),
-            None => (
-                added,
-                (private.len() + added.len() > MAX_PREFIX_OCTETS).then_some(0),
-            ),
+            None if private.len() + added.len() > MAX_PREFIX_OCTETS => (added, Some(0)),
+            None => (added, None),
         };
         let all = Bytes::from([private, fields].concat());
         let scanned = self
             .scan(attempt, &all, private.len(), replaced.unwrap_or(0))
             .await?;
+
         let (edited, prefix) = match replaced {
             Some(octets) => {
                 let writer = self
@@ -179,6 +197,7 @@ impl State {
             }
             None => (None, all),
         };
+
         let mut filing = Filing {
             edited,
             summary: MessageSummary {
@@ -197,6 +216,7 @@ impl State {
                 .map(|(id, copy)| (*id, copy.flags.clone()))
                 .collect(),
         };
+
         if let Some(fetched) = attempt.fetched() {
             filing.internal_date = fetched.date;
             for (_, flags) in &mut filing.mailboxes {

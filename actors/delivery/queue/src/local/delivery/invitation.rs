@@ -55,25 +55,37 @@ impl CalendarLocks {
 impl State {
     /// The commands for the calendar and a note on them, or `None` if the delivery must be deferred. The answer of a room is added
     /// to the delivery.
-    pub(super) async fn enter(
+    pub(super) async fn change_calendar(
         &self,
         attempt: &DeliveryAttempt,
         deliver: &mut Deliver,
         is_junk: bool,
     ) -> Option<(Vec<Command>, Option<String>)> {
-        let unchanged = |why: &str| Some((Vec::new(), Some(format!("the calendar was not changed: {why}"))));
-        if let Some(why) = &attempt.restrictions.no_calendar {
-            return unchanged(why);
+        let unchanged = |reason: &str| {
+            Some((
+                Vec::new(),
+                Some(format!("the calendar was not changed: {reason}")),
+            ))
+        };
+        if let Some(reason) = &attempt.restrictions.no_calendar {
+            return unchanged(reason);
         }
         let (user, part) = match self.proven_part(attempt, deliver, is_junk).await {
             Ok(Some(found)) => found,
             Ok(None) => return Some((Vec::new(), None)),
-            Err(why) => return unchanged(&why.problem().to_string()),
+            Err(error) => return unchanged(&error.problem().to_string()),
         };
+
         let lock = || self.args.calendars.lock(user.account);
         if attempt.calendar_lock.get_or_try_init(lock).await.is_err() {
-            return unchanged(BUSY).filter(|_| attempt.number > MAX_DEFERRALS);
+            // Too many deliveries wait for this calendar. The mail is deferred, but not forever.
+            return if attempt.number > MAX_DEFERRALS {
+                unchanged(BUSY)
+            } else {
+                None
+            };
         }
+
         match user.calendar_effect(part.clone()).await {
             Ok(effect) => {
                 deliver.sent.extend(effect.mailing.0);
@@ -121,20 +133,25 @@ impl State {
 
     /// What to record when the store has rejected a delivery with a change of the calendar. If the delivery was the reason, it is
     /// rejected again alone.
-    pub(super) async fn batch_rejected(&self, attempt: &mut DeliveryAttempt, why: Rejected) -> AttemptResult {
+    pub(super) async fn handle_rejected_batch(
+        &self,
+        attempt: &mut DeliveryAttempt,
+        rejection: Rejected,
+    ) -> AttemptResult {
         let restrictions = &mut attempt.restrictions;
         restrictions.races += 1;
         let is_race = matches!(
-            why,
+            rejection,
             Rejected::Stale(_) | Rejected::Exists(_) | Rejected::NoSuchMailbox
         );
         let has_lost = is_race && restrictions.races > MAX_RACES;
+
         // The deliveries of another node can win every race until they have no more mail for this calendar.
         if has_lost && self.args.node.divides_work() && attempt.number <= MAX_DEFERRALS {
             return Ok(self.defer_for_calendar(attempt));
         }
         if !is_race || has_lost {
-            restrictions.no_calendar = Some(why.to_string());
+            restrictions.no_calendar = Some(rejection.to_string());
         }
         self.attempt(attempt).await
     }

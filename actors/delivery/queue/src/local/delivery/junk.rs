@@ -15,7 +15,7 @@ use store::{
 use telemetry::FILTER_SIGNALS_JUNK;
 
 use super::{AttemptResult, DeliveryAttempt, Findings, State};
-use crate::{attempt::Failure, bounce::original_address};
+use crate::{attempt::Failure, provenance::original_address};
 
 /// What an account knows of the sender of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ enum Cause {
 
 impl State {
     /// Adds the verdicts for an account to what was found when the message arrived.
-    pub(super) async fn findings(
+    pub(super) async fn judge_for_account(
         &self,
         attempt: &DeliveryAttempt,
         account: AccountId,
@@ -51,7 +51,7 @@ impl State {
             fields += LOGIN_FIELD;
         }
 
-        let verdict = self.verdict(attempt, account).await;
+        let verdict = self.ask_spam_model(attempt, account).await;
         let mut report = Report::of_fields(&message.screening.fields);
 
         let is_suspect = verdict.as_ref().is_some_and(|it| it.is_junk)
@@ -61,10 +61,10 @@ impl State {
         let mut sender = Sender::Stranger;
         if is_suspect {
             let is_aligned = report.as_ref().is_some_and(|it| it.is_author_proven);
-            sender = Box::pin(self.sender(attempt, account, is_aligned)).await?;
+            sender = Box::pin(self.classify_sender(attempt, account, is_aligned)).await?;
         }
-        if let Sender::Known(why) = sender {
-            fields += &format!("X-Angarium-Known: {why}\r\n");
+        if let Sender::Known(reason) = sender {
+            fields += &format!("X-Angarium-Known: {reason}\r\n");
             report.iter_mut().for_each(Report::trust_author);
         }
         for warning in report.iter().flat_map(Report::warnings) {
@@ -75,7 +75,7 @@ impl State {
         let points = report
             .map(|it| it.points())
             .filter(|_| message.screening.quarantine.is_none());
-        let cause = cause(points, verdict.as_ref(), sender);
+        let cause = junk_cause(points, verdict.as_ref(), sender);
         if let Some(verdict) = &verdict {
             let is_overruled = verdict.is_junk && cause.is_none();
             fields += &if is_overruled {
@@ -91,8 +91,8 @@ impl State {
             Some(Cause::Signals) => {
                 FILTER_SIGNALS_JUNK.count(1);
                 let points = points.expect_or_default("signals are the cause only with points");
-                let why = junk.insert(points.as_reason());
-                fields += &format!("X-Angarium-Junk: {why}\r\n");
+                let reason = junk.insert(points.as_reason());
+                fields += &format!("X-Angarium-Junk: {reason}\r\n");
             }
             Some(Cause::Model) => junk = verdict.map(|it| it.reason),
             None => {}
@@ -112,7 +112,7 @@ impl State {
         Ok(author.is_some_and(|author| self.args.directory.snapshot().may_send_as(account, &author)))
     }
 
-    async fn verdict(&self, attempt: &DeliveryAttempt, account: AccountId) -> Option<Verdict> {
+    async fn ask_spam_model(&self, attempt: &DeliveryAttempt, account: AccountId) -> Option<Verdict> {
         let args = &self.args;
         let SpoolView { message, blob, .. } = &attempt.spool;
         let model = ModelKey {
@@ -133,7 +133,7 @@ impl State {
             .await
     }
 
-    async fn sender(
+    async fn classify_sender(
         &self,
         attempt: &DeliveryAttempt,
         account: AccountId,
@@ -187,7 +187,7 @@ impl State {
             && self
                 .knows(account, author)
                 .await
-                .map_err(|why| Failure::local_error(why.problem()))?
+                .map_err(|error| Failure::local_error(error.problem()))?
         {
             return Ok(Sender::Known(
                 "the sender is a colleague or in your contacts, or you have written to them",
@@ -211,7 +211,7 @@ fn is_notice_of_server(message: &SpoolMessage) -> bool {
 }
 
 /// `points` is `None` for a message that was not examined, such as one from a trusted gateway.
-fn cause(points: Option<Points>, verdict: Option<&Verdict>, sender: Sender) -> Option<Cause> {
+fn junk_cause(points: Option<Points>, verdict: Option<&Verdict>, sender: Sender) -> Option<Cause> {
     if matches!(sender, Sender::Known(_)) {
         return None;
     }
@@ -221,7 +221,11 @@ fn cause(points: Option<Points>, verdict: Option<&Verdict>, sender: Sender) -> O
 
     let verdict = verdict.filter(|it| it.is_junk)?;
     let is_confirmed = points.map_or(!verdict.is_newsletter, |points| points >= Points::SUSPICIOUS);
-    (!verdict.is_young || is_confirmed || sender == Sender::Junked).then_some(Cause::Model)
+    if !verdict.is_young || is_confirmed || sender == Sender::Junked {
+        Some(Cause::Model)
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -249,7 +253,7 @@ mod tests {
                 is_newsletter,
             };
             assert_eq!(
-                cause(tenths.map(Points::tenths), Some(&verdict), sender),
+                junk_cause(tenths.map(Points::tenths), Some(&verdict), sender),
                 wanted,
                 "{tenths:?} {verdict:?} {sender:?}"
             );

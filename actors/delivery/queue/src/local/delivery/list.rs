@@ -29,7 +29,7 @@ use store::{
 
 use super::{AttemptError, AttemptResult, DeliveryAttempt, State};
 use crate::{
-    attempt::{Failure, NO_SUCH_ADDRESS, shortened},
+    attempt::{Failure, NO_SUCH_ADDRESS, truncate_for_record},
     moderation::notice,
 };
 
@@ -38,8 +38,8 @@ const MAX_BOUNCES: usize = 3;
 const BOUNCE_MEMORY: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 impl From<Problem> for AttemptError {
-    fn from(why: Problem) -> Self {
-        Failure::local_error(why).into()
+    fn from(problem: Problem) -> Self {
+        Failure::local_error(problem).into()
     }
 }
 
@@ -73,12 +73,14 @@ impl State {
             )
             .into());
         };
+
         if let Route::Members { after } = recipient.route {
             return self.distribute(attempt, &directory, &list, after).await;
         }
+
         let signer = directory.list_signer(&list)?;
         let signed = match ListMailKind::of(&recipient.address) {
-            ListMailKind::Post => return self.post(attempt, &directory, &list).await,
+            ListMailKind::Post => return self.handle_post(attempt, &directory, &list).await,
             ListMailKind::Bounce(token) => signer
                 .verify(TokenPurpose::Bounce, token)
                 .map(|(member, post)| (member, Some(post))),
@@ -86,47 +88,68 @@ impl State {
                 .verify(TokenPurpose::Unsubscribe, token)
                 .map(|(member, _)| (member, None)),
         };
-        let ignored = |why| Ok(self.done_with(attempt, format!("ignored: {why}"), Vec::new()));
         let Some((number, post)) = signed else {
-            return ignored("the token in the address is forged");
+            return Ok(self.ignore_list_mail(attempt, "the token in the address is forged"));
         };
         let Some(member) = list.member(&self.args.node, number).await? else {
-            return ignored("the member has left the list");
+            return Ok(self.ignore_list_mail(attempt, "the member has left the list"));
         };
-        let Some(post) = post else {
-            let reply = format!("{} has unsubscribed", member.address);
-            return Ok(self.done_with(attempt, reply, vec![list.removal(number)]));
-        };
+
+        match post {
+            Some(post) => self.count_member_bounce(attempt, &list, &member, post).await,
+            None => {
+                let reply = format!("{} has unsubscribed", member.address);
+                Ok(self.settle_with_changes(attempt, reply, vec![list.removal(number)]))
+            }
+        }
+    }
+
+    /// Builds the command that ends the attempt for a bounce or an unsubscribe request without acting on that mail.
+    fn ignore_list_mail(&self, attempt: &DeliveryAttempt, reason: &str) -> Command {
+        self.settle_with_changes(attempt, format!("ignored: {reason}"), Vec::new())
+    }
+
+    /// Builds the command that counts a bounce of the post `post` against a member, if the bounce reports a permanent failure.
+    async fn count_member_bounce(
+        &self,
+        attempt: &DeliveryAttempt,
+        list: &KnownList,
+        member: &ListMember,
+        post: u16,
+    ) -> AttemptResult {
         let Some((status, diagnosis)) = permanent_failure(&self.chunk(attempt, 0).await?) else {
-            return ignored("it reports no permanent failure of the address");
+            return Ok(self.ignore_list_mail(attempt, "it reports no permanent failure of the address"));
         };
-        let after = self.bounced(&member, post, format!("{status} {diagnosis}"));
+
+        let updated = self.member_after_bounce(member, post, format!("{status} {diagnosis}"));
         let save = list
-            .saving(&after)
-            .and_then(|it| it.replacing(Some(&member)))
+            .saving(&updated)
+            .and_then(|save| save.replacing(Some(member)))
             .map_err(Failure::local_error)?;
-        let effect = if after.suspended.is_some() {
+
+        let effect = if updated.suspended.is_some() {
             ", who is suspended"
         } else {
             ""
         };
         let reply = format!(
             "bounce {} of {MAX_BOUNCES} for {}{effect}",
-            after.bounces.len(),
+            updated.bounces.len(),
             member.address
         );
-        Ok(self.done_with(attempt, reply, vec![Command::Save(save)]))
+        Ok(self.settle_with_changes(attempt, reply, vec![Command::Save(save)]))
     }
 
     /// A member after a bounce. Whoever has seen one return path can repeat its bounce, so each post counts once.
-    fn bounced(&self, member: &ListMember, post: u16, why: String) -> ListMember {
-        let (mut member, now) = (member.clone(), self.args.node.clock.steady());
+    fn member_after_bounce(&self, member: &ListMember, post: u16, reason: String) -> ListMember {
+        let mut member = member.clone();
+        let now = self.args.node.clock.steady();
         member
             .bounces
             .retain(|(other, at)| *other != post && now.since(*at) < BOUNCE_MEMORY);
         member.bounces.insert(0, (post, now));
         member.bounces.truncate(MAX_BOUNCES);
-        member.last_bounce = Some(shortened(why.replace(char::is_control, "?")));
+        member.last_bounce = Some(truncate_for_record(reason.replace(char::is_control, "?")));
         if member.bounces.len() == MAX_BOUNCES {
             member.suspended.get_or_insert(now);
         }
@@ -135,7 +158,7 @@ impl State {
 
     /// The command that makes some changes and ends the recipient, all or nothing. The end comes last, because it may release the
     /// data that the changes share.
-    pub(super) fn done_with(
+    pub(super) fn settle_with_changes(
         &self,
         attempt: &DeliveryAttempt,
         reply: String,
@@ -145,13 +168,14 @@ impl State {
         Command::Batch(Batch(changes))
     }
 
-    async fn post(
+    async fn handle_post(
         &self,
         attempt: &DeliveryAttempt,
         directory: &DirectorySnapshot,
         list: &KnownList,
     ) -> AttemptResult {
-        let (original, header) = (&attempt.spool.message, self.header(attempt).await?);
+        let original = &attempt.spool.message;
+        let header = self.read_header(attempt).await?;
         let post = ListPost {
             header: PostHeader(&header),
             sender: &original.reverse_path,
@@ -160,17 +184,18 @@ impl State {
         };
         let hold = match list.judge(&self.args.node, directory, post).await? {
             PostVerdict::Distribute => None,
-            PostVerdict::Hold(why) => Some(why),
-            PostVerdict::Refuse(status, why) => {
-                let (settler, failure) = (
-                    self.settler(attempt),
-                    Failure::explained(ReasonKind::Refused, status, why),
-                );
+            PostVerdict::Hold(reason) => Some(reason),
+            PostVerdict::Refuse(status, reason) => {
+                let settler = self.settler(attempt);
+                let failure = Failure::explained(ReasonKind::Refused, status, reason);
                 return Ok(Command::Settle(
-                    settler.refused(attempt.recipient, attempt.number, &failure).await,
+                    settler
+                        .settle_list_refusal(attempt.recipient, attempt.number, &failure)
+                        .await,
                 ));
             }
         };
+
         let id: MessageId = self.args.node.ids.id();
         let fields = [
             self.trace_field(attempt, id, &list.address).as_bytes(),
@@ -182,23 +207,26 @@ impl State {
         let writer = self
             .rewrite(attempt, id.id().into(), &fields, header.len(), |_| {})
             .await?;
-        let (mut changes, mut accepts) = (Vec::new(), Vec::new());
-        if let Some(why) = hold {
+
+        let mut changes = Vec::new();
+        let mut accepts = Vec::new();
+        if let Some(reason) = hold {
             let mark = Save::new(&HELD_POSTS, list.tenant, &id.to_string(), &HeldPostMark);
             changes.push(Command::Save(mark.map_err(Failure::local_error)?));
-            accepts.extend(self.tell_moderators(attempt, directory, list, id, why).await?);
+            accepts.extend(self.tell_moderators(attempt, directory, list, id, reason).await?);
         }
-        let mut spooled = self.for_members(attempt, id, list, None);
+
+        let mut spooled = self.build_post_for_members(attempt, id, list, None);
         spooled.screening.quarantine =
-            hold.map(|why| format!("{} of {}: {why}", HoldMark::AwaitsModerator, list.address));
+            hold.map(|reason| format!("{} of {}: {reason}", HoldMark::AwaitsModerator, list.address));
         accepts.push(Accept::generated(spooled, writer.seal(), &self.path));
         accepts.extend(self.success_report(attempt).await);
         changes.extend(accepts.into_iter().map(Command::Accept));
-        Ok(self.done_with(attempt, format!("250 2.0.0 Ok, accepted as {id}"), changes))
+        Ok(self.settle_with_changes(attempt, format!("250 2.0.0 Ok, accepted as {id}"), changes))
     }
 
     /// A message with the data and the sender of the attempt's, still without recipients.
-    pub(super) fn derived(&self, attempt: &DeliveryAttempt, id: MessageId) -> Spooled {
+    pub(super) fn derive_message(&self, attempt: &DeliveryAttempt, id: MessageId) -> Spooled {
         let original = &attempt.spool.message;
         let mut spooled = self
             .args
@@ -214,14 +242,15 @@ impl State {
     }
 
     /// The post for the members after one. It keeps its sender, who is told if it is rejected or expires.
-    pub(super) fn for_members(
+    pub(super) fn build_post_for_members(
         &self,
         attempt: &DeliveryAttempt,
         id: MessageId,
         list: &KnownList,
         after: Option<u64>,
     ) -> Spooled {
-        let (original, mut spooled) = (&attempt.spool.message, self.derived(attempt, id));
+        let original = &attempt.spool.message;
+        let mut spooled = self.derive_message(attempt, id);
         spooled.reverse_path = original.reverse_path.clone();
         spooled.arrival.login = original.login;
         spooled.screening = Screening {
@@ -242,11 +271,17 @@ impl State {
         directory: &DirectorySnapshot,
         list: &KnownList,
         held: MessageId,
-        why: &str,
+        reason: &str,
     ) -> AttemptResult<Option<Accept>> {
-        let (node, id): (_, MessageId) = (&self.args.node, self.args.node.ids.id());
-        let (mut spooled, at) = (self.derived(attempt, id), node.clock.timestamp());
-        let has_room = self.room_today(directory).await.is_ok_and(|room| room > 0);
+        let node = &self.args.node;
+        let id: MessageId = self.args.node.ids.id();
+        let mut spooled = self.derive_message(attempt, id);
+        let at = node.clock.timestamp();
+
+        let has_room = self
+            .remaining_sends_today(directory)
+            .await
+            .is_ok_and(|room| room > 0);
         for to in &list.settings.moderators {
             // A list must not distribute the link.
             let Some((route, leaving)) =
@@ -266,6 +301,7 @@ impl State {
         if spooled.recipients.is_empty() {
             return Ok(None);
         }
+
         let token = directory
             .list_signer(list)?
             .token(TokenPurpose::Moderate(held.id()), 0, 0);
@@ -277,7 +313,7 @@ impl State {
             spooled.arrival.add_mark(Mark::ModeratorLink);
         }
 
-        let (before, after) = notice(&attempt.config, list, (id, at), (held, why), link);
+        let (before, after) = notice(&attempt.config, list, (id, at), (held, reason), link);
         let mut signer = AuthorSigner::new(node, &self.args.directory, Some(&list.address)).await?;
         let written = self.rewrite(attempt, id.id().into(), before.as_bytes(), 0, |it| {
             signer.feed(it)
@@ -290,7 +326,7 @@ impl State {
     }
 
     /// The header section. Its size was limited when the message was accepted.
-    pub(super) async fn header(&self, attempt: &DeliveryAttempt) -> AttemptResult<Vec<u8>> {
+    pub(super) async fn read_header(&self, attempt: &DeliveryAttempt) -> AttemptResult<Vec<u8>> {
         let mut header = Vec::new();
         for number in 0..attempt.spool.blob.chunks {
             if let Some(end) = append_header(&mut header, &self.chunk(attempt, number).await?) {

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::{AttemptError, AttemptResult, DeliveryAttempt, State};
 
 /// Keeps a queue that is full of waiting mail from using a whole core.
-const PAUSE: Duration = Duration::from_millis(50);
+const LOADING_PAUSE: Duration = Duration::from_millis(50);
 
 impl State {
     /// Makes an attempt. `None` if the recipient stays due, because its tenant is not loaded.
@@ -24,7 +24,7 @@ impl State {
             }
         }
 
-        Box::pin(sleep(PAUSE)).await;
+        Box::pin(sleep(LOADING_PAUSE)).await;
         None
     }
 
@@ -35,13 +35,13 @@ impl State {
         let Route::Local(account) = recipient.route else {
             return is_loaded || !matches!(recipient.route, Route::List | Route::Members { .. });
         };
-        if self
+
+        let looked_up = self
             .args
             .directory
             .look_up_account(self.args.tenant, account)
-            .await
-            .is_err()
-        {
+            .await;
+        if looked_up.is_err() {
             return false;
         }
 

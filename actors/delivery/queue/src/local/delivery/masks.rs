@@ -17,11 +17,11 @@ use store::{
     view::View,
 };
 
-use super::{
-    AttemptResult, DeliveryAttempt, State,
-    scripts::arrival::{original, root_cause},
+use super::{AttemptResult, DeliveryAttempt, State};
+use crate::{
+    attempt::Failure,
+    provenance::{causing_arrival, original_arrival},
 };
-use crate::attempt::Failure;
 
 impl State {
     /// Records mail for a mask before it is stored, so that no reply can come first. Returns fields for the account's copy.
@@ -61,7 +61,7 @@ impl State {
         recipient: AccountId,
     ) -> AttemptResult<String> {
         let tenant = self.args.tenant;
-        let header = self.header(attempt).await?;
+        let header = self.read_header(attempt).await?;
         let author = PostHeader(&header).author();
         let Some(mask) = author.filter(|author| directory.tenant_of_mask(author) == Some(tenant)) else {
             return Ok(String::new());
@@ -69,7 +69,7 @@ impl State {
 
         let mut writer = attempt.spool.message.login;
         if writer.is_none() {
-            let passed_on = PassedOn {
+            let passed_on = UnauthenticatedMaskMail {
                 tenant,
                 message: attempt.recipient.message,
                 mask: mask.clone(),
@@ -99,24 +99,24 @@ impl State {
 }
 
 /// A message from a mask without a login: a list or a script has passed it on or made it, or somebody has forged it.
-struct PassedOn {
+struct UnauthenticatedMaskMail {
     tenant: TenantId,
     message: MessageId,
     mask: EmailAddress,
     is_automatic_reply: bool,
 }
 
-impl PassedOn {
+impl UnauthenticatedMaskMail {
     /// The owner of the mask, if the owner has submitted the message or the owner's script has sent it. Nobody may find the owner by
     /// forging the address, or by writing to it for a vacation reply. Blocks.
     fn writer(&self, view: &View) -> Result<Option<AccountId>, Problem> {
         let owner = masks::owner(view, self.tenant, &self.mask)?;
-        let login = root_cause(view, self.tenant, self.message)?.and_then(|arrival| arrival.login);
+        let login = causing_arrival(view, self.tenant, self.message)?.and_then(|arrival| arrival.login);
         if login == owner {
             return Ok(owner);
         }
 
-        let is_of_script = original(view, self.tenant, self.message)?.is_some_and(|arrival| {
+        let is_of_script = original_arrival(view, self.tenant, self.message)?.is_some_and(|arrival| {
             arrival.protocol == SCRIPT_PROTOCOL && arrival.has_mark(Mark::SentFor(&self.mask))
         });
         Ok(owner.filter(|_| is_of_script && !self.is_automatic_reply))

@@ -34,11 +34,11 @@ use super::{AttemptResult, DeliveryAttempt, State, list::addressee};
 use crate::attempt::Failure;
 
 /// Members of one step.
-const STEP: usize = 100;
+const MEMBERS_PER_STEP: usize = 100;
 
 /// A post waits while its tenant may not send.
-pub(super) fn may_not_send(why: impl ToString) -> Failure {
-    Failure::internal(ReasonKind::RateLimit, EnhancedCode::new(4, 7, 1), why)
+pub(super) fn sending_limit_failure(reason: impl ToString) -> Failure {
+    Failure::internal(ReasonKind::RateLimit, EnhancedCode::new(4, 7, 1), reason)
 }
 
 impl State {
@@ -49,12 +49,22 @@ impl State {
         list: &KnownList,
         after: Option<u64>,
     ) -> AttemptResult {
-        let (node, tenant, known) = (&self.args.node, self.args.tenant, list.clone());
-        let read = move |store: &Store| known.members(&store.snapshot(), after).take(STEP + 1).collect();
+        let node = &self.args.node;
+        let tenant = self.args.tenant;
+        let known = list.clone();
+        let read = move |store: &Store| {
+            known
+                .members(&store.snapshot(), after)
+                .take(MEMBERS_PER_STEP + 1)
+                .collect()
+        };
         let members: Vec<_> = node.try_read(read).await?;
-        let mut room = self.room_today(directory).await?;
-        let (mut copies, mut taken, mut last) = (Vec::new(), 0, after);
-        for member in members.iter().take(STEP) {
+        let mut room = self.remaining_sends_today(directory).await?;
+
+        let mut copies = Vec::new();
+        let mut taken = 0;
+        let mut last = after;
+        for member in members.iter().take(MEMBERS_PER_STEP) {
             // After a complaint, or by an administrator. A refusal does not count here: it is a bounce.
             let suppressed = suppression(node, tenant, &member.address).await;
             if member.suspended.is_none() && suppressed.is_none_or(|it| it.why.kind == ReasonKind::Refused) {
@@ -71,36 +81,37 @@ impl State {
             }
             (taken, last) = (taken + 1, Some(member_number(&member.address)));
         }
+
         if taken == 0 && !members.is_empty() {
-            return Err(may_not_send(
+            return Err(sending_limit_failure(
                 "the tenant has sent what its tier or limits.sent_per_tenant allows in a day",
             )
             .into());
         }
+
         let mut reply = format!("copied to {} members", copies.len());
         let keys = match list.address.domain().name() {
             Some(domain) => self.args.directory.dkim_keys(node, domain).await?,
             None => None,
         };
         let (headline, mut accepted) = self.sign(attempt, keys, copies).await?;
+
         if taken < members.len() {
-            let rest = self.for_members(attempt, node.ids.id(), list, last);
+            let rest = self.build_post_for_members(attempt, node.ids.id(), list, last);
             reply += &format!("; message {} is for the others", rest.message);
             accepted.push(rest);
         }
         let accept = |spooled| Command::Accept(Accept::sharing(spooled, headline.clone(), &self.path));
-        Ok(self.done_with(attempt, reply, accepted.into_iter().map(accept).collect()))
+        Ok(self.settle_with_changes(attempt, reply, accepted.into_iter().map(accept).collect()))
     }
 
     /// How many more messages the tier of the tenant allows today. The store enforces it; this sizes the step.
-    pub(super) async fn room_today(&self, directory: &DirectorySnapshot) -> AttemptResult<u64> {
-        let (node, tenant, now) = (
-            &self.args.node,
-            self.args.tenant,
-            self.args.node.clock.timestamp(),
-        );
+    pub(super) async fn remaining_sends_today(&self, directory: &DirectorySnapshot) -> AttemptResult<u64> {
+        let node = &self.args.node;
+        let tenant = self.args.tenant;
+        let now = self.args.node.clock.timestamp();
         if let Some(plan) = directory.plan(tenant) {
-            plan.check_active().map_err(may_not_send)?;
+            plan.check_active().map_err(sending_limit_failure)?;
         }
         let Some(limit) = directory.limit(tenant, Resource::Sent) else {
             return Ok(u64::MAX);
@@ -131,7 +142,8 @@ impl State {
         member: &EmailAddress,
         route: Route,
     ) -> Result<Spooled, Problem> {
-        let (signer, number) = (directory.list_signer(list)?, member_number(member));
+        let signer = directory.list_signer(list)?;
+        let number = member_number(member);
         let bounce = signer.token(
             TokenPurpose::Bounce,
             number,
@@ -139,7 +151,8 @@ impl State {
         );
         let leave = signer.token(TokenPurpose::Unsubscribe, number, 0);
         let link = list.link(&attempt.config, &leave.to_string());
-        let mut copy = self.derived(attempt, self.args.node.ids.id());
+
+        let mut copy = self.derive_message(attempt, self.args.node.ids.id());
         let return_path = ListMailKind::Bounce(bounce).address(&list.address);
         copy.reverse_path = ReversePath::Address(EmailAddress::parse_utf8(&return_path)?);
         // Ordinary mail does not wait behind a large list.
@@ -163,16 +176,16 @@ impl State {
         keys: Option<Arc<DomainKeys>>,
         mut copies: Vec<Spooled>,
     ) -> Result<(Headline, Vec<Spooled>), Problem> {
-        let (node, blob) = (&self.args.node, &attempt.spool.blob);
-        let (reader, at) = (
-            node.store.blob_reader(self.args.tenant, blob),
-            node.clock.timestamp(),
-        );
+        let node = &self.args.node;
+        let blob = &attempt.spool.blob;
+        let reader = node.store.blob_reader(self.args.tenant, blob);
+        let at = node.clock.timestamp();
         let may_leave = |copy: &Spooled| {
             copy.recipients
                 .iter()
                 .any(|to| !matches!(to.route, Route::Local(_)))
         };
+
         node.try_read(move |_| {
             if let Some(keys) = keys.filter(|_| copies.iter().any(may_leave)) {
                 let mut post = MessageSigner::new();

@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use directory::{Resolution, has_unproven_author};
+use directory::{DirectorySnapshot, Resolution, Routes, has_unproven_author};
 use message::{
     HeaderGauge, HeaderLimits,
     address::EmailAddress,
@@ -23,7 +23,8 @@ use store::{
 
 use super::{AttemptResult, DeliveryAttempt, State};
 use crate::{
-    attempt::{Failure, NO_SUCH_ADDRESS, discarded},
+    attempt::{Failure, NO_SUCH_ADDRESS, discarded_by_route},
+    provenance::original_address,
     root_mail,
 };
 
@@ -35,9 +36,11 @@ const MAILBOX_DISABLED: EnhancedCode = EnhancedCode::new(4, 2, 1);
 
 impl State {
     /// Copies the message to the tenant that its recipient belongs to now.
-    pub(super) async fn pass_on(&self, attempt: &DeliveryAttempt) -> AttemptResult {
-        let (original, recipient) = (attempt.spool.message.clone(), &attempt.spool.recipient);
+    pub(super) async fn copy_to_tenant(&self, attempt: &DeliveryAttempt) -> AttemptResult {
+        let original = attempt.spool.message.clone();
+        let recipient = &attempt.spool.recipient;
         self.args.directory.look_up_address(&recipient.address).await?;
+
         // The address may have been changed or deleted since the message was accepted.
         let directory = self
             .args
@@ -45,50 +48,22 @@ impl State {
             .snapshot_with(|it| matches!(it.resolve(&recipient.address), Resolution::Local(..)))
             .await
             .map_err(Failure::local_error)?;
-        let resolution = match directory.tenant_of_mask(&recipient.address) {
-            Some(tenant) => {
-                let found = self
-                    .args
-                    .directory
-                    .resolve_mask(&self.args.node, tenant, &recipient.address);
-                found.await.map_err(Failure::local_error)?
-            }
-            None if directory.is_root_address(&recipient.address) => {
-                let (tenant, routes) = directory.root_receivers().ok_or_else(root_mail::no_receiver)?;
-                Resolution::Local(tenant, routes)
-            }
-            None => directory.resolve(&recipient.address),
+        let Some((tenant, routes)) = self
+            .resolve_in_other_tenant(&directory, &recipient.address)
+            .await?
+        else {
+            return Ok(self.settle(attempt, discarded_by_route(), None));
         };
-        let (tenant, routes) = match resolution {
-            Resolution::Local(tenant, routes) => (tenant, routes),
-            Resolution::Discard => return Ok(self.settle(attempt, discarded(), None)),
-            Resolution::Unknown
-                if self
-                    .args
-                    .directory
-                    .is_cut_off_from(&recipient.address.lookup_key()) =>
-            {
-                return Err(Failure::local_error("the shard of the address is unavailable").into());
-            }
-            Resolution::Unknown | Resolution::Foreign | Resolution::Relay => {
-                let why = "the address was deleted";
-                return Err(Failure::internal(ReasonKind::NoSuchAddress, NO_SUCH_ADDRESS, why).into());
-            }
-            Resolution::Refused => {
-                let why = "the account refuses mail";
-                return Err(Failure::internal(ReasonKind::Disabled, MAILBOX_DISABLED, why).into());
-            }
-            Resolution::AliasLoop | Resolution::Unreadable => {
-                return Err(Failure::local_error("the address cannot be resolved").into());
-            }
-        };
+
         // Waiting for that database would occupy the deliveries that the other mail of this tenant needs.
         if !self.args.node.store.is_available(tenant) {
             return Err(Failure::local_error("the database of the recipient's tenant is unavailable").into());
         }
 
-        let (id, at): (MessageId, _) = (self.args.node.ids.id(), self.args.node.clock.steady());
+        let id: MessageId = self.args.node.ids.id();
+        let at = self.args.node.clock.steady();
         let sealed = self.copy(attempt, tenant, id).await?;
+
         // An alias causes one report of success, however many addresses it leads to.
         let mut notify = recipient.options.notify;
         let addressee = |(address, route): (EmailAddress, Route)| {
@@ -109,6 +84,7 @@ impl State {
             }
         };
         let recipients = routes.into_iter().map(addressee).collect();
+
         let mut spooled = Spooled {
             reverse_path: original.reverse_path,
             body: original.body,
@@ -128,7 +104,7 @@ impl State {
         spooled.screening.quarantine = None;
 
         if spooled.screening.is_checked {
-            let header = self.header(attempt).await?;
+            let header = self.read_header(attempt).await?;
             if has_unproven_author(&spooled.screening, &spooled.reverse_path, &header)
                 && !directory.avoid_vouching(&mut spooled, &header).is_empty()
             {
@@ -139,6 +115,46 @@ impl State {
         let copy = Accept::generated(spooled, sealed, &self.path);
         let reply = copy.reply.clone();
         Ok(self.settle(attempt, Settlement::Delivered { reply }, Some(copy)))
+    }
+
+    /// Looks up the tenant and the routes that an address has now. Returns `None` if mail for the address is discarded.
+    async fn resolve_in_other_tenant(
+        &self,
+        directory: &DirectorySnapshot,
+        address: &EmailAddress,
+    ) -> Result<Option<(TenantId, Routes)>, Failure> {
+        let resolution = match directory.tenant_of_mask(address) {
+            Some(tenant) => {
+                let found = self.args.directory.resolve_mask(&self.args.node, tenant, address);
+                found.await.map_err(Failure::local_error)?
+            }
+            None if directory.is_root_address(address) => {
+                let (tenant, routes) = directory.root_receivers().ok_or_else(root_mail::no_receiver)?;
+                Resolution::Local(tenant, routes)
+            }
+            None => directory.resolve(address),
+        };
+
+        match resolution {
+            Resolution::Local(tenant, routes) => Ok(Some((tenant, routes))),
+            Resolution::Discard => Ok(None),
+            Resolution::Unknown if self.args.directory.is_cut_off_from(&address.lookup_key()) => {
+                Err(Failure::local_error("the shard of the address is unavailable"))
+            }
+            Resolution::Unknown | Resolution::Foreign | Resolution::Relay => Err(Failure::internal(
+                ReasonKind::NoSuchAddress,
+                NO_SUCH_ADDRESS,
+                "the address was deleted",
+            )),
+            Resolution::Refused => Err(Failure::internal(
+                ReasonKind::Disabled,
+                MAILBOX_DISABLED,
+                "the account refuses mail",
+            )),
+            Resolution::AliasLoop | Resolution::Unreadable => {
+                Err(Failure::local_error("the address cannot be resolved"))
+            }
+        }
     }
 
     /// Copies a message to another tenant, after a new first header field. Aliases of two tenants can lead to each other, so a copy
@@ -156,18 +172,16 @@ impl State {
             fields: u32::MAX,
         });
         let mut writer = self.args.node.store.blob_writer(tenant, id.id().into());
+
         // A bounce returns this field, so it must not say where an alias leads.
-        let trace = self.trace_field(
-            attempt,
-            id,
-            &crate::bounce::original_address(&attempt.spool.recipient),
-        );
+        let trace = self.trace_field(attempt, id, &original_address(&attempt.spool.recipient));
         writer.push(trace.as_bytes()).await?;
+
         for number in 0..attempt.spool.blob.chunks {
             let chunk = self.chunk(attempt, number).await?;
             header
                 .feed(&chunk)
-                .map_err(|why| Failure::internal(ReasonKind::Loop, LOOP, why))?;
+                .map_err(|error| Failure::internal(ReasonKind::Loop, LOOP, error))?;
             writer.push(&chunk).await?;
         }
         Ok(writer.seal())

@@ -25,13 +25,13 @@ use super::{
     Args, AttemptError, AttemptResult, DeliveryAttempt, State,
     scripts::{Decision, route},
 };
-use crate::{attempt::shortened, bounce::original_address};
+use crate::{attempt::truncate_for_record, provenance::original_address};
 
 /// Header fields that a reader takes for the author's words.
 const SHOWN_FIELDS: [&[u8]; 6] = [b"subject", b"reply-to", b"to", b"cc", b"date", b"content-type"];
 
 impl State {
-    pub(super) async fn outgoing(
+    pub(super) async fn prepare_outgoing(
         &self,
         attempt: &DeliveryAttempt,
         decision: &Decision,
@@ -39,7 +39,9 @@ impl State {
     ) -> AttemptResult<(Accept, Arc<PendingBlob>)> {
         let Args { node, directory, .. } = &self.args;
         self.check_masks_are_allowed(attempt, to, content)?;
-        let (id, at): (MessageId, _) = (node.ids.id(), node.clock.timestamp());
+
+        let id: MessageId = node.ids.id();
+        let at = node.clock.timestamp();
         let mut spooled = self.envelope(id, attempt, decision, content);
         let (route, _) = route(directory, to).map_err(AttemptError::CannotSend)?;
         spooled.options.utf8 |= to.needs_utf8();
@@ -94,6 +96,7 @@ impl State {
                     .await?
             }
         };
+
         if let Some(signatures) = signer.finish(at).map_err(cannot_sign)? {
             spooled.signatures = signatures;
         }
@@ -132,14 +135,14 @@ impl State {
         let mut is_unproven = has_unproven_author(original, &spooled.reverse_path, header);
 
         if is_edited {
-            let before = [&*original.fields, &self.header(attempt).await?].concat();
+            let before = [&*original.fields, &self.read_header(attempt).await?].concat();
             // Sieve has checked that a new author is the owner of the script.
-            if !values(header, b"from").eq(values(&before, b"from")) {
+            if !field_values(header, b"from").eq(field_values(&before, b"from")) {
                 return Ok(());
             }
             is_unproven |= SHOWN_FIELDS
                 .iter()
-                .any(|name| !values(header, name).eq(values(&before, name)));
+                .any(|name| !field_values(header, name).eq(field_values(&before, name)));
         }
 
         if !is_unproven {
@@ -149,11 +152,13 @@ impl State {
         // An alias, a list or another script may pass it on, and must know this too.
         let directory = self.args.directory.snapshot();
         let author = PostHeader(header).author();
-        if author.is_none_or(|it| {
-            it.domain()
+        let is_ours = |author: EmailAddress| {
+            author
+                .domain()
                 .name()
                 .is_some_and(|domain| directory.sends_for(domain))
-        }) {
+        };
+        if author.is_none_or(is_ours) {
             spooled.screening.is_checked = true;
             spooled.screening.is_sender_proven = false;
         }
@@ -177,6 +182,7 @@ impl State {
             .args
             .node
             .generated_message(self.args.tenant, id, &attempt.spool.blob);
+
         spooled.arrival.protocol = SCRIPT_PROTOCOL.to_owned();
         spooled
             .arrival
@@ -190,6 +196,7 @@ impl State {
         spooled.arrival.add_mark(Mark::SentFor(&decision.owner));
         spooled.priority = original.priority;
         spooled.options.require_tls = original.options.require_tls;
+
         match content {
             OutgoingContent::Redirect { is_edited, .. } => {
                 // A bounce or a vacation reply of the next server would tell the sender who is behind a mask.
@@ -209,7 +216,7 @@ impl State {
                     // They are part of the header now.
                     fields: Bytes::new(),
                     // The account's verdict counts wherever an alias or another account passes the message on.
-                    junk: decision.junk.clone().map(shortened),
+                    junk: decision.junk.clone().map(truncate_for_record),
                     quarantine: None,
                     is_sender_proven: original.screening.is_sender_proven || original.login.is_some(),
                     is_author_proven: original.screening.is_author_proven && !is_edited,
@@ -240,7 +247,7 @@ fn signing_address<'a>(original: &'a SpoolMessage, content: &'a OutgoingContent)
     }
 }
 
-fn values<'h>(header: &'h [u8], name: &[u8]) -> impl Iterator<Item = &'h [u8]> {
+fn field_values<'h>(header: &'h [u8], name: &[u8]) -> impl Iterator<Item = &'h [u8]> {
     split_header(header)
         .filter_map(split_field)
         .filter_map(move |(found, value)| (found == name).then_some(value))
@@ -250,6 +257,6 @@ fn is_results_field(field: &[u8]) -> bool {
     split_field(field).is_some_and(|(name, _)| name == b"authentication-results")
 }
 
-fn cannot_sign(why: impl Display) -> AttemptError {
-    AttemptError::CannotSend(format!("cannot sign it: {why}"))
+fn cannot_sign(error: impl Display) -> AttemptError {
+    AttemptError::CannotSend(format!("cannot sign it: {error}"))
 }

@@ -19,7 +19,7 @@ const MAX_MESSAGES: usize = 16;
 
 /// What the first delivery of a message finds out for the others, which wait for it.
 #[derive(Clone, Default)]
-pub(super) struct Shared {
+pub(super) struct SharedAnalysis {
     pub(super) content: Arc<OnceCell<Arc<Content>>>,
     pub(super) sample: SharedSample,
 }
@@ -30,7 +30,7 @@ pub struct RecentDeliveries {
     /// The committer has their counters in memory.
     accounts: Arc<Mutex<HashSet<AccountId>>>,
     /// The one that was used last comes first.
-    messages: Arc<Mutex<VecDeque<(MessageId, Shared)>>>,
+    messages: Arc<Mutex<VecDeque<(MessageId, SharedAnalysis)>>>,
 }
 
 /// The name of [`RecentDeliveries`] in version 1.0.
@@ -46,7 +46,7 @@ impl RecentDeliveries {
         accounts.insert(account)
     }
 
-    pub(super) fn shared(&self, message: MessageId) -> Shared {
+    pub(super) fn shared(&self, message: MessageId) -> SharedAnalysis {
         let mut messages = self.messages.lock();
         let position = messages.iter().position(|(id, _)| *id == message);
         let known = position.and_then(|position| messages.remove(position));

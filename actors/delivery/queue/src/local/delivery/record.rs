@@ -17,7 +17,7 @@ use telemetry::{QUEUE_ATTEMPTS_TIME, QUEUE_BOUNCED};
 
 use super::{
     AttemptError, AttemptResult, DeliveryAttempt, Msg, State, account_deleted, category::stores_category,
-    members::may_not_send,
+    members::sending_limit_failure,
 };
 use crate::{
     attempt::{Failure, count_delivered, log_settled},
@@ -34,7 +34,7 @@ const MAILBOX_FULL: EnhancedCode = EnhancedCode::new(4, 2, 2);
 const MAX_RERUNS: u32 = 4;
 
 /// The command itself, or those of a batch.
-fn parts(command: &Command) -> &[Command] {
+fn batched_commands(command: &Command) -> &[Command] {
     match command {
         Command::Batch(Batch(commands)) => commands,
         _ => std::slice::from_ref(command),
@@ -42,9 +42,9 @@ fn parts(command: &Command) -> &[Command] {
 }
 
 /// The part of a command that ends the attempt.
-fn delivery(command: &Command) -> &Command {
+fn settling_command(command: &Command) -> &Command {
     let is_end = |it: &&Command| matches!(it, Command::Deliver(_) | Command::Settle(_));
-    parts(command).iter().find(is_end).unwrap_or(command)
+    batched_commands(command).iter().find(is_end).unwrap_or(command)
 }
 
 impl State {
@@ -77,30 +77,35 @@ impl State {
         if !action.is_wanted(attempt.spool.recipient.options.notify) {
             return None;
         }
-        self.settler(attempt).success(attempt.recipient, action).await
+        self.settler(attempt)
+            .success_report(attempt.recipient, action)
+            .await
     }
 
     /// The command that records the result of an attempt.
-    pub(super) async fn command(
+    pub(super) async fn command_for_result(
         &self,
         attempt: &DeliveryAttempt,
         result: AttemptResult,
     ) -> Result<Box<Command>, ActorError> {
         let failure = match result {
             Ok(command) => return Ok(Box::new(command)),
-            Err(AttemptError::Crash(why)) => return Err(why),
-            Err(AttemptError::CannotSend(why)) => Failure::local_error(why),
+            Err(AttemptError::Crash(error)) => return Err(error),
+            Err(AttemptError::CannotSend(error)) => Failure::local_error(error),
             Err(AttemptError::Failed(failure)) => failure,
         };
+
         let settler = self.settler(attempt);
-        let settle = settler.failed(attempt.recipient, attempt.number, &failure).await;
+        let settle = settler
+            .settle_failure(attempt.recipient, attempt.number, &failure)
+            .await;
         Ok(Box::new(Command::Settle(settle)))
     }
 
     /// Reads the counters of an account that got no mail lately: the committer must not wait for the disk.
     pub(super) async fn read_ahead(&self, command: &Command) -> Result<(), ActorError> {
         let node = &self.args.node;
-        let account = match delivery(command) {
+        let account = match settling_command(command) {
             Command::Append(append) => append.account,
             Command::Deliver(deliver) => deliver.account,
             _ => return Ok(()),
@@ -108,6 +113,7 @@ impl State {
         if !self.args.recent.add_account(account) {
             return Ok(());
         }
+
         let proposal = Proposal::new(node.ids.id(), node.clock.timestamp(), command.clone());
         node.read(move |store| store.read_ahead(&proposal)).await
     }
@@ -121,7 +127,7 @@ impl State {
         mut command: Box<Command>,
     ) -> Result<(), ActorError> {
         let is_recorded = loop {
-            let why = match self.args.node.propose(Command::clone(&command)).await {
+            let error = match self.args.node.propose(Command::clone(&command)).await {
                 Ok(_) => {
                     self.log(&attempt, &command);
                     break true;
@@ -132,62 +138,68 @@ impl State {
                     self.timer = ctx.after(OVERLOAD_PAUSE, Msg::ProposeAgain);
                     return Ok(());
                 }
-                Err(why) => why,
+                Err(error) => error,
             };
-            for Accept { spooled, .. } in parts(&command).iter().filter_map(Command::accepted) {
+
+            for Accept { spooled, .. } in batched_commands(&command).iter().filter_map(Command::accepted) {
                 self.args.node.store.discard_blob(spooled.tenant, &spooled.blob);
             }
-            let ProposeError::Rejected(why) = why else {
+            let ProposeError::Rejected(rejection) = error else {
                 break false;
             };
+
             let is_for_list = matches!(attempt.spool.recipient.route, Route::List | Route::Members { .. });
-            let has_category = !attempt.restrictions.no_category && stores_category(delivery(&command));
-            let result = match (&*command, why) {
+            let has_category =
+                !attempt.restrictions.no_category && stores_category(settling_command(&command));
+            let result = match (&*command, rejection) {
                 // A mailbox has a limit of keywords. If the category's keyword exceeds it, the message is delivered without a category.
                 (_, Rejected::TooLarge { .. }) if has_category => {
                     attempt.restrictions.no_category = true;
                     Box::pin(self.attempt(&attempt)).await
                 }
-                (Command::Batch(_), why) if is_for_list => match why {
+                (Command::Batch(_), rejection) if is_for_list => match rejection {
                     // The member has changed, or the attempt has ended: the queue reads again what is due.
                     Rejected::Stale(_) | Rejected::NoSuchMessage | Rejected::NoSuchRecipient => break false,
                     Rejected::DailyLimit { .. } | Rejected::TenantInactive(_) => {
-                        Err(may_not_send(why).into())
+                        Err(sending_limit_failure(rejection).into())
                     }
-                    why => Err(Failure::local_error(why).into()),
+                    rejection => Err(Failure::local_error(rejection).into()),
                 },
-                (Command::Batch(_), why)
-                    if !matches!(why, Rejected::NoSuchMessage | Rejected::NoSuchRecipient) =>
+                (Command::Batch(_), rejection)
+                    if !matches!(rejection, Rejected::NoSuchMessage | Rejected::NoSuchRecipient) =>
                 {
-                    Box::pin(self.batch_rejected(&mut attempt, why)).await
+                    Box::pin(self.handle_rejected_batch(&mut attempt, rejection)).await
                 }
                 // An earlier attempt has ended, but its answer was lost; or an administrator released or deleted the message.
                 (_, Rejected::Stale(_) | Rejected::NoSuchMessage | Rejected::NoSuchRecipient) => break true,
-                (Command::Append(_), why) => self.append_rejected(&attempt, why),
-                (Command::Deliver(_), why) => Box::pin(self.deliver_rejected(&mut attempt, why)).await,
+                (Command::Append(_), rejection) => self.handle_rejected_append(&attempt, rejection),
+                (Command::Deliver(_), rejection) => {
+                    Box::pin(self.handle_rejected_deliver(&mut attempt, rejection)).await
+                }
                 // The recipient stays in the due index and is tried again when the queue reads it.
-                (_, why @ (Rejected::Damaged(_) | Rejected::Unreadable(_))) => {
-                    tracing::error!(target: "angarium::queue", message = %attempt.recipient.message, %why, "cannot read the spool");
+                (_, rejection @ (Rejected::Damaged(_) | Rejected::Unreadable(_))) => {
+                    tracing::error!(target: "angarium::queue", message = %attempt.recipient.message, why = %rejection, "cannot read the spool");
                     break true;
                 }
-                (_, why) => return Err(ActorError::because(why)),
+                (_, rejection) => return Err(ActorError::because(rejection)),
             };
-            command = self.command(&attempt, result).await?;
+            command = self.command_for_result(&attempt, result).await?;
         };
+
         QUEUE_ATTEMPTS_TIME.took(attempt.started.elapsed());
         self.done(attempt.recipient, is_recorded);
         Ok(())
     }
 
     /// What to record when a message cannot be appended.
-    fn append_rejected(&self, attempt: &DeliveryAttempt, why: Rejected) -> AttemptResult {
-        match why {
+    fn handle_rejected_append(&self, attempt: &DeliveryAttempt, rejection: Rejected) -> AttemptResult {
+        match rejection {
             Rejected::OverQuota { .. } => {
-                Err(Failure::internal(ReasonKind::MailboxFull, MAILBOX_FULL, why).into())
+                Err(Failure::internal(ReasonKind::MailboxFull, MAILBOX_FULL, rejection).into())
             }
-            Rejected::Damaged(_) | Rejected::Unreadable(_) => Err(Failure::local_error(why).into()),
+            Rejected::Damaged(_) | Rejected::Unreadable(_) => Err(Failure::local_error(rejection).into()),
             Rejected::NoSuchAccount | Rejected::NoSuchMailbox => Err(account_deleted().into()),
-            Rejected::Broken(why) => Err(ActorError::because(why).into()),
+            Rejected::Broken(error) => Err(ActorError::because(error).into()),
             other => {
                 let why = Reason::new(ReasonKind::LocalError, other.to_string());
                 Ok(self.settle(attempt, Settlement::Held { why }, None))
@@ -196,36 +208,41 @@ impl State {
     }
 
     /// What to record when the store has rejected the effects of scripts. The message is not lost, whatever they wanted.
-    async fn deliver_rejected(&self, attempt: &mut DeliveryAttempt, why: Rejected) -> AttemptResult {
+    async fn handle_rejected_deliver(
+        &self,
+        attempt: &mut DeliveryAttempt,
+        rejection: Rejected,
+    ) -> AttemptResult {
         let restrictions = &mut attempt.restrictions;
-        match why {
+        match rejection {
             // Another delivery or a client has changed the mailboxes or the tracking records.
             Rejected::Exists(_) | Rejected::NoSuchMailbox => {}
             Rejected::DailyLimit { .. } | Rejected::TenantInactive(_) => {
-                restrictions.no_sending = Some(why.to_string())
+                restrictions.no_sending = Some(rejection.to_string())
             }
             Rejected::TooLarge { .. } | Rejected::NotPermitted(_) | Rejected::Broken(_)
                 if restrictions.no_scripts.is_none() =>
             {
-                restrictions.no_scripts = Some(why.to_string());
+                restrictions.no_scripts = Some(rejection.to_string());
             }
-            why => return self.append_rejected(attempt, why),
+            rejection => return self.handle_rejected_append(attempt, rejection),
         }
+
         restrictions.reruns += 1;
         if restrictions.reruns > MAX_RERUNS {
-            return Err(Failure::local_error(why).into());
+            return Err(Failure::local_error(rejection).into());
         }
         self.attempt(attempt).await
     }
 
     /// Counts and logs a recorded attempt.
     fn log(&self, attempt: &DeliveryAttempt, command: &Command) {
-        let (begun, now) = (
-            attempt.spool.message.first_due(),
-            self.args.node.clock.timestamp(),
-        );
-        let (message, recipient) = (attempt.recipient.message, attempt.recipient.number.get());
-        match delivery(command) {
+        let begun = attempt.spool.message.first_due();
+        let now = self.args.node.clock.timestamp();
+        let message = attempt.recipient.message;
+        let recipient = attempt.recipient.number.get();
+
+        match settling_command(command) {
             Command::Append(Append { account, mailbox, .. }) => {
                 count_delivered(begun, now);
                 tracing::info!(

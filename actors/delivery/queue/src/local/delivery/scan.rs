@@ -46,7 +46,8 @@ impl State {
         private: usize,
         replaced: usize,
     ) -> AttemptResult<Scanned> {
-        let (node, message) = (&self.args.node, attempt.recipient.message);
+        let node = &self.args.node;
+        let message = attempt.recipient.message;
         let unparsed = Scanned {
             parsed: Parsed::Not,
             summary: None,
@@ -71,22 +72,18 @@ impl State {
         };
 
         // With only In-Reply-To, the message that it names may be a reply itself.
-        if scanned
-            .summary
-            .as_deref()
-            .and_then(Summary::read)
-            .and_then(|it| it.references())
-            == Some(0)
-            && let Route::Local(account) = attempt.spool.recipient.route
-        {
+        let summary = scanned.summary.as_deref().and_then(Summary::read);
+        let has_no_references = summary.and_then(|summary| summary.references()) == Some(0);
+        if has_no_references && let Route::Local(account) = attempt.spool.recipient.route {
             let thread = mailbox::thread::of_ancestor(node, self.args.tenant, account, scanned.thread);
             scanned.thread = Box::pin(thread).await;
         }
+
         if scanned.may_be_report {
             Box::pin(self.summarise_report(attempt)).await;
         }
         if scanned.may_be_complaint {
-            Box::pin(self.follow_complaint(attempt)).await?;
+            Box::pin(self.act_on_complaint(attempt)).await?;
         }
         Ok(scanned)
     }
@@ -166,13 +163,18 @@ impl Scanned {
         let found = content.outline.summarize(private_fields);
         self.may_be_complaint = content.may_be_complaint;
         self.may_be_report = content.may_be_report;
-        self.parsed = match found.is_truncated {
-            true => Parsed::Partly,
-            false => Parsed::Whole,
+        self.parsed = if found.is_truncated {
+            Parsed::Partly
+        } else {
+            Parsed::Whole
         };
         self.may_have_calendar = has_calendar_part(&found.summary);
         // A larger one is made on request.
-        self.summary = (found.summary.len() <= MAX_SUMMARY_OCTETS).then(|| found.summary.into());
+        self.summary = if found.summary.len() <= MAX_SUMMARY_OCTETS {
+            Some(found.summary.into())
+        } else {
+            None
+        };
         self.thread = content.thread_of_returned.or(found.thread).unwrap_or(self.thread);
         self
     }

@@ -2,7 +2,7 @@
 
 mod acquaintance;
 mod alerts;
-pub(super) mod arrival;
+mod arrival;
 mod forwarding;
 mod rejection;
 mod text;
@@ -43,18 +43,18 @@ use self::{acquaintance::ProvenSender, text::PartReader};
 use super::{Args, Findings, Restrictions};
 use crate::{
     attempt::DueRecipient,
-    bounce::original_address,
-    forwarded::junk::{JUNK_STAYS, may_get_junk},
+    forwarded::junk::{JUNK_NOT_FORWARDED, may_get_junk},
+    provenance::{original_address, original_arrival},
     time::QueueTime,
 };
 
 /// Octets at the beginning of a message that scripts see.
-const MAX_SEARCHED_OCTETS: usize = 4 << 20;
+const MAX_SEARCHED_BYTES: usize = 4 << 20;
 /// Octets of the scripts of one delivery, and of those that a queue keeps compiled.
-const MAX_SOURCE_OCTETS: usize = 4 * MAX_SCRIPT_OCTETS;
+const MAX_SOURCE_BYTES: usize = 4 * MAX_SCRIPT_OCTETS;
 
 /// The folder for DMARC and TLS reports.
-const REPORTS: &str = "Reports";
+const REPORTS_FOLDER: &str = "Reports";
 
 /// Compiled scripts by their text, so that none is ever out of date.
 #[derive(Clone, Default)]
@@ -66,9 +66,10 @@ impl CompiledScripts {
         if let Some(script) = lock().get(&source) {
             return Ok(Arc::clone(script));
         }
+
         let script = Arc::new(Script::compile(&source)?);
         let mut scripts = lock();
-        if scripts.keys().chain([&source]).map(String::len).sum::<usize>() > MAX_SOURCE_OCTETS {
+        if scripts.keys().chain([&source]).map(String::len).sum::<usize>() > MAX_SOURCE_BYTES {
             scripts.clear();
         }
         scripts.insert(source, Arc::clone(&script));
@@ -105,7 +106,8 @@ pub(super) struct Decision {
 impl ScriptJob {
     /// Blocks.
     pub(super) fn decide(self, store: &Store) -> Result<Decision, Problem> {
-        let (view, tenant) = (store.snapshot(), self.args.tenant);
+        let view = store.snapshot();
+        let tenant = self.args.tenant;
         let spooled = spool::recipient(&view, tenant, self.recipient.message, self.recipient.number)?;
         let owner = self.args.directory.snapshot().address(self.account).cloned();
         let Some((spooled, mut owner)) = spooled.zip(owner) else {
@@ -125,7 +127,7 @@ impl ScriptJob {
             masking = Some(directory.masking_in(store, mask, &[self.account])?);
         }
 
-        let account = StoredAccount {
+        let account = ScriptEnvironment {
             // A reply from a mask that only some get would tell them whose mask it is.
             proven_sender: ProvenSender::of(&self, store, &spooled).filter(|_| masking.is_none()),
             masking,
@@ -141,17 +143,19 @@ impl ScriptJob {
             failure: None,
         };
         let (mut plan, header_octets) = account.run(&spooled, &owner)?;
+
         self.keep_in_any_case(&view, &mut plan)?;
         self.drop_second_copy(&view, &mut plan)?;
         if self.findings.is_report
             && let [copy] = plan.stored.as_mut_slice()
             && copy.mailbox.is_inbox()
         {
-            copy.mailbox = MailboxName::new(REPORTS)?;
+            copy.mailbox = MailboxName::new(REPORTS_FOLDER)?;
         }
         let rejection = self.reject_once(&view, &spooled, &mut plan, time.latest())?;
 
-        let (mut copies, mut new_mailboxes) = (Vec::new(), Vec::new());
+        let mut copies = Vec::new();
+        let mut new_mailboxes = Vec::new();
         for copy in mem::take(&mut plan.stored) {
             let id = mailbox::by_name(&view, tenant, self.account, &copy.mailbox)?.unwrap_or_else(|| {
                 let id = self.args.node.ids.id();
@@ -165,6 +169,7 @@ impl ScriptJob {
             });
             copies.push((id, copy));
         }
+
         let tracked = plan.remembered.iter().map(|it| TrackedName {
             name: self.tracked_name(&it.digest),
             expires: it.expires,
@@ -188,7 +193,7 @@ impl ScriptJob {
     }
 }
 
-struct StoredAccount<'a> {
+struct ScriptEnvironment<'a> {
     job: &'a ScriptJob,
     /// Set if the message came to a mask.
     masking: Option<Masking>,
@@ -207,19 +212,22 @@ struct StoredAccount<'a> {
     failure: Option<Problem>,
 }
 
-impl StoredAccount<'_> {
+impl ScriptEnvironment<'_> {
     /// The plan, and the octets of the header.
     fn run(mut self, spooled: &SpoolView, owner: &EmailAddress) -> Result<(Plan, usize), Problem> {
-        let (findings, screening) = (&self.job.findings, &spooled.message.screening);
+        let findings = &self.job.findings;
+        let screening = &spooled.message.screening;
         let header = self.header()?;
         let scripts = match &header {
             Some(_) => self.active_scripts(),
             None => Err("the header is too large".to_owned()),
         };
+
         // What has made a delivery crash or fail may be a script of the server.
         let has_global = header.is_some() && self.job.restrictions.no_scripts.is_none();
         let [before, after] =
             [ScriptStage::Before, ScriptStage::After].map(|stage| self.global_scripts(stage, has_global));
+
         if let ReversePath::Address(sender) = &spooled.message.reverse_path {
             self.sender = Some(sender.clone());
         }
@@ -238,6 +246,7 @@ impl StoredAccount<'_> {
             is_junk: findings.junk.is_some(),
             is_sender_genuine: screening.is_sender_proven || !screening.is_checked,
         };
+
         // Each global script is a stage of its own, so its `stop` or its failure does not skip the next one.
         let own = scripts.as_deref().unwrap_or_default();
         let stages = Vec::from_iter(before.chunks(1).chain([own]).chain(after.chunks(1)));
@@ -247,12 +256,16 @@ impl StoredAccount<'_> {
             let failures = &self.job.args.directory.script_failures;
             failures.note(self.job.account, self.job.recipient.message, self.now);
         }
-        let junk = findings.junk.iter().map(|why| format!("junk: {why}"));
+
+        let junk = findings.junk.iter().map(|reason| format!("junk: {reason}"));
         let skipped = scripts
             .err()
-            .map(|why| format!("the scripts were not applied: {why}"));
+            .map(|error| format!("the scripts were not applied: {error}"));
         plan.notes.splice(..0, junk.chain(skipped));
-        self.failure.map_or(Ok((plan, header.len())), Err)
+        match self.failure {
+            Some(error) => Err(error),
+            None => Ok((plan, header.len())),
+        }
     }
 
     fn header(&self) -> Result<Option<Vec<u8>>, Problem> {
@@ -262,7 +275,7 @@ impl StoredAccount<'_> {
                 header.truncate(end);
                 break;
             }
-            if header.len() > MAX_SEARCHED_OCTETS {
+            if header.len() > MAX_SEARCHED_BYTES {
                 return Ok(None);
             }
         }
@@ -271,14 +284,15 @@ impl StoredAccount<'_> {
 
     /// Scripts that cannot be read count as failed: they must not hold back all mail of the account.
     fn active_scripts(&mut self) -> Result<Vec<(String, Arc<Script>)>, String> {
-        if let Some(why) = &self.job.restrictions.no_scripts {
-            return Err(why.clone());
+        if let Some(reason) = &self.job.restrictions.no_scripts {
+            return Err(reason.clone());
         }
-        let sources =
-            read_active_scripts(self.view, self.tenant, self.job.account).map_err(|why| why.to_string())?;
+
+        let sources = read_active_scripts(self.view, self.tenant, self.job.account)
+            .map_err(|error| error.to_string())?;
         let compile = |(name, source)| match self.compile(source) {
             Ok(script) => Ok((name, script)),
-            Err(why) => Err(format!("the script {name:?} is invalid: {why}")),
+            Err(error) => Err(format!("the script {name:?} is invalid: {error}")),
         };
         sources.into_iter().map(compile).collect()
     }
@@ -293,8 +307,8 @@ impl StoredAccount<'_> {
         {
             match self.job.args.scripts.get(script.source.clone()) {
                 Ok(script) => scripts.push((format!("{name} (global)"), script)),
-                Err(why) => {
-                    tracing::error!(target: "angarium::queue", name, %why, "a global script is invalid, and is skipped")
+                Err(error) => {
+                    tracing::error!(target: "angarium::queue", name, why = %error, "a global script is invalid, and is skipped")
                 }
             }
         }
@@ -310,6 +324,7 @@ impl StoredAccount<'_> {
         else {
             return false;
         };
+
         let is_to = |other: &Option<EmailAddress>| {
             other
                 .as_ref()
@@ -321,26 +336,32 @@ impl StoredAccount<'_> {
 
     fn compile(&mut self, source: String) -> Result<Arc<Script>, String> {
         self.source_octets += source.len();
-        if self.source_octets > MAX_SOURCE_OCTETS {
+        if self.source_octets > MAX_SOURCE_BYTES {
             return Err(format!(
-                "the scripts together have more than {MAX_SOURCE_OCTETS} bytes"
+                "the scripts together have more than {MAX_SOURCE_BYTES} bytes"
             ));
         }
-        self.job.args.scripts.get(source).map_err(|why| why.to_string())
+        self.job
+            .args
+            .scripts
+            .get(source)
+            .map_err(|error| error.to_string())
     }
 
-    fn checked<T: Default>(&mut self, read: Result<T, impl Into<Problem>>) -> T {
-        read.map_err(|why| self.failure = Some(why.into()))
-            .unwrap_or_default()
+    fn or_note_failure<T: Default>(&mut self, read: Result<T, impl Into<Problem>>) -> T {
+        read.unwrap_or_else(|error| {
+            self.failure = Some(error.into());
+            T::default()
+        })
     }
 }
 
-impl sieve::AccountAccess for StoredAccount<'_> {
+impl sieve::AccountAccess for ScriptEnvironment<'_> {
     fn script(&mut self, name: &str) -> Option<Result<Arc<Script>, String>> {
         let source = read_script(self.view, self.tenant, self.job.account, name).transpose()?;
         Some(
             source
-                .map_err(|why| why.to_string())
+                .map_err(|error| error.to_string())
                 .and_then(|source| self.compile(source)),
         )
     }
@@ -362,19 +383,19 @@ impl sieve::AccountAccess for StoredAccount<'_> {
     }
 
     fn has_mailbox(&mut self, name: &MailboxName) -> bool {
-        self.checked(mailbox::by_name(self.view, self.tenant, self.job.account, name))
+        self.or_note_failure(mailbox::by_name(self.view, self.tenant, self.job.account, name))
             .is_some()
     }
 
     fn special_mailboxes(&mut self) -> Vec<(SpecialUse, MailboxName)> {
-        let all = self.checked(mailbox::mailboxes(self.view, self.tenant, self.job.account));
+        let all = self.or_note_failure(mailbox::mailboxes(self.view, self.tenant, self.job.account));
         all.into_iter()
             .filter_map(|entry| Some((entry.mailbox.special_use?, entry.mailbox.name)))
             .collect()
     }
 
     fn remembers(&mut self, digest: &str) -> bool {
-        let record = self.checked(saved(
+        let record = self.or_note_failure(saved(
             self.view,
             &TRACKED,
             self.tenant,
@@ -386,8 +407,8 @@ impl sieve::AccountAccess for StoredAccount<'_> {
     fn message(&mut self) -> Vec<u8> {
         let mut message = Vec::new();
         for number in 0..self.text.blob().chunks {
-            if message.len() < MAX_SEARCHED_OCTETS {
-                message.extend_from_slice(&self.checked(self.text.chunk(number)));
+            if message.len() < MAX_SEARCHED_BYTES {
+                message.extend_from_slice(&self.or_note_failure(self.text.chunk(number)));
             }
         }
         message
@@ -428,17 +449,17 @@ impl sieve::AccountAccess for StoredAccount<'_> {
 
     fn parts(&mut self) -> Vec<MimePart> {
         let parts = self.parts.parts(&self.text);
-        self.checked(parts)
+        self.or_note_failure(parts)
     }
 
     fn read(&mut self, range: Range<u64>) -> Vec<u8> {
         let bytes = self.parts.read(&self.text, &range);
-        self.checked(bytes)
+        self.or_note_failure(bytes)
     }
 
     fn circumstances(&mut self) -> Circumstances {
         let job = self.job;
-        let arrival = self.checked(arrival::original(self.view, self.tenant, job.recipient.message));
+        let arrival = self.or_note_failure(original_arrival(self.view, self.tenant, job.recipient.message));
         arrival::circumstances(
             job.config.server.hostname.as_str(),
             arrival.as_ref(),
@@ -448,7 +469,7 @@ impl sieve::AccountAccess for StoredAccount<'_> {
 
     fn is_from_colleague(&mut self) -> bool {
         let found = self.proven_sender.as_ref().map(ProvenSender::is_colleague);
-        self.checked(found.unwrap_or(Ok(false)))
+        self.or_note_failure(found.unwrap_or(Ok(false)))
     }
 
     fn is_from_contact(&mut self) -> bool {
@@ -456,7 +477,7 @@ impl sieve::AccountAccess for StoredAccount<'_> {
             return false;
         };
         let found = sender.is_contact(self.view, self.now);
-        self.checked(found)
+        self.or_note_failure(found)
     }
 
     fn masking(&self) -> Option<&Masking> {
@@ -473,7 +494,8 @@ impl sieve::AccountAccess for StoredAccount<'_> {
                 .is_some_and(|it| it.lookup_key() == masking.mask().lookup_key());
         }
 
-        let (directory, account) = (self.job.args.directory.snapshot(), self.job.account);
+        let directory = self.job.args.directory.snapshot();
+        let account = self.job.account;
         directory.may_send_as(account, address) || directory.local_user(address) == Some(account)
     }
 
@@ -484,30 +506,31 @@ impl sieve::AccountAccess for StoredAccount<'_> {
             restrictions,
             ..
         } = self.job;
-        if let Some(why) = &restrictions.no_sending {
-            return Err(why.clone());
+        if let Some(reason) = &restrictions.no_sending {
+            return Err(reason.clone());
         }
-        if self.checked(self.job.is_kept_forward(self.view)) {
+        if self.or_note_failure(self.job.is_kept_forward(self.view)) {
             return Err("the message has returned, because it could not be forwarded".to_owned());
         }
         if args.directory.is_suspended(*account) && !self.is_allowed_in_absence(to) {
             return Err("the account is suspended".to_owned());
         }
-        if self.checked(outgoing::is_suppressed(self.view, args.tenant, to, self.now)) {
+        if self.or_note_failure(outgoing::is_suppressed(self.view, args.tenant, to, self.now)) {
             return Err("the address is on the suppression list".to_owned());
         }
+
         match route(&args.directory, to)? {
             (_, 0) => Ok(()),
             // Junk gets no reply and causes no notification, so this is a redirect.
             _ if self.job.findings.junk.is_some()
                 && !may_get_junk(&self.job.config, &args.directory.snapshot(), to) =>
             {
-                Err(JUNK_STAYS.to_owned())
+                Err(JUNK_NOT_FORWARDED.to_owned())
             }
             (_, leaving) => args
                 .limits
                 .sent(*account, args.tenant, leaving)
-                .map_err(|why| why.to_string()),
+                .map_err(|error| error.to_string()),
         }
     }
 }

@@ -39,13 +39,14 @@ impl State {
             findings.junk = None;
             return Ok(());
         }
+
         let sender = sender.filter(|_| screening.is_sender_proven || !screening.is_checked);
         let Some(sender) = sender.filter(|it| verdict(it) == Some(SenderVerdict::Allow)) else {
             return Ok(());
         };
 
         // A mail service sends for many, so its return path says nothing about an author in another domain.
-        let author = PostHeader(&self.header(attempt).await?).author();
+        let author = PostHeader(&self.read_header(attempt).await?).author();
         if is_author_proven || author.is_some_and(|author| author.domain() == sender.domain()) {
             findings.junk = None;
         } else if authors

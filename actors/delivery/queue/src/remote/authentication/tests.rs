@@ -45,7 +45,7 @@ fn saved_names_keep_their_meaning() {
     ] {
         let refusal = AuthenticationRefusal::read(saved, SiteLimit::default()).unwrap();
         assert_eq!((refusal.cause, refusal.subject.as_str()), (cause, subject));
-        assert_eq!(name("google.com", cause, subject), saved);
+        assert_eq!(record_name("google.com", cause, subject), saved);
     }
 }
 
@@ -56,18 +56,20 @@ async fn an_address_is_avoided_for_an_hour_and_shown_for_three_days() {
     let first = AuthenticationRefusals::default();
     assert!(
         first
-            .refused(&fixture.node, GMAIL, cause, address, "550", NOW)
+            .note_refusal(&fixture.node, GMAIL, cause, address, "550", NOW)
             .await
     );
     assert!(
         !first
-            .refused(&fixture.node, GMAIL, cause, address, "550", NOW)
+            .note_refusal(&fixture.node, GMAIL, cause, address, "550", NOW)
             .await
     );
 
     let restarted = AuthenticationRefusals::default();
     restarted.load(&fixture.node).await.unwrap();
-    let holds = |host, minutes| restarted.holds(host, cause, address, NOW + Duration::from_mins(minutes));
+    let holds = |host, minutes| {
+        restarted.was_refused_recently(host, cause, address, NOW + Duration::from_mins(minutes))
+    };
     assert!(holds("smtp.google.com", 59));
     assert!(!holds("smtp.google.com", 60));
     assert!(!holds("mx.example.net", 0));

@@ -7,12 +7,13 @@ use message::{DomainName, ReversePath};
 use smtp::client::{DeliveryFailure, RecipientResult};
 
 use super::{Delivery, DueMail};
-use crate::remote::{
-    connection::Connection,
-    pool::Lease,
+use crate::{
+    remote::{
+        connection::Connection,
+        pool::{Lease, version_of},
+        target::{Target, Unreachable},
+    },
     replies::{RefusalCause, judge},
-    reverse_names::version_of,
-    target::{Target, Unreachable},
 };
 
 /// The domains by which receivers authenticate a message of ours.
@@ -104,7 +105,7 @@ impl Delivery {
             let now = self.node.clock.timestamp();
             self.pool
                 .authentication()
-                .refused(&self.node, host, cause, domains.blamed_for(cause), &reply, now)
+                .note_refusal(&self.node, host, cause, domains.blamed_for(cause), &reply, now)
                 .await;
         }
         false
@@ -116,7 +117,7 @@ impl Delivery {
         let now = self.node.clock.timestamp();
         self.pool
             .authentication()
-            .refused(&self.node, host, RefusalCause::ReverseName, &own, reply, now)
+            .note_refusal(&self.node, host, RefusalCause::ReverseName, &own, reply, now)
             .await
     }
 

@@ -31,13 +31,13 @@ use tokio::time::timeout;
 use super::{Delivery, DueMail, new_author::with_new_author};
 use crate::{
     forwarded::{Forwarder, ForwarderKind},
-    local::delivery::root_cause,
-    remote::{connection::NewBeginning, target::Target},
-    reports::dmarc::TextResolver,
+    provenance::causing_arrival,
+    remote::{message_text::NewBeginning, target::Target},
+    text_resolver::TextResolver,
 };
 
 /// The time for all lookups of one message. The connection to the next server waits meanwhile.
-const DNS_TIME: Duration = Duration::from_secs(10);
+const DNS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A message as it is sent under the forwarding address.
 pub(super) struct NewAuthor {
@@ -48,7 +48,7 @@ pub(super) struct NewAuthor {
 
 /// What the checks have said about the author when the message came to this server.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
+enum AuthorProof {
     /// DMARC has passed, and no script has edited the message since.
     Proven,
     /// DMARC has passed before a script edited the message.
@@ -103,8 +103,8 @@ impl Delivery {
             return Ok(None);
         }
 
-        let origin = self.origin(mail).await?;
-        if !target.rewrites_from && !matches!(origin, Origin::Proven | Origin::Edited) {
+        let origin = self.read_author_proof(mail).await?;
+        if !target.rewrites_from && !matches!(origin, AuthorProof::Proven | AuthorProof::Edited) {
             return Ok(None);
         }
 
@@ -117,10 +117,10 @@ impl Delivery {
                 .is_some_and(|name| directory.sends_for(name))
         });
         let may_vouch = match origin {
-            Origin::Proven | Origin::Trusted => true,
-            Origin::Edited => !is_author_ours,
-            Origin::Undecided => !is_author_ours && is_proven_without_dmarc(mail, header),
-            Origin::Doubtful => false,
+            AuthorProof::Proven | AuthorProof::Trusted => true,
+            AuthorProof::Edited => !is_author_ours,
+            AuthorProof::Undecided => !is_author_ours && is_proven_without_dmarc(mail, header),
+            AuthorProof::Doubtful => false,
         };
         if !may_vouch {
             return Ok(None);
@@ -145,11 +145,13 @@ impl Delivery {
                 .is_some(),
             _ => false,
         };
+
         // The next server may lack SMTPUTF8, and the rest of the header may do without it.
         let mut address = forwarder.address.clone();
         if is_deleted || address.needs_utf8() {
             address = EmailAddress::new(LocalPart::postmaster(), Domain::Name(domain.clone()))?;
         }
+
         tracing::info!(target: "angarium::queue", message = %mail.id, is_demanded, "replacing From of forwarded mail");
         Ok(Some(NewAuthor {
             domain: domain.clone(),
@@ -158,22 +160,23 @@ impl Delivery {
     }
 
     /// Redirects and the copies of lists do not keep all results, so the history of the first message is asked.
-    async fn origin(&self, mail: &DueMail) -> Result<Origin, Problem> {
+    async fn read_author_proof(&self, mail: &DueMail) -> Result<AuthorProof, Problem> {
         let screening = &mail.message.screening;
         if screening.is_author_proven {
-            return Ok(Origin::Proven);
+            return Ok(AuthorProof::Proven);
         }
 
-        let (tenant, id) = (self.tenant, mail.id);
-        let read = move |store: &Store| root_cause(&store.snapshot(), tenant, id);
+        let tenant = self.tenant;
+        let id = mail.id;
+        let read = move |store: &Store| causing_arrival(&store.snapshot(), tenant, id);
         let Some(arrival) = self.node.try_read(read).await? else {
-            return Ok(Origin::Doubtful);
+            return Ok(AuthorProof::Doubtful);
         };
         Ok(match arrival.dmarc() {
-            Some(DmarcMark::Passed) => Origin::Edited,
-            Some(DmarcMark::Undecided) => Origin::Undecided,
-            None if !screening.is_checked && arrival.fetched_from().is_none() => Origin::Trusted,
-            _ => Origin::Doubtful,
+            Some(DmarcMark::Passed) => AuthorProof::Edited,
+            Some(DmarcMark::Undecided) => AuthorProof::Undecided,
+            None if !screening.is_checked && arrival.fetched_from().is_none() => AuthorProof::Trusted,
+            _ => AuthorProof::Doubtful,
         })
     }
 
@@ -217,7 +220,7 @@ impl Delivery {
         let connector = self.pool.connector(&self.config)?;
         let dns = TextResolver(&connector.private_dns);
         let checked = check_dmarc(&dns, &spf, verifier, self.node.clock.timestamp());
-        match timeout(DNS_TIME, checked).await {
+        match timeout(DNS_TIMEOUT, checked).await {
             Ok(dmarc) if dmarc.outcome != AuthResult::TempError => {
                 Ok(dmarc.outcome == AuthResult::Fail && dmarc.policy != Policy::None)
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use directory::{DirectorySnapshot, suspects::is_suspect};
-use message::{ReversePath, TenantId, Timestamp};
+use message::{EmailAddress, ReversePath, TenantId, Timestamp};
 use smtp::client::{DeliveryFailure, RecipientResult};
 use store::{
     record::spool::{Route, SpoolMessage},
@@ -11,17 +11,18 @@ use store::{
 };
 use tokio::time::timeout;
 
-use super::{Delivery, DueMail, Outcome, Progress, pause::origin, transaction::outcomes};
-use crate::remote::{
-    blocks::is_block,
-    connection::Connection,
-    pool::Lease,
-    replies::may_concern_connection,
-    target::{NextHop, Target},
+use super::{Delivery, DueMail, Outcome, Progress, outcomes::outcomes, pause::origin};
+use crate::{
+    remote::{
+        connection::Connection,
+        pool::Lease,
+        target::{NextHop, Target},
+    },
+    replies::{block_texts::is_block, may_concern_connection},
 };
 
 /// How long other mail waits for the connection to a second server. Some domains name one that never answers.
-const OTHER_SERVER_TIME: Duration = Duration::from_secs(40);
+const OTHER_SERVER_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Whether a message may go around a block: only what a user in good standing has submitted. Junk, forwarded mail or the mail of a
 /// stolen account may have caused the block, and would get the smart host blocked too. Blocks.
@@ -76,7 +77,7 @@ pub(super) fn needs_other_server(results: &[RecipientResult]) -> bool {
 }
 
 /// The reply, if the message was refused for all recipients because of the address of this server.
-pub(super) fn block_in(
+pub(super) fn find_block_reply(
     mail: &DueMail,
     connection: &Connection,
     results: &[RecipientResult],
@@ -99,12 +100,10 @@ pub(super) fn block_in(
     if let ReversePath::Address(sender) = &mail.return_path {
         addresses.push(sender);
     }
-    block.filter(|_| {
-        !addresses.iter().any(|address| {
-            address.local().as_str().contains(char::is_whitespace)
-                || is_block(&format!("ip {}", address.local()))
-        })
-    })
+    let may_be_planted = |address: &&EmailAddress| {
+        address.local().as_str().contains(char::is_whitespace) || is_block(&format!("ip {}", address.local()))
+    };
+    block.filter(|_| !addresses.iter().any(may_be_planted))
 }
 
 impl Delivery {
@@ -120,13 +119,13 @@ impl Delivery {
         let blocks = self.pool.blocks();
         if mail.is_caused_by_stranger {
             blocks
-                .refused_mail_of_stranger(&self.node, target, host, reply)
+                .note_refusal_of_strangers_mail(&self.node, target, host, reply)
                 .await;
             return false;
         }
 
         blocks
-            .refused(&self.node, &self.config, target, host, reply)
+            .note_refusal(&self.node, &self.config, target, host, reply)
             .await;
         if !matches!(target.server, mx::ServerChoice::Domain(_)) {
             return false;
@@ -153,13 +152,13 @@ impl Delivery {
 
         let origin = origin(mail, progress);
         let connecting = timeout(
-            OTHER_SERVER_TIME,
+            OTHER_SERVER_TIMEOUT,
             self.pool
                 .connect(&target, &self.config, origin, false, Some(avoided)),
         );
         let connected = tokio::select! {
             connected = connecting => connected,
-            () = self.draining_for(Duration::ZERO) => return,
+            () = self.wait_past_shutdown(Duration::ZERO) => return,
         };
         let Ok(Ok(Some(mut lease))) = connected else {
             return;
@@ -180,7 +179,7 @@ impl Delivery {
         }
 
         self.pool
-            .learn(&lease, &results, origin, self.config.outbound.warm_up)
+            .learn_from_replies(&lease, &results, origin, self.config.outbound.warm_up)
             .await;
         for (position, second) in positions
             .into_iter()

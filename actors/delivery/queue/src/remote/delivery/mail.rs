@@ -6,6 +6,8 @@ use std::{
 };
 
 use bytes::Bytes;
+use config::Config;
+use directory::DirectorySnapshot;
 use message::{
     ReversePath,
     conversion::ConversionTarget,
@@ -30,21 +32,21 @@ use supervision::ActorError;
 use super::{Delivery, Outcome, detours::may_use_fallback};
 use crate::{
     attempt::Failure,
-    bounce::original_address,
-    forwarded::{Forwarder, forwarder, read_arrival},
-    remote::{connection::NewBeginning, routing},
+    forwarded::{Forwarder, forwarder},
+    provenance::{original_address, read_arrival},
+    remote::{message_text::NewBeginning, routing},
     schedule::must_wait,
     secret_links::has_secret_link,
     time::QueueTime,
 };
 
 /// Recipients of one transaction. RFC 5321 §4.5.3.1.8 asks servers to take 100, but Amazon SES refuses a message with more than 50.
-const MAX_TRANSACTION: usize = 50;
+const MAX_TRANSACTION_RECIPIENTS: usize = 50;
 
 /// Octets of text that are read ahead for a delivery.
-const TEXT_AHEAD: u64 = 32 << 10;
+const READ_AHEAD_BYTES: u64 = 32 << 10;
 
-/// A message with due recipients, at most [`MAX_TRANSACTION`], all with the same return path.
+/// A message with due recipients, at most [`MAX_TRANSACTION_RECIPIENTS`], all with the same return path.
 pub(super) struct DueMail {
     pub(super) id: MessageId,
     pub(super) message: SpoolMessage,
@@ -87,13 +89,16 @@ impl Delivery {
         &self,
         messages: Vec<MessageId>,
     ) -> Result<(VecDeque<DueMail>, Option<Pause>), ActorError> {
-        let (tenant, domain, time) = (self.tenant, self.domain.clone(), QueueTime::of(&self.node.clock));
+        let tenant = self.tenant;
+        let domain = self.domain.clone();
+        let time = QueueTime::of(&self.node.clock);
         let mut room = match self.pause {
             Some(_) => 0,
-            None => TEXT_AHEAD,
+            None => READ_AHEAD_BYTES,
         };
         let config = Arc::clone(&self.config);
         let directory = self.directory.snapshot();
+
         let read = move |store: &Store| {
             let view = store.snapshot();
             let pause = spool::pause(&view, tenant, &domain);
@@ -102,44 +107,23 @@ impl Delivery {
             for id in messages {
                 match DueMail::read(store, &view, tenant, id, &destination, time, &mut room) {
                     Ok(mail) => mails.extend(mail),
-                    Err(why) => {
-                        tracing::error!(target: "angarium::queue", message = %id, %why, "cannot read the spool");
+                    Err(error) => {
+                        tracing::error!(target: "angarium::queue", message = %id, why = %error, "cannot read the spool");
                     }
                 }
             }
 
             for mail in &mut mails {
-                let Some((_, recipient)) = mail.recipients.first() else {
-                    continue;
-                };
-                mail.route_sender = routing::read_sender(
-                    &view,
-                    &config,
-                    &directory,
-                    tenant,
-                    mail.id,
-                    &mail.message,
-                    recipient,
-                );
-                mail.forwarder = forwarder(&view, &directory, tenant, mail.id, &mail.message, recipient);
-                mail.is_caused_by_stranger = is_caused_by_stranger(&view, tenant, mail);
-                mail.may_use_fallback = config.outbound.fallback.is_some()
-                    && may_use_fallback(
-                        &view,
-                        &directory,
-                        tenant,
-                        &mail.message,
-                        &recipient.route,
-                        time.system(),
-                    );
+                mail.classify(&view, &config, &directory, tenant, time);
             }
             (mails, pause)
         };
+
         let (mails, pause) = self.node.read(read).await?;
         match pause {
             Ok(pause) => Ok((mails, pause)),
-            Err(why) => {
-                tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
+            Err(error) => {
+                tracing::error!(target: "angarium::queue", why = %error, "cannot read the spool");
                 Ok((VecDeque::new(), None))
             }
         }
@@ -187,6 +171,35 @@ impl DueMail {
         vec![Some(result); self.recipients.len()]
     }
 
+    /// Fills in the fields that depend on who has caused the message: the sender that chooses its route, its forwarder, and whether
+    /// it may use the fallback route. Does blocking reads of the store.
+    fn classify(
+        &mut self,
+        view: &View,
+        config: &Config,
+        directory: &DirectorySnapshot,
+        tenant: TenantId,
+        time: QueueTime,
+    ) {
+        let Some((_, recipient)) = self.recipients.first() else {
+            return;
+        };
+
+        self.route_sender =
+            routing::read_sender(view, config, directory, tenant, self.id, &self.message, recipient);
+        self.forwarder = forwarder(view, directory, tenant, self.id, &self.message, recipient);
+        self.is_caused_by_stranger = is_caused_by_stranger(view, tenant, self);
+        self.may_use_fallback = config.outbound.fallback.is_some()
+            && may_use_fallback(
+                view,
+                directory,
+                tenant,
+                &self.message,
+                &recipient.route,
+                time.system(),
+            );
+    }
+
     /// Reads a message; `None` if nothing of it is due for the destination.
     fn read(
         store: &Store,
@@ -209,6 +222,7 @@ impl DueMail {
         let Some((_, first)) = recipients.first() else {
             return Ok(None);
         };
+
         let route = first.route.clone();
         let due = recipients.len();
         // From may come to name the alias, which the members of another alias must not learn.
@@ -216,11 +230,13 @@ impl DueMail {
         recipients.retain(|(_, recipient)| {
             recipient.route == route && forwarding_alias(&message, recipient) == alias
         });
-        recipients.truncate(MAX_TRANSACTION);
+        recipients.truncate(MAX_TRANSACTION_RECIPIENTS);
+
         if let Route::Archive(copy) = &route {
             let fields = [copy.fields.as_bytes(), &message.screening.fields].concat();
             message.screening.fields = fields.into();
         }
+
         let blob = blob(view, tenant, message.blob(id))?;
         let is_ahead = blob.chunks == 1 && blob.octets <= *room;
         let mut text = None;
@@ -229,6 +245,7 @@ impl DueMail {
             // If it fails, it is tried again when the message is sent.
             text = store.blob_reader(tenant, &blob).chunk(0).ok();
         }
+
         Ok(Some(Self {
             id,
             return_path: routing::return_path(&message, &route),

@@ -19,21 +19,25 @@ use store::{
 
 use super::{Delivery, DueMail, Outcome};
 use crate::{
-    attempt::{Failure, NO_SUCH_ADDRESS, shortened},
-    bounce::original_address,
+    attempt::{Failure, NO_SUCH_ADDRESS, truncate_for_record},
+    provenance::original_address,
 };
 
 impl Delivery {
     /// Writes the message into the Maildirs of its recipients.
     pub(super) async fn write_maildirs(&self, mail: &DueMail, template: PathBuf) -> Vec<Outcome> {
-        let (tenant, id, blob) = (self.tenant, mail.id, mail.blob.clone());
-        let (message, recipients) = (mail.message.clone(), mail.recipients.clone());
+        let tenant = self.tenant;
+        let id = mail.id;
+        let blob = mail.blob.clone();
+        let message = mail.message.clone();
+        let recipients = mail.recipients.clone();
         let host = self.config.server.hostname.clone();
         let write = move |store: &Store| {
             let text = store.blob_reader(tenant, &blob);
             let deliver = |recipient| deliver(&template, &host, (id, &message), &text, recipient);
             recipients.iter().map(deliver).map(Some).collect()
         };
+
         // After a panic they are tried again.
         let outcomes = self.node.read(write).await;
         outcomes.unwrap_or_else(|_| mail.recipients.iter().map(|_| None).collect())
@@ -48,8 +52,11 @@ fn deliver(
     text: &BlobReader,
     (number, recipient): &(RecipientNumber, SpoolRecipient),
 ) -> Result<Settlement, Failure> {
-    let maildir = Maildir::find(template, &recipient.address).map_err(|why| {
-        Failure::local_error(format!("cannot find a Maildir at {}: {why}", template.display()))
+    let maildir = Maildir::find(template, &recipient.address).map_err(|error| {
+        Failure::local_error(format!(
+            "cannot find a Maildir at {}: {error}",
+            template.display()
+        ))
     })?;
     let missing = || {
         Failure::explained(
@@ -59,6 +66,7 @@ fn deliver(
         )
     };
     let maildir = maildir.ok_or_else(missing)?;
+
     // The same in each attempt.
     let seconds = id.id().timestamp().as_millis() / 1000;
     let name = format!("{seconds}.{id}_{}.{host}", number.get());
@@ -76,11 +84,12 @@ fn deliver(
     .map(Ok)
     .into_iter();
     let chunks = (0..text.blob().chunks).map(|number| text.chunk(number).map_err(io::Error::other));
+
     let path = maildir.path().display();
     maildir
         .add(&name, header.chain(chunks))
-        .map_err(|why| Failure::local_error(format!("cannot write to {path}: {why}")))?;
+        .map_err(|error| Failure::local_error(format!("cannot write to {path}: {error}")))?;
     Ok(Settlement::Delivered {
-        reply: shortened(format!("written to {path}")),
+        reply: truncate_for_record(format!("written to {path}")),
     })
 }

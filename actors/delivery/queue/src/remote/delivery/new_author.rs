@@ -15,7 +15,7 @@ use search::decode::header_value;
 const ORIGINAL_FROM: &[u8] = b"X-Original-From:";
 
 /// Characters of the author's name that are kept, so that the address behind it stays in sight.
-const MAX_NAME: usize = 64;
+const MAX_NAME_CHARS: usize = 64;
 
 /// The header with `forwarder` in From. `header` has no empty line at its end.
 pub(super) fn with_new_author(header: &[u8], forwarder: &EmailAddress) -> Vec<u8> {
@@ -38,7 +38,7 @@ pub(super) fn with_new_author(header: &[u8], forwarder: &EmailAddress) -> Vec<u8
         }
     }
 
-    let name = display_name(&describe(old_from.unwrap_or_default(), forwarder));
+    let name = display_name(&describe_author(old_from.unwrap_or_default(), forwarder));
     new.extend_from_slice(format!("From: {name}<{forwarder}>\r\n").as_bytes());
     if let Some(old_from) = old_from {
         if !has_reply_to && names_address(old_from) {
@@ -62,15 +62,15 @@ fn names_address(value: &[u8]) -> bool {
 }
 
 /// The display name, such as `Fay Field (fay at far.example) via example.org`.
-fn describe(old_from: &[u8], forwarder: &EmailAddress) -> String {
+fn describe_author(old_from: &[u8], forwarder: &EmailAddress) -> String {
     let authors = mailboxes(old_from);
     let mut words = Vec::new();
     if let Some(first @ ImapAddress::Mailbox { name, .. }) = authors.first() {
         let name = header_value(name.as_ref().map_or(&[][..], RawText::as_bytes));
         // In parentheses, a name could pose as the address.
-        let name = harmless(&name.replace(['(', ')'], " "));
-        let name = String::from_iter(name.chars().take(MAX_NAME));
-        let address = harmless(&first.text().unwrap_or_default());
+        let name = sanitise(&name.replace(['(', ')'], " "));
+        let name = String::from_iter(name.chars().take(MAX_NAME_CHARS));
+        let address = sanitise(&first.text().unwrap_or_default());
         if name.is_empty() || name == address {
             words.push(address);
         } else {
@@ -86,7 +86,7 @@ fn describe(old_from: &[u8], forwarder: &EmailAddress) -> String {
 }
 
 /// One line without invisible characters. It has no at sign either: filters take a foreign address in a name for phishing.
-fn harmless(text: &str) -> String {
+fn sanitise(text: &str) -> String {
     let text = text.replace(is_unfit, " ").replace('@', " at ");
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
@@ -146,7 +146,10 @@ mod tests {
                 "Fay <fay@far.test>, gus@far.test",
                 "Fay (fay at far.test) and others",
             ),
-            (&long, &format!("{} (fay at far.test)", "x".repeat(MAX_NAME))),
+            (
+                &long,
+                &format!("{} (fay at far.test)", "x".repeat(MAX_NAME_CHARS)),
+            ),
         ] {
             let new = rewritten(&format!("From: {from}\r\n"));
             let fields = Vec::from_iter(split_header(new.as_bytes()).filter_map(split_field));

@@ -8,20 +8,19 @@ use store::{
     command::{Command, PauseDomain},
     record::{
         reason::{Reason, ReasonKind},
-        spool::{Pause, SpoolRecipient},
+        spool::Pause,
     },
 };
 use telemetry::QUEUE_PAUSED;
 
 use super::{Delivery, DueMail, Outcome, Progress};
 use crate::{
-    attempt::{Failure, shortened},
-    bounce::awaits_notice,
+    attempt::{Failure, truncate_for_record},
+    bounce::needs_delay_notice,
     remote::{
-        pool::AwaitedLimit,
-        shaping::next_turn,
+        shaping::retry_time_after_pause,
         target::{NO_ANSWER, Unreachable},
-        traffic::{Origin, is_whole_site},
+        traffic::{AwaitedLimit, Origin, is_whole_site},
     },
     schedule::{LONGEST_RETRY, retry_wait},
     time::QueueTime,
@@ -78,15 +77,15 @@ impl Delivery {
     }
 
     /// There is no connection: the domain is paused, unless there never will be one or only this message is concerned.
-    pub(super) async fn unreachable(
+    pub(super) async fn handle_unreachable(
         &self,
         mail: &DueMail,
-        why: Unreachable,
+        unreachable: Unreachable,
         progress: &mut Progress,
     ) -> Vec<Outcome> {
-        let awaited = why.awaited.as_deref();
-        let pauses_domain = match (why.until, awaited) {
-            _ if why.status.class == 5 => false,
+        let awaited = unreachable.awaited.as_deref();
+        let pauses_domain = match (unreachable.until, awaited) {
+            _ if unreachable.status.class == 5 => false,
             (_, Some(awaited)) if !is_whole_site(&awaited.name) => false,
             // Nothing was tried: the limit was there before this message, and holds for all mail.
             (Some(_), _) => !self.has_several_routes(progress),
@@ -94,15 +93,18 @@ impl Delivery {
         };
 
         if pauses_domain {
-            self.pause(&why.why, why.until, progress).await;
+            self.pause(&unreachable.why, unreachable.until, progress).await;
             if let Some(awaited) = awaited {
                 progress.wait_for(awaited.clone());
             }
-            return self.settle_late(mail, &why.why);
+            return self.settle_late(mail, &unreachable.why);
         }
 
-        if let (Some(_), Some(awaited)) = (why.until, awaited) {
-            progress.held_until = Some(next_turn(&awaited.limit, self.node.clock.timestamp()));
+        if let (Some(_), Some(awaited)) = (unreachable.until, awaited) {
+            progress.held_until = Some(retry_time_after_pause(
+                &awaited.limit,
+                self.node.clock.timestamp(),
+            ));
             progress.wait_for(awaited.clone());
         }
         // No new pause replaces the mark, which would show the domain as paused.
@@ -110,7 +112,11 @@ impl Delivery {
             progress.pause = None;
             self.propose_pause(None).await;
         }
-        mail.for_all(Err(Failure::explained(why.why.kind, why.status, why.why.text)))
+        mail.for_all(Err(Failure::explained(
+            unreachable.why.kind,
+            unreachable.status,
+            unreachable.why.text,
+        )))
     }
 
     /// Pauses the domain, until a certain time if it is known.
@@ -135,7 +141,7 @@ impl Delivery {
         self.propose_pause(Some(Pause {
             since,
             until,
-            why: Reason::new(why.kind, shortened(why.text.clone())),
+            why: Reason::new(why.kind, truncate_for_record(why.text.clone())),
             failures,
         }))
         .await;
@@ -147,8 +153,8 @@ impl Delivery {
             domain: self.domain.clone(),
             pause,
         };
-        if let Err(why) = self.node.propose(Command::PauseDomain(command)).await {
-            tracing::warn!(target: "angarium::queue", domain = %self.domain, %why, "cannot record a pause");
+        if let Err(error) = self.node.propose(Command::PauseDomain(command)).await {
+            tracing::warn!(target: "angarium::queue", domain = %self.domain, why = %error, "cannot record a pause");
         }
     }
 
@@ -162,18 +168,25 @@ impl Delivery {
 
     /// While no server can be reached, senders are told of messages that are late, and get those back that have expired.
     pub(super) fn settle_late(&self, mail: &DueMail, why: &Reason) -> Vec<Outcome> {
-        let (message, outbound) = (&mail.message, &self.config.outbound);
+        let message = &mail.message;
+        let outbound = &self.config.outbound;
         let time = QueueTime::of(&self.node.clock);
         let text = format!("no mail server for {} can be reached: {why}", self.domain);
         let failure = Failure::explained(why.kind, NO_ANSWER, text);
         // The age of a misdated message is told from its attempts, so each of them must count.
         let is_misdated = time.is_misdated(message, &self.config);
-        let outcome = |(_, recipient): &(_, SpoolRecipient)| {
+
+        let mut outcomes = Vec::with_capacity(mail.recipients.len());
+        for (_, recipient) in &mail.recipients {
             let tried_for = time.tried_for(message, recipient, &self.config);
-            let is_told = tried_for >= outbound.expire
-                || (tried_for >= outbound.warn_after && awaits_notice(message, recipient));
-            (is_told || is_misdated).then(|| Err(failure.clone()))
-        };
-        mail.recipients.iter().map(outcome).collect()
+            let must_tell_sender = tried_for >= outbound.expire
+                || (tried_for >= outbound.warn_after && needs_delay_notice(message, recipient));
+            if must_tell_sender || is_misdated {
+                outcomes.push(Some(Err(failure.clone())));
+            } else {
+                outcomes.push(None);
+            }
+        }
+        outcomes
     }
 }

@@ -16,7 +16,7 @@ use store::{
     store::Store,
 };
 
-use super::{Attempted, Delivery, DueMail, transaction::outcomes};
+use super::{AttemptEnd, Delivery, DueMail, outcomes::outcomes};
 use crate::{
     attempt::Failure,
     remote::{
@@ -26,15 +26,17 @@ use crate::{
 };
 
 impl Delivery {
-    pub(super) async fn send_through_provider(&self, mail: &DueMail, permit: &mut SendPermit) -> Attempted {
+    pub(super) async fn send_through_provider(&self, mail: &DueMail, permit: &mut SendPermit) -> AttemptEnd {
         let connected = tokio::select! {
             connected = self.connect_to_provider(mail) => connected,
-            () = self.draining_for(Duration::ZERO) => return Attempted::Stopped,
+            () = self.wait_past_shutdown(Duration::ZERO) => return AttemptEnd::Stopped,
         };
         let mut connection = match connected {
             Ok(connection) => connection,
             Err(failure) => {
-                return Attempted::Proposed(self.record(mail, mail.for_all(Err(failure)), false, None).await);
+                return AttemptEnd::Proposed(
+                    self.record(mail, mail.for_all(Err(failure)), false, None).await,
+                );
             }
         };
 
@@ -47,7 +49,7 @@ impl Delivery {
             Err(error) => vec![Err(error); count],
         };
         if permit.has_expired() {
-            return Attempted::Stopped;
+            return AttemptEnd::Stopped;
         }
 
         let lacks_dsn = !connection.extensions().dsn;
@@ -57,7 +59,7 @@ impl Delivery {
         if connection.is_open() {
             connection.quit().await;
         }
-        Attempted::Proposed(proposed)
+        AttemptEnd::Proposed(proposed)
     }
 
     async fn connect_to_provider(&self, mail: &DueMail) -> Result<Connection, Failure> {

@@ -36,7 +36,11 @@ impl Delivery {
             let hold = hold_junk(&self.config, &directory, self.tenant, &mail.message, recipient);
             outcomes.push(hold.map(Ok));
         }
-        outcomes.iter().any(Option::is_some).then_some(outcomes)
+        if outcomes.iter().any(Option::is_some) {
+            Some(outcomes)
+        } else {
+            None
+        }
     }
 
     /// Records what happened. After a power cut before that is done, the message is sent again. If the next server
@@ -57,6 +61,7 @@ impl Delivery {
             tenant: self.tenant,
             actor: &self.actor,
         };
+
         let mut proposed: Vec<Proposed> = Vec::with_capacity(outcomes.len());
         for ((number, recipient), outcome) in mail.recipients.iter().zip(outcomes) {
             let attempt = recipient.attempts.saturating_add(1);
@@ -66,17 +71,19 @@ impl Delivery {
             };
             let mut settle = match outcome {
                 Some(Ok(settlement)) => settler.settle(due, attempt, settlement),
-                Some(Err(failure)) => settler.failed(due, attempt, &failure).await,
+                Some(Err(failure)) => settler.settle_failure(due, attempt, &failure).await,
                 None => continue,
             };
+
             if let (Settlement::Deferred { next_due, .. }, Some(until)) = (&mut settle.settlement, held_until)
             {
                 *next_due = until;
             }
             let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
             if is_delivered && lacks_dsn && DeliveryAction::Relayed.is_wanted(recipient.options.notify) {
-                settle.accept = settler.success(due, DeliveryAction::Relayed).await;
+                settle.accept = settler.success_report(due, DeliveryAction::Relayed).await;
             }
+
             let settle = Arc::new(settle);
             let answer = Box::pin(self.propose(&settle));
             proposed.push((settle, answer));
@@ -125,6 +132,7 @@ impl Delivery {
         for (settle, answer) in proposed {
             is_settled &= self.confirm(mail, settle, answer.await).await;
         }
+
         if is_settled && (mail.has_more || has_rest) {
             summary.again.push(mail.id);
         }
@@ -134,7 +142,7 @@ impl Delivery {
     /// Returns whether the command was applied.
     async fn confirm(&self, mail: &DueMail, mut settle: Arc<Settle>, mut answer: Answer) -> bool {
         let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
-        let why = loop {
+        let error = loop {
             match answer {
                 // It does not count as mail.
                 Ok(_) if is_delivered && webhook_of(&self.domain).is_some() => {
@@ -149,29 +157,32 @@ impl Delivery {
 
                 // If it was applied after all, the repetition is rejected.
                 Err(ProposeError::Unknown) if self.node.cluster.is_some() => sleep(OVERLOAD_PAUSE).await,
-                Err(why @ ProposeError::Rejected(Rejected::Stale(_))) if is_delivered => {
+                Err(error @ ProposeError::Rejected(Rejected::Stale(_))) if is_delivered => {
                     // An administrator has released the message meanwhile: it must not be sent again.
                     match self.next_attempt(&settle).await {
                         Some(next) if next > settle.attempt => Arc::make_mut(&mut settle).attempt = next,
-                        _ => break why,
+                        _ => break error,
                     }
                 }
-                Err(why) => break why,
+                Err(error) => break error,
             }
             answer = self.propose(&settle).await;
         };
+
         if let Some(report) = settle.accept.as_ref().filter(|accept| !accept.is_sharing()) {
             let Spooled { tenant, blob, .. } = &*report.spooled;
             self.node.store.discard_blob(*tenant, blob);
         }
-        let (message, recipient) = (mail.id, settle.recipient.get());
-        match why {
+
+        let message = mail.id;
+        let recipient = settle.recipient.get();
+        match error {
             // Nothing was sent, and the trail has the change: the message was held, released or deleted, or its webhook deleted.
             ProposeError::Rejected(Rejected::Stale(_)) if !is_delivered => {
                 tracing::info!(target: "angarium::queue", %message, recipient, "the queue entry was changed or deleted during a failed attempt");
             }
-            why => {
-                tracing::error!(target: "angarium::queue", %message, recipient, %why, "cannot record the result of an attempt");
+            error => {
+                tracing::error!(target: "angarium::queue", %message, recipient, why = %error, "cannot record the result of an attempt");
             }
         }
         false

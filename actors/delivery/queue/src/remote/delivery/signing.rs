@@ -23,10 +23,10 @@ use store::{blob::BlobError, store::Store};
 
 use super::{Delivery, DueMail, mail::Rewritten};
 use crate::{
-    bounce::original_address,
     forwarded::Forwarder,
-    remote::{connection::NewBeginning, target::Target},
-    reports::postmaster,
+    generated::postmaster,
+    provenance::original_address,
+    remote::{message_text::NewBeginning, target::Target},
 };
 
 impl Delivery {
@@ -40,7 +40,7 @@ impl Delivery {
         let mut signatures = mail.signatures().clone();
         if let Some(forwarder) = &mail.forwarder {
             let signed = Box::pin(self.sign_as_forwarder(mail, forwarder, target)).await;
-            if let Some(new) = signed.map_err(|why| interrupted(mail, why))? {
+            if let Some(new) = signed.map_err(|error| interrupted(mail, error))? {
                 signatures = new;
             }
         }
@@ -52,7 +52,7 @@ impl Delivery {
         let mut seal = String::new();
         if screening.is_checked {
             let sealed = Box::pin(self.seal(mail, &signatures)).await;
-            seal = sealed.map_err(|why| interrupted(mail, why))?;
+            seal = sealed.map_err(|error| interrupted(mail, error))?;
         }
 
         Ok([seal.as_bytes(), &screening.fields, &signatures].concat().into())
@@ -106,7 +106,7 @@ impl Delivery {
         conversion: Option<ConversionTarget>,
     ) -> Result<Option<Rewritten>, DeliveryFailure> {
         let hashed = self.hash(mail, conversion).await;
-        let Some(signer) = hashed.map_err(|why| interrupted(mail, why))? else {
+        let Some(signer) = hashed.map_err(|error| interrupted(mail, error))? else {
             return Ok(None);
         };
 
@@ -114,9 +114,9 @@ impl Delivery {
         if let Some(domain) = signing_domain(&mail.message.signatures) {
             let keys = self.directory.dkim_keys(&self.node, &domain).await;
             // Without keys, the domain was deleted since the message was accepted.
-            if let Some(keys) = keys.map_err(|why| interrupted(mail, why))? {
+            if let Some(keys) = keys.map_err(|error| interrupted(mail, error))? {
                 let signed = keys.sign(signer, self.node.clock.timestamp());
-                signatures = signed.map_err(|why| interrupted(mail, why))?;
+                signatures = signed.map_err(|error| interrupted(mail, error))?;
             }
         }
 
@@ -202,8 +202,8 @@ impl Delivery {
                 };
                 let mut chunk = &*whole;
                 if let Some(converter) = &mut converter {
-                    if let Err(why) = converter.feed(chunk, &mut converted) {
-                        return Ok(Err(why));
+                    if let Err(error) = converter.feed(chunk, &mut converted) {
+                        return Ok(Err(error));
                     }
                     chunk = &converted;
                 }
@@ -223,14 +223,14 @@ impl Delivery {
         };
 
         let hashed = self.node.try_read(read).await?;
-        if let Err(why) = &hashed {
-            tracing::info!(target: "angarium::queue", message = %mail.id, %why, "cannot convert a message for the next server");
+        if let Err(error) = &hashed {
+            tracing::info!(target: "angarium::queue", message = %mail.id, why = %error, "cannot convert a message for the next server");
         }
         Ok(hashed.ok())
     }
 }
 
-fn interrupted(mail: &DueMail, why: impl Display) -> DeliveryFailure {
-    tracing::error!(target: "angarium::queue", message = %mail.id, %why, "cannot convert and sign a message");
+fn interrupted(mail: &DueMail, error: impl Display) -> DeliveryFailure {
+    tracing::error!(target: "angarium::queue", message = %mail.id, why = %error, "cannot convert and sign a message");
     DeliveryFailure::Interrupted
 }

@@ -1,31 +1,27 @@
 //! Sends a message by SMTP or LMTP: gets a connection, fits the message to what the server offers, and interprets the replies.
 
-use directory::suppressions::is_for_good;
-use message::{BodyKind, EmailAddress, ReversePath, dsn::EnhancedCode};
+use message::BodyKind;
 use runtime::node::SendPermit;
 use smtp::{
     Mail,
     client::{DeliveryFailure, RecipientResult},
 };
-use store::record::{
-    marks::ReplyMark,
-    reason::{Reason, ReasonKind},
-    trail::Settlement,
-};
+use store::record::reason::{Reason, ReasonKind};
 
 use super::{
-    Attempted, Delivery, DueMail, Outcome, Progress,
-    detours::{block_in, needs_new_connection, needs_other_server},
+    AttemptEnd, Delivery, DueMail, Outcome, Progress,
+    detours::{find_block_reply, needs_new_connection, needs_other_server},
+    outcomes::outcomes,
     pause::origin,
 };
 use crate::{
-    attempt::{Cause, Failure, shortened},
     remote::{
-        connection::{Connection, Envelope, MessageText},
+        connection::{Connection, Envelope},
+        message_text::MessageText,
         pool::Lease,
-        replies::{Scope, judge, status_for_envelope},
         target::{NextHop, Target, Unreachable},
     },
+    replies::Scope,
 };
 
 impl Delivery {
@@ -36,7 +32,7 @@ impl Delivery {
         next: Option<&DueMail>,
         target: &Target,
         progress: &mut Progress,
-    ) -> Result<Vec<Outcome>, Attempted> {
+    ) -> Result<Vec<Outcome>, AttemptEnd> {
         let mail_origin = origin(mail, progress);
         let is_suitable = |lease: &mut Lease| {
             // An envelope that was pipelined must be completed, even if a pause has begun since.
@@ -59,28 +55,28 @@ impl Delivery {
             // Boxed, because DNS and TLS would make the future of each attempt large.
             connected = Box::pin(self.connect(mail, target, progress)) => connected,
             // Behind a blocked port, the old route would hold the domain up for minutes.
-            () = self.routes_change() => return Err(Attempted::Stopped),
+            () = self.wait_for_route_change() => return Err(AttemptEnd::Stopped),
         };
         match connected {
-            Ok(true) => Err(Attempted::Connected),
+            Ok(true) => Err(AttemptEnd::Connected),
             Ok(false) => {
                 progress.summary.is_crowded = true;
-                Err(Attempted::Stopped)
+                Err(AttemptEnd::Stopped)
             }
             Err(error) => {
                 Box::pin(self.note_refused_session(target, &error)).await;
                 if let Some((host, reply)) = &error.block
                     && Box::pin(self.note_block(mail, target, host, reply, progress)).await
                 {
-                    return Err(Attempted::Diverted);
+                    return Err(AttemptEnd::Diverted);
                 }
-                Ok(Box::pin(self.unreachable(mail, error, progress)).await)
+                Ok(Box::pin(self.handle_unreachable(mail, error, progress)).await)
             }
         }
     }
 
     /// Ends when a reload brings other routes than those of this delivery.
-    async fn routes_change(&self) {
+    async fn wait_for_route_change(&self) {
         let mut newest = self.newest_config.clone();
         while newest.changed().await.is_ok() {
             if newest.borrow().routes != self.config.routes {
@@ -121,16 +117,16 @@ impl Delivery {
         next: Option<&DueMail>,
         mut lease: Lease,
         progress: &mut Progress,
-    ) -> Result<Vec<Outcome>, Attempted> {
+    ) -> Result<Vec<Outcome>, AttemptEnd> {
         let is_reused = lease.connection.messages > 0;
         let results = self.send(mail, next, &mut lease, &mut progress.permit).await;
         if progress.permit.has_expired() || (is_reused && needs_new_connection(&results)) {
-            return Err(Attempted::Stopped);
+            return Err(AttemptEnd::Stopped);
         }
 
         let lowered_limit = self
             .pool
-            .learn(
+            .learn_from_replies(
                 &lease,
                 &results,
                 origin(mail, progress),
@@ -139,18 +135,18 @@ impl Delivery {
             .await;
         if self.note_authentication(mail, &mut lease, &results).await {
             Box::pin(lease.end()).await;
-            return Err(Attempted::Diverted);
+            return Err(AttemptEnd::Diverted);
         }
 
         let connection = &lease.connection;
-        if let Some(reply) = block_in(mail, connection, &results)
+        if let Some(reply) = find_block_reply(mail, connection, &results)
             && Box::pin(self.note_block(mail, &lease.target, &connection.host, &reply, progress)).await
         {
             Box::pin(lease.end()).await;
-            return Err(Attempted::Diverted);
+            return Err(AttemptEnd::Diverted);
         }
 
-        let mut lost = why_lost(connection, &results);
+        let mut lost = session_loss_reason(connection, &results);
         let mut outcomes = outcomes(mail, connection, &results);
         if lease.has_other_servers && !progress.has_other_server_failed && needs_other_server(&results) {
             Box::pin(self.try_other_server(mail, lease, &results, &mut outcomes, progress)).await;
@@ -192,7 +188,7 @@ impl Delivery {
         if !lease.connection.has_begun {
             match self.envelope(mail, &lease.connection).await {
                 Ok(envelope) => lease.connection.begin(&envelope),
-                Err(why) => return vec![Err(why); count],
+                Err(error) => return vec![Err(error); count],
             }
         }
 
@@ -265,7 +261,7 @@ impl Delivery {
 }
 
 /// Why the session has ended, if it did so early that other messages would fare no better.
-fn why_lost(connection: &Connection, results: &[RecipientResult]) -> Option<Reason> {
+fn session_loss_reason(connection: &Connection, results: &[RecipientResult]) -> Option<Reason> {
     let refusal = connection.last_refusal;
     if connection.has_failed_after_mail
         || refusal.is_some_and(|refusal| refusal.scope != Scope::ServerAddress)
@@ -275,6 +271,7 @@ fn why_lost(connection: &Connection, results: &[RecipientResult]) -> Option<Reas
     {
         return None;
     }
+
     let kind = if refusal.is_some_and(|refusal| refusal.is_throttled) {
         ReasonKind::Throttled
     } else {
@@ -284,99 +281,4 @@ fn why_lost(connection: &Connection, results: &[RecipientResult]) -> Option<Reas
         kind,
         format!("{}: {}", connection.server, connection.failure()),
     ))
-}
-
-/// What is recorded for each recipient after the server's replies. If the server has taken the message for somebody, those whom
-/// it wants in a further transaction stay due, and are sent next. RFC 5321 §4.5.3.1.10
-pub(super) fn outcomes(mail: &DueMail, connection: &Connection, results: &[RecipientResult]) -> Vec<Outcome> {
-    let is_for_one = connection.target().is_lmtp || results.len() == 1;
-    let is_taken = results.iter().any(Result::is_ok);
-    results
-        .iter()
-        .zip(&mail.recipients)
-        .map(|(result, (_, recipient))| match result {
-            Err(DeliveryFailure::Refused(phase, reply))
-                if is_taken && judge(*phase, reply, is_for_one).wants_further_transaction =>
-            {
-                None
-            }
-            _ => Some(outcome(
-                connection,
-                &mail.return_path,
-                &recipient.address,
-                result,
-                is_for_one,
-            )),
-        })
-        .collect()
-}
-
-fn outcome(
-    connection: &Connection,
-    return_path: &ReversePath,
-    recipient: &EmailAddress,
-    result: &RecipientResult,
-    is_for_one: bool,
-) -> Result<Settlement, Failure> {
-    let target = connection.target();
-    match result {
-        Ok(reply) => {
-            let detour = if target.is_fallback {
-                "the fallback during a block; "
-            } else if target.is_provider {
-                ReplyMark::PROVIDER
-            } else {
-                ""
-            };
-            let server = format!("{} ({detour}{})", connection.server, connection.security.shown);
-            let reply = ReplyMark::new(&server, &reply.to_string()).to_string();
-            Ok(Settlement::Delivered {
-                reply: shortened(reply),
-            })
-        }
-        Err(error) => {
-            let mut failure = failure(connection, error.clone(), is_for_one);
-            if let (Cause::Reply { reply, .. }, ReversePath::Address(sender)) = (&failure.cause, return_path)
-            {
-                failure.status =
-                    status_for_envelope(failure.status, reply, &sender.to_string(), &recipient.to_string());
-            }
-
-            // What the fallback refuses can still go directly when the block ends.
-            let has_other_way = target.is_fallback && !is_for_good(failure.status);
-            if has_other_way || (failure.kind == ReasonKind::Unsupported && connection.has_deferred_ehlo()) {
-                failure.status.class = 4;
-            }
-            Err(failure)
-        }
-    }
-}
-
-/// Gives the failure of a recipient its status, which decides between a retry and a bounce.
-fn failure(connection: &Connection, why: DeliveryFailure, is_for_one: bool) -> Failure {
-    let status = match &why {
-        DeliveryFailure::Refused(phase, reply) => {
-            let status = judge(*phase, reply, is_for_one).status;
-            let cause = Cause::Reply {
-                host: connection.server.clone(),
-                reply: reply.to_string(),
-            };
-            return Failure {
-                kind: ReasonKind::Refused,
-                status,
-                cause,
-            };
-        }
-        DeliveryFailure::Utf8NotOffered => EnhancedCode::new(5, 6, 7),
-        DeliveryFailure::EightBitNotOffered => EnhancedCode::new(5, 6, 3),
-        DeliveryFailure::RequireTlsNotOffered => EnhancedCode::new(5, 7, 30),
-        DeliveryFailure::TooLarge(_) => EnhancedCode::new(5, 3, 4),
-        DeliveryFailure::Unsent | DeliveryFailure::Interrupted | DeliveryFailure::Unconfirmed => {
-            let why = format!("{}: {why} ({})", connection.server, connection.failure());
-            return Failure::explained(ReasonKind::ConnectionLost, EnhancedCode::new(4, 4, 2), why);
-        }
-    };
-
-    let why = format!("{}: {why}", connection.server);
-    Failure::explained(ReasonKind::Unsupported, status, why)
 }

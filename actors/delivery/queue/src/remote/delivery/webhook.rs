@@ -38,17 +38,17 @@ use webhooks::{self, events::to_json, is_success};
 
 use super::{Delivery, DueMail, Outcome};
 use crate::{
-    attempt::{Failure, shortened},
+    attempt::{Failure, truncate_for_record},
     schedule::{LONGEST_RETRY, RETRY_JITTER},
     secret_links::quotes_link,
 };
 
 /// Octets of the body of a request.
-const MAX_BODY: usize = 20_000;
+const MAX_BODY_BYTES: usize = 20_000;
 /// Octets of a subject.
-const MAX_SUBJECT: usize = 512;
+const MAX_SUBJECT_BYTES: usize = 512;
 /// Characters of a text.
-const MAX_TEXT: usize = 16_000;
+const MAX_TEXT_CHARS: usize = 16_000;
 /// The status by which a web server says that it wants no more events.
 const GONE: u16 = 410;
 
@@ -79,21 +79,29 @@ impl Delivery {
             let failure = Failure::explained(ReasonKind::NoSuchAddress, status, "there is no such domain");
             return mail.for_all(Err(failure));
         };
+
         // Everybody who sees the message sees these texts, so they have neither the URL nor the response.
-        let reason = |what: &str| Reason::new(ReasonKind::Webhook, shortened(format!("webhook {id} {what}")));
+        let reason = |what: &str| {
+            Reason::new(
+                ReasonKind::Webhook,
+                truncate_for_record(format!("webhook {id} {what}")),
+            )
+        };
         let failed = |what: &str| self.retry_or_hold(recipient.attempts, reason(what));
         let settlement = match self.try_webhook(id, route, mail).await {
-            Ok(Called::Deleted) => return self.remove(mail, *number, reason("was deleted").text).await,
-            Ok(Called::Disabled(why)) => Settlement::Held {
+            Ok(WebhookResult::Deleted) => {
+                return self.remove(mail, *number, reason("was deleted").text).await;
+            }
+            Ok(WebhookResult::Disabled(why)) => Settlement::Held {
                 why: reason(&format!("is disabled: {why}")),
             },
-            Ok(Called::Replied(status)) if is_success(status) => Settlement::Delivered {
+            Ok(WebhookResult::Replied(status)) if is_success(status) => Settlement::Delivered {
                 reply: format!("webhook {id} replied {status} to {}", route.event.kind.name()),
             },
-            Ok(Called::Replied(status)) => failed(&format!("replied {status}")),
-            Ok(Called::Unreachable) => failed("cannot be reached"),
-            Err(why) => {
-                tracing::error!(target: "angarium::queue", webhook = id, %why, "cannot call a webhook");
+            Ok(WebhookResult::Replied(status)) => failed(&format!("replied {status}")),
+            Ok(WebhookResult::Unreachable) => failed("cannot be reached"),
+            Err(error) => {
+                tracing::error!(target: "angarium::queue", webhook = id, why = %error, "cannot call a webhook");
                 failed("cannot be called because of an error of this server")
             }
         };
@@ -112,23 +120,34 @@ impl Delivery {
         }
     }
 
-    async fn try_webhook(&self, id: &str, route: &WebhookRoute, mail: &DueMail) -> Result<Called, Problem> {
+    async fn try_webhook(
+        &self,
+        id: &str,
+        route: &WebhookRoute,
+        mail: &DueMail,
+    ) -> Result<WebhookResult, Problem> {
         let owner = route.owner;
         let Some(webhook) = webhooks::read(&self.node, owner, id).await? else {
-            return Ok(Called::Deleted);
+            return Ok(WebhookResult::Deleted);
         };
-        let why = if let Some(why) = webhook.disabled {
-            return Ok(Called::Disabled(why));
-        } else if !self.has_feature(owner).await? {
-            "the tier of the tenant has no webhooks"
-        } else {
+
+        if let Some(reason) = webhook.disabled {
+            return Ok(WebhookResult::Disabled(reason));
+        }
+
+        // Each path that does not return here has found a reason to disable the webhook.
+        let reason = if self.has_feature(owner).await? {
             match self.post(&webhook, route, mail).await? {
                 Some(GONE) => "it replied 410 Gone",
-                status => return Ok(status.map_or(Called::Unreachable, Called::Replied)),
+                Some(status) => return Ok(WebhookResult::Replied(status)),
+                None => return Ok(WebhookResult::Unreachable),
             }
+        } else {
+            "the tier of the tenant has no webhooks"
         };
+
         let disabled = Webhook {
-            disabled: Some(why.to_owned()),
+            disabled: Some(reason.to_owned()),
             ..webhook.clone()
         };
         // It fails if another attempt was faster, or the webhook was changed meanwhile.
@@ -136,9 +155,9 @@ impl Delivery {
             .await
             .is_ok()
         {
-            tracing::warn!(target: "angarium::queue", webhook = id, why, "a webhook was disabled");
+            tracing::warn!(target: "angarium::queue", webhook = id, why = reason, "a webhook was disabled");
         }
-        Ok(Called::Disabled(why.to_owned()))
+        Ok(WebhookResult::Disabled(reason.to_owned()))
     }
 
     /// From the store: the directory may not know a new tier yet.
@@ -157,12 +176,14 @@ impl Delivery {
         // The event would lack the addresses of accounts.
         self.directory.snapshot().require_loaded(self.tenant)?;
 
-        let (started, now) = (Instant::now(), self.node.clock.timestamp());
+        let started = Instant::now();
+        let now = self.node.clock.timestamp();
         let mut event = self
             .with_content(route.event.clone(), mail, webhook.has_text)
             .await?;
-        let body = body(&mut event, &self.directory.snapshot())
+        let body = event_json(&mut event, &self.directory.snapshot())
             .ok_or_else(|| Problem::failed("the event is malformed"))?;
+
         let target = WebhookTarget {
             url: &WebhookUrl::new(&webhook.url).ok_or_else(|| Problem::failed("its URL is malformed"))?,
             is_private: webhook.is_private,
@@ -172,33 +193,36 @@ impl Delivery {
         let client = self.pool.client(&self.config)?;
         let (status, response) = match target.post(&client, (event.id, body), &keys, now).await {
             Ok((status, response)) => (Some(status), response),
-            Err(why) => (None, why),
+            Err(error) => (None, error),
         };
+
         // Nothing must be left of a tenant that was erased during the request.
         if let Ok(None) = webhooks::read(&self.node, route.owner, &webhook.id).await {
             return Ok(status);
         }
+
         let attempt = WebhookAttempt {
             id: self.node.ids.id(),
             event,
             message: mail.id,
             status,
-            response: shortened(response),
+            response: truncate_for_record(response),
             took: started.elapsed(),
         };
         let name = attempt_name(&webhook.id, attempt.id);
         let saved = self
             .node
             .save(WEBHOOK_ATTEMPTS, route.owner, &name, Some(&attempt));
-        if let Err(why) = saved.await {
-            tracing::warn!(target: "angarium::queue", webhook = webhook.id, %why, "cannot record the attempt of a webhook");
+        if let Err(error) = saved.await {
+            tracing::warn!(target: "angarium::queue", webhook = webhook.id, why = %error, "cannot record the attempt of a webhook");
         }
         Ok(status)
     }
 
     /// Adds the subject of the message, and its text if that is wanted. An event that is sent again has them already.
     async fn with_content(&self, mut event: Event, mail: &DueMail, has_text: bool) -> Result<Event, Problem> {
-        let (tenant, blob) = (self.tenant, mail.blob.id);
+        let tenant = self.tenant;
+        let blob = mail.blob.id;
         let read = move |store: &Store| {
             let EventData::Message(facts) = &mut event.data else {
                 return Ok(event);
@@ -207,12 +231,13 @@ impl Delivery {
             if facts.subject.is_none() {
                 let mut beginning = store.blob_chunk(tenant, blob, 0)?;
                 beginning.truncate(PREVIEW_SOURCE_OCTETS as usize);
-                facts.subject = Some(subject(&beginning));
+                facts.subject = Some(read_subject(&beginning));
                 if has_text
                     && !has_recovery_link(store, tenant, facts.message)?
                     && !names_recovery_mail(&beginning)
                 {
-                    facts.text = Some(first_words(&beginning, MAX_TEXT)).filter(|text| !quotes_link(text));
+                    facts.text =
+                        Some(first_words(&beginning, MAX_TEXT_CHARS)).filter(|text| !quotes_link(text));
                 }
             }
             Ok(event)
@@ -235,29 +260,29 @@ impl Delivery {
 }
 
 /// How the call of a webhook has ended.
-enum Called {
+enum WebhookResult {
     Replied(u16),
     Unreachable,
     Disabled(String),
     Deleted,
 }
 
-fn subject(beginning: &[u8]) -> String {
+fn read_subject(beginning: &[u8]) -> String {
     let header = split_header(beginning).take_while(|field| !field.starts_with(b"\r\n"));
     let field = header
         .filter_map(split_field)
         .find(|(name, _)| name == b"subject");
     let subject = field.map_or_else(String::new, |(_, value)| header_value(value));
     let mut subject = subject.trim().replace("\r\n", "");
-    subject.truncate(subject.floor_char_boundary(MAX_SUBJECT));
+    subject.truncate(subject.floor_char_boundary(MAX_SUBJECT_BYTES));
     subject
 }
 
 /// The JSON of an event. While it is too long, first the text and then the list of recipients is shortened.
-fn body(event: &mut Event, directory: &DirectorySnapshot) -> Option<String> {
+fn event_json(event: &mut Event, directory: &DirectorySnapshot) -> Option<String> {
     loop {
         let body = to_json(event, &Reach::Server, directory)?.to_string();
-        let (EventData::Message(facts), MAX_BODY..) = (&mut event.data, body.len()) else {
+        let (EventData::Message(facts), MAX_BODY_BYTES..) = (&mut event.data, body.len()) else {
             return Some(body);
         };
         match facts.text.as_mut().filter(|text| !text.is_empty()) {

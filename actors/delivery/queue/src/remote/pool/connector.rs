@@ -11,7 +11,7 @@ use super::ConnectionPool;
 use crate::remote::target::Unreachable;
 
 /// A connector with the settings for which it was made.
-pub(super) struct ConnectorOf {
+pub(super) struct CachedConnector {
     servers: Vec<SocketAddr>,
     dnssec: Dnssec,
     /// With its content, so that a changed file is noticed.
@@ -70,7 +70,7 @@ impl ConnectionPool {
         }
 
         let connector = Arc::new(Connector::with_tls(&self.0.node, &DnsSettings::of(config), tls)?);
-        *current = Some(ConnectorOf {
+        *current = Some(CachedConnector {
             servers: outbound.dns.clone(),
             dnssec: outbound.dnssec,
             ca_file,

@@ -88,7 +88,7 @@ impl ConnectionPool {
             || servers
                 .iter()
                 .flatten()
-                .any(|host| self.0.blocks.holds(target, host, now));
+                .any(|host| self.0.blocks.is_blocked_by(target, host, now));
         if !may_leave_route || !is_blocked {
             return Ok(hop);
         }
@@ -171,11 +171,12 @@ impl ConnectionPool {
             .mail_connector(config)
             .map_err(|unreachable| unreachable.why)?;
         let settings = target.attempt(config, false);
+
         let now = self.0.node.clock.timestamp();
         let attempt = connector
             .attempt(&target.server, &settings, self.0.node.clock.steady())
             .await;
-        let mut attempt = attempt.map_err(|why| Unreachable::from(why).why)?;
+        let mut attempt = attempt.map_err(|error| Unreachable::from(error).why)?;
         self.avoid_missing_reverse_name(&connector, &target, &mut attempt, now)
             .await;
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::ConnectionPool;
 
 /// How long a connection is kept without mail. Servers close it after some minutes.
-const IDLE_TIME: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often idle connections are closed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
@@ -49,7 +49,7 @@ impl Actor for PoolKeeper {
             Ok(()) => false,
             // It is restarted when its node stops leading, which an outage of the database causes.
             Err(_) if pool.0.node.store.is_remote() => true,
-            Err(why) => return Err(ActorError::because(why)),
+            Err(error) => return Err(ActorError::because(error)),
         };
 
         if pool.0.node.cluster.is_some() && pool.0.node.is_leading() {
@@ -78,7 +78,7 @@ impl Actor for PoolKeeper {
         }
         // The last review may have failed.
         state.pool.review_waiters();
-        if let Some(since) = Instant::now().checked_sub(IDLE_TIME) {
+        if let Some(since) = Instant::now().checked_sub(IDLE_TIMEOUT) {
             state.close(since);
         }
         state.timer = ctx.after(SWEEP_INTERVAL, Msg::Sweep);

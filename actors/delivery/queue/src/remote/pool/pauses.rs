@@ -10,18 +10,20 @@ use store::record::{
     reason::{Reason, ReasonKind},
 };
 
-use super::{ConnectionPool, Lease, waiters::AwaitedLimit};
-use crate::remote::{
-    connection::Connection,
+use super::{ConnectionPool, Lease};
+use crate::{
+    remote::{
+        connection::Connection,
+        shaping::Shaping,
+        site::Site,
+        target::Unreachable,
+        traffic::{AwaitedLimit, Origin, Traffic},
+    },
     replies::{Scope, asks_for_long_pause, judge},
-    shaping::Shaping,
-    site::Site,
-    target::Unreachable,
-    traffic::{Origin, Traffic},
 };
 
 /// The mail that the replies for a message count against, with the reply.
-pub(super) fn blame<'m>(
+pub(super) fn find_blamed_traffic<'m>(
     connection: &Connection,
     results: &[RecipientResult],
     origin: Origin<'m>,
@@ -81,7 +83,7 @@ impl ConnectionPool {
         let wants_long_pause = asks_for_long_pause(&why.text);
         let name = traffic.name_at(site.name());
         if traffic == Traffic::All {
-            site.failed(node, begun, why, wants_long_pause).await;
+            site.note_failure(node, begun, why, wants_long_pause).await;
             let limit = site.limit();
             return Some(AwaitedLimit { name, limit });
         }
@@ -89,7 +91,7 @@ impl ConnectionPool {
         let now = node.clock.timestamp();
         let mut shaping = Shaping::new(self.0.partial_pauses.get(&name));
         // Messages that were on their way when the pause began do not prolong it.
-        if shaping.pause(now).is_some() || !shaping.failed(begun, now, why, wants_long_pause) {
+        if shaping.pause(now).is_some() || !shaping.note_failure(begun, now, why, wants_long_pause) {
             return None;
         }
         if let Some(SiteLimit { until, why, .. }) = shaping.pause(now) {
@@ -102,7 +104,7 @@ impl ConnectionPool {
     /// The site has taken a message, so the failures of all mail like it are forgotten, with their pauses.
     pub(super) async fn count_success(&self, site: &Site, origin: Origin<'_>) {
         let node = &self.0.node;
-        let mut had_failed = site.succeeded(node).await;
+        let mut had_failed = site.note_success(node).await;
         if !self.0.partial_pauses.is_empty() {
             for traffic in origin.parts() {
                 let name = traffic.name_at(site.name());

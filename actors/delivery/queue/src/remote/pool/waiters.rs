@@ -25,7 +25,10 @@ use tokio::time::sleep;
 
 use super::ConnectionPool;
 use crate::{
-    remote::{shaping::next_turn, traffic::is_whole_site},
+    remote::{
+        shaping::retry_time_after_pause,
+        traffic::{AwaitedLimit, is_whole_site},
+    },
     schedule::LONGEST_RETRY,
 };
 
@@ -40,14 +43,6 @@ const COMMANDS_AT_ONCE: usize = 256;
 
 /// The rest after a review, so that many new waiters share the next one.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
-
-/// A limit as it was when a queue began to wait for it.
-#[derive(Clone)]
-pub(crate) struct AwaitedLimit {
-    /// From [`Traffic::name_at`](crate::remote::traffic::Traffic::name_at).
-    pub(crate) name: String,
-    pub(crate) limit: SiteLimit,
-}
 
 impl ConnectionPool {
     /// Notes that the queue of a domain waits for a limit. Its pause or its deferrals must be in the store already.
@@ -158,7 +153,7 @@ fn waking_commands(
 ) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
     let queue = Destination::Remote(domain.clone());
-    let last_turn = next_turn(awaited, awaited.until);
+    let last_turn = retry_time_after_pause(awaited, awaited.until);
     for row in spool::due_from(view, tenant, &queue, awaited.until.max(now), MAX_WOKEN)? {
         if row.due > last_turn {
             continue;

@@ -63,7 +63,7 @@ async fn the_mail_of_all_members_is_read_in_turn() {
         Vec::from_iter(rows.iter().map(|row| row.message.id().node().get()))
     };
     assert_eq!([read(2), read(2), read(2)], [[3, 3], [1, 1], [2, 2]]);
-    assert_eq!(read(WINDOW), [3, 1, 2]);
+    assert_eq!(read(READ_PAGE_SIZE), [3, 1, 2]);
 }
 
 #[tokio::test]

@@ -52,16 +52,16 @@ async fn a_domain_that_asks_gets_a_signed_report() {
         successes: 3,
         failures: Vec::new(),
     }]);
-    let today = fixture.clock.timestamp().as_secs() / DAY;
+    let today = fixture.clock.timestamp().as_secs() / SECONDS_PER_DAY;
     for day in [today - 2, today] {
-        let name = counts_name(day, "a.plain");
+        let name = daily_record_name(day, "a.plain");
         let save = Save::new(&TLS_COUNTS, SYSTEM_TENANT, &name, &counts).unwrap();
         fixture.propose(Command::Save(save)).await.unwrap();
     }
     let (report, text) = first_report(&fixture, &config, &args).await;
     assert_eq!(report.recipients[0].address.to_string(), "tls@example.net");
     let signatures = String::from_utf8(report.signatures.to_vec()).unwrap();
-    assert!(signatures.starts_with(WITHOUT_TLS) && signatures.contains("d=example.org;"));
+    assert!(signatures.starts_with(TLS_OPTIONAL_FIELD) && signatures.contains("d=example.org;"));
     for expected in [
         "From: <postmaster@example.org>\r\n",
         "TLS-Report-Domain: a.plain\r\n",
@@ -71,5 +71,5 @@ async fn a_domain_that_asks_gets_a_signed_report() {
     }
     // The counts of today stay.
     let left = all_saved(&fixture.store.snapshot(), &TLS_COUNTS, SYSTEM_TENANT, None, 9).unwrap();
-    assert_eq!(left.rows, [(counts_name(today, "a.plain"), counts)]);
+    assert_eq!(left.rows, [(daily_record_name(today, "a.plain"), counts)]);
 }

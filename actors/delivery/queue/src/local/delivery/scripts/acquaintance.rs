@@ -28,7 +28,10 @@ impl<'a> ProvenSender<'a> {
         let is_own_address = |login| job.args.directory.snapshot().may_send_as(login, address);
         let is_proven = message.screening.is_sender_proven || message.login.is_some_and(is_own_address);
 
-        is_proven.then_some(Self {
+        if !is_proven {
+            return None;
+        }
+        Some(Self {
             job,
             store,
             address,

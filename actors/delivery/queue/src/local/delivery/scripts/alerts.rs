@@ -11,7 +11,7 @@ use store::{
 };
 
 use super::ScriptJob;
-use crate::{forwarded::read_arrival, local::ALERT_SENDER};
+use crate::{local::ALERT_SENDER, provenance::read_arrival};
 
 impl ScriptJob {
     /// Whether the account has redirected the message, and gets it back after a failure.

@@ -1,17 +1,7 @@
 //! What `spamtest`, `virustest` and `environment` are told. It comes from the trail and from the spam filter, where no sender can write.
 
-use message::{MessageId, id::TenantId};
-use operation_schema::Problem;
 use sieve::{Circumstances, VirusScan};
-use store::{
-    read::trail,
-    record::{
-        marks::{Relation, ScanResult},
-        spool::Arrival,
-        trail::TrailEvent,
-    },
-    view::View,
-};
+use store::record::{marks::ScanResult, spool::Arrival};
 
 use super::Findings;
 
@@ -19,53 +9,6 @@ use super::Findings;
 const JUNK_PERCENT: u8 = 50;
 /// For the built-in signals, rspamd and SpamAssassin, which take 5 or 6 points for spam by default.
 const PERCENT_PER_POINT: f64 = 10.0;
-/// Copies that are followed back to the message that a client has sent: for another tenant, for the members of a list, or both.
-const MAX_COPIES: usize = 4;
-
-/// How the message, or that of which it is a copy, came to this server.
-pub(in crate::local::delivery) fn original(
-    view: &View,
-    tenant: TenantId,
-    message: MessageId,
-) -> Result<Option<Arrival>, Problem> {
-    first_arrival(view, tenant, message, &[Relation::Copy])
-}
-
-/// The same, and for mail of a script, how the message came on which the script has run.
-pub(crate) fn root_cause(
-    view: &View,
-    tenant: TenantId,
-    message: MessageId,
-) -> Result<Option<Arrival>, Problem> {
-    first_arrival(view, tenant, message, &[Relation::Copy, Relation::Script])
-}
-
-/// Goes back from a message to the one that it was made from, as long as their relation is one of `followed`.
-fn first_arrival(
-    view: &View,
-    mut tenant: TenantId,
-    mut message: MessageId,
-    followed: &[Relation],
-) -> Result<Option<Arrival>, Problem> {
-    for _ in 0..=MAX_COPIES {
-        let mut step = trail::accepted(view, tenant, message)?;
-        if step.is_none()
-            && let Some(other) = trail::tenant_of(view, message)?
-        {
-            tenant = other;
-            step = trail::accepted(view, tenant, message)?;
-        }
-        let Some(TrailEvent::Accepted { arrival, .. }) = step.map(|step| step.event) else {
-            break;
-        };
-
-        match arrival.made_from() {
-            Some((relation, original)) if followed.contains(&relation) => message = original,
-            _ => return Ok(Some(*arrival)),
-        }
-    }
-    Ok(None)
-}
 
 pub(super) fn circumstances(host: &str, arrival: Option<&Arrival>, findings: &Findings) -> Circumstances {
     let probability = spam::probability_at_delivery(findings.private_fields.as_bytes());

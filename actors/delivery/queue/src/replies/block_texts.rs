@@ -117,7 +117,7 @@ const BLOCKERS: &[Blocker] = &[
 ];
 
 /// Each of these means a block by itself.
-const BLOCKS: &[&str] = &[
+const BLOCK_PHRASES: &[&str] = &[
     "(s3140)",
     "(s3150)",
     "network is on our block list",
@@ -166,7 +166,7 @@ const BLOCKS: &[&str] = &[
 ];
 
 /// Each of these does if the reply speaks of an IP address.
-const LISTINGS: &[&str] = &[
+const LISTING_PHRASES: &[&str] = &[
     "blocked using",
     "blocked - see",
     "block list",
@@ -222,11 +222,11 @@ const OTHER_CAUSES: &[&str] = &[
 /// Whether a refusal, with its code, is one of the address of this server.
 pub(crate) fn is_block(reply: &str) -> bool {
     // Replies repeat the addresses of the envelope, which the sender chooses.
-    let text = sentence(reply, |word| !word.contains('@'));
+    let text = normalise_reply(reply, |word| !word.contains('@'));
     if text.contains(" 5.1.1 ") {
         return false;
     }
-    if has_any(&text, BLOCKS) {
+    if has_any(&text, BLOCK_PHRASES) {
         return true;
     }
     // With a 4xx code the same words ask for less mail.
@@ -242,13 +242,13 @@ pub(crate) fn is_block(reply: &str) -> bool {
                 .parse::<std::net::IpAddr>()
                 .is_ok()
     });
-    names_address && has_any(&text, LISTINGS) && !has_any(&text, OTHER_CAUSES)
+    names_address && has_any(&text, LISTING_PHRASES) && !has_any(&text, OTHER_CAUSES)
 }
 
 impl Blocker {
     /// Who is behind a refusal, or behind the zone of a DNS list.
     pub fn named_in(text: &str) -> Option<&'static Self> {
-        let text = sentence(text, |_| true);
+        let text = normalise_reply(text, |_| true);
         BLOCKERS.iter().find(|blocker| has_any(&text, blocker.words))
     }
 }
@@ -258,7 +258,7 @@ fn has_any(text: &str, phrases: &[&str]) -> bool {
 }
 
 /// The wanted words in lower case, without the marks and status codes between the lines: a line can end anywhere in a sentence.
-fn sentence(reply: &str, is_wanted: fn(&str) -> bool) -> String {
+fn normalise_reply(reply: &str, is_wanted: fn(&str) -> bool) -> String {
     let mut text = " ".to_owned();
     for line in reply.split(" / ") {
         let words = line

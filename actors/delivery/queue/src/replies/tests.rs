@@ -1,7 +1,7 @@
 use smtp::client::ReplyReader;
 
 use super::*;
-use crate::{remote::blocks::is_block, secret_links::without_text};
+use crate::{replies::block_texts::is_block, secret_links::without_text};
 
 /// The phase, what follows, and the reply, whose lines are separated by `|`. SHARED is the end of a message to several recipients.
 const REPLIES: &str = "

@@ -14,13 +14,14 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{pool::ConnectionPool, replies::RefusalCause, target::Target};
+use super::ConnectionPool;
+use crate::{remote::target::Target, replies::RefusalCause};
 
 /// After this time, the reverse names of our addresses are looked up again.
 const CHECK_LIFETIME: Duration = Duration::from_mins(10);
 
 /// How long mail waits for those lookups. Reverse zones are often delegated to servers that never answer.
-const CHECK_TIME: Duration = Duration::from_secs(3);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reverse names of one address that are followed.
 const MAX_NAMES: usize = 4;
@@ -39,7 +40,7 @@ enum ReverseName {
 #[derive(Default)]
 pub(super) struct CheckedSources(Mutex<HashMap<MailSource, (Option<IpVersion>, Instant)>>);
 
-pub(super) const fn version_of(address: IpAddr) -> IpVersion {
+pub(in crate::remote) const fn version_of(address: IpAddr) -> IpVersion {
     match address {
         IpAddr::V4(_) => IpVersion::V4,
         IpAddr::V6(_) => IpVersion::V6,
@@ -48,7 +49,7 @@ pub(super) const fn version_of(address: IpAddr) -> IpVersion {
 
 impl ConnectionPool {
     /// Puts those addresses of the servers last that would be reached from an address without a reverse name.
-    pub(super) async fn avoid_missing_reverse_name(
+    pub(in crate::remote) async fn avoid_missing_reverse_name(
         &self,
         connector: &Connector,
         target: &Target,
@@ -68,7 +69,7 @@ impl ConnectionPool {
         let refusals = self.authentication();
         let is_refused = |host: &str, version| {
             let own = self.own_address_text(&target.source, version, peer);
-            refusals.holds(host, RefusalCause::ReverseName, &own, now)
+            refusals.was_refused_recently(host, RefusalCause::ReverseName, &own, now)
         };
         attempt.try_last(|host| {
             if refusals.is_empty() || refusals.of_site(host).is_empty() {
@@ -83,7 +84,12 @@ impl ConnectionPool {
     }
 
     /// Our address as a server at `peer` sees it, or words for that address if a gateway or an edge hides it.
-    pub(super) fn own_address_text(&self, source: &MailSource, version: IpVersion, peer: IpAddr) -> String {
+    pub(in crate::remote) fn own_address_text(
+        &self,
+        source: &MailSource,
+        version: IpVersion,
+        peer: IpAddr,
+    ) -> String {
         let own = if is_public(peer) {
             self.public_address(source, version)
         } else {
@@ -111,7 +117,7 @@ impl ConnectionPool {
     /// The IP version of a source that DNS speaks against.
     async fn check_source(&self, dns: &Resolver, source: &MailSource) -> Option<IpVersion> {
         // Held during the lookups, so that only one delivery makes them.
-        let mut checked = self.checked_sources().0.lock().await;
+        let mut checked = self.0.checked_sources.0.lock().await;
         if let Some((missing, at)) = checked.get(source)
             && at.elapsed() < CHECK_LIFETIME
         {
@@ -119,8 +125,8 @@ impl ConnectionPool {
         }
 
         let (v4, v6) = tokio::join!(
-            check(dns, self.public_address(source, IpVersion::V4)),
-            check(dns, self.public_address(source, IpVersion::V6)),
+            check_reverse_name(dns, self.public_address(source, IpVersion::V4)),
+            check_reverse_name(dns, self.public_address(source, IpVersion::V6)),
         );
         let missing = version_to_avoid(v4, v6);
         if let Some(version) = missing {
@@ -145,11 +151,11 @@ const fn version_to_avoid(v4: ReverseName, v6: ReverseName) -> Option<IpVersion>
     }
 }
 
-async fn check(dns: &Resolver, address: Option<IpAddr>) -> ReverseName {
+async fn check_reverse_name(dns: &Resolver, address: Option<IpAddr>) -> ReverseName {
     let Some(address) = address else {
         return ReverseName::Unknown;
     };
-    match timeout(CHECK_TIME, has_confirmed_name(dns, address)).await {
+    match timeout(LOOKUP_TIMEOUT, has_confirmed_name(dns, address)).await {
         Ok(Ok(true)) => ReverseName::Confirmed,
         Ok(Ok(false)) => ReverseName::Missing,
         Ok(Err(_)) | Err(_) => ReverseName::Unknown,

@@ -1,10 +1,11 @@
 //! What the refusal of another server means: whether the message bounces or waits, whom the refusal concerns, and whether the address
 //! is gone. Pure code.
 //!
-//! The codes decide between waiting and bouncing, except for the replies in [`KNOWN`] and those that blame this server. Whatever reaches
+//! The codes decide between waiting and bouncing, except for the replies in [`MISLEADING_REPLIES`] and those that blame this server. Whatever reaches
 //! beyond one message needs words that say so: the same codes are used for content, domains and IP addresses. Replies are recognised
 //! by their text alone, whoever sends them: providers host many domains, and gateways repeat what they were told.
 
+pub(crate) mod block_texts;
 mod topics;
 
 use std::borrow::Cow;
@@ -16,6 +17,7 @@ use smtp::client::{ClientPhase, ServerReply};
 use self::{
     Meaning::{NoSuchAddress, Throttled, Wait},
     Phases::{All, FromRecipient, OnlyRecipient},
+    block_texts::is_block,
     topics::{Topic, Topics},
 };
 
@@ -79,7 +81,7 @@ enum Phases {
 }
 
 /// Replies whose codes mislead: the phases, how the reply begins, words in it in lower case, and the meaning.
-const KNOWN: &[(Phases, &str, &str, Meaning)] = &[
+const MISLEADING_REPLIES: &[(Phases, &str, &str, Meaning)] = &[
     // GoDaddy and QQ
     (All, "550 ", "too many recipients this hour", Throttled),
     (All, "550 ", "ip frequency limited", Throttled),
@@ -138,10 +140,10 @@ pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -
     let reply = &*without_footer(reply);
     let text = plain_text(reply);
     let topics = Topics::of(&text);
-    let known = KNOWN.iter().find(|(phases, beginning, words, _)| {
+    let known = MISLEADING_REPLIES.iter().find(|(phases, beginning, words, _)| {
         phases.include(phase) && text.starts_with(beginning) && text.contains(words)
     });
-    let is_block = super::blocks::is_block(&reply.to_string());
+    let is_block = is_block(&reply.to_string());
 
     let status = status_by_codes(reply);
     let cause = failed_check(status, &topics, is_block);
@@ -225,12 +227,12 @@ fn has_address(text: &str, address: &str) -> bool {
 }
 
 /// Whether a reply means that the site is throttling this server.
-pub(super) fn is_throttled(phase: ClientPhase, reply: &ServerReply) -> bool {
+pub(crate) fn is_throttled(phase: ClientPhase, reply: &ServerReply) -> bool {
     judge(phase, reply, false).is_throttled
 }
 
 /// Whether a site that throttles wants the longest pause at once. Yahoo asks for two hours with this code of its own.
-pub(super) fn asks_for_long_pause(reply: &str) -> bool {
+pub(crate) fn asks_for_long_pause(reply: &str) -> bool {
     reply.contains("[TSS04]")
 }
 
@@ -380,7 +382,7 @@ fn status_by_text(status: EnhancedCode, cause: Option<RefusalCause>, topics: &To
 
 /// Whether a refusal may be due to earlier messages on its connection: the server has lost track of the transaction, or takes
 /// only so many messages in a session.
-pub(super) fn may_concern_connection(phase: ClientPhase, reply: &ServerReply) -> bool {
+pub(crate) fn may_concern_connection(phase: ClientPhase, reply: &ServerReply) -> bool {
     phase == ClientPhase::Mail || reply.code == 503 || is_session_limit(&plain_text(reply))
 }
 
@@ -392,7 +394,7 @@ fn is_session_limit(text: &str) -> bool {
 }
 
 /// Phrases that can stand for the text of a refusal: with its codes, they are judged like the whole reply.
-pub(crate) fn known_words(reply: &ServerReply) -> Vec<&'static str> {
+pub(crate) fn recognised_phrases(reply: &ServerReply) -> Vec<&'static str> {
     if reply.is_positive() {
         return Vec::new();
     }
@@ -400,7 +402,7 @@ pub(crate) fn known_words(reply: &ServerReply) -> Vec<&'static str> {
     let text = plain_text(reply);
 
     let mut found = Vec::new();
-    for (_, beginning, words, _) in KNOWN {
+    for (_, beginning, words, _) in MISLEADING_REPLIES {
         if !words.is_empty() && text.starts_with(beginning) && text.contains(words) {
             found.push(*words);
         }
@@ -413,7 +415,7 @@ pub(crate) fn known_words(reply: &ServerReply) -> Vec<&'static str> {
     if is_session_limit(&text) {
         found.push("session limit");
     }
-    if super::blocks::is_block(&reply.to_string()) {
+    if is_block(&reply.to_string()) {
         found.push("banned sending IP");
     }
     found

@@ -1,0 +1,313 @@
+//! Writes delivery status notifications (DSN, RFC 3464): bounces, delay notices and success reports. This file also decides whether
+//! a sender may get a DSN, and at which address.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use directory::{Resolution, Routes, dkim_keys::DomainKeys, provider_senders::leads_to_provider};
+use message::{
+    address::{Domain, EmailAddress, LocalPart, ReversePath},
+    dsn::{DeliveryAction, DeliveryReport, EnhancedCode, RecipientReport},
+    envelope::Return,
+    id::{MessageId, TenantId},
+};
+use operation_schema::Problem;
+use store::{
+    command::Accept,
+    read::spool::SpoolView,
+    record::{
+        marks::{Mark, Relation},
+        spool::Route,
+    },
+};
+
+use super::{Settler, privacy};
+use crate::{
+    attempt::{Cause, DueRecipient, Failure},
+    generated::write_signed_message,
+    provenance::original_address,
+    scheduled::is_former_address,
+};
+
+/// The longest message that a bounce returns whole, if its sender wants that. A report fits into one chunk of the store.
+const MAX_RETURNED_BYTES: u64 = 32 << 10;
+
+/// The status in a report of success.
+const SUCCESS: EnhancedCode = EnhancedCode::new(2, 0, 0);
+
+/// Why a sender gets no report.
+pub(super) enum NoReport {
+    /// Nobody expects one, or it would reach nobody.
+    Pointless(&'static str),
+    /// The message came from outside, and neither SPF nor DKIM has proven its sender: it may be somebody who never wrote it.
+    Unverified,
+    /// A temporary error.
+    NotNow(String),
+}
+
+/// Who gets a report.
+pub(super) struct ReportReader<'a> {
+    pub(super) address: &'a EmailAddress,
+    pub(super) tenant: TenantId,
+    pub(super) routes: Routes,
+    pub(super) role: ReaderRole,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReaderRole {
+    /// Gets what it has asked for, and does not learn where an alias leads.
+    Sender,
+    /// Gets the address that has failed and, if it fits, the whole message.
+    Operator,
+}
+
+pub(super) const UNVERIFIED: &str = "the message came from outside, and its sender was not verified";
+
+const NOT_WANTED: NoReport = NoReport::Pointless("the sender wants none");
+
+impl From<Problem> for NoReport {
+    fn from(problem: Problem) -> Self {
+        Self::NotNow(problem.message)
+    }
+}
+
+impl Settler<'_> {
+    /// Writes the success report (DSN) for a recipient whose sender has asked for one. The caller commits the report together with the
+    /// recipient's new state. Returns `None` if no report can be sent.
+    pub(crate) async fn success_report(
+        &self,
+        recipient: DueRecipient,
+        action: DeliveryAction,
+    ) -> Option<Accept> {
+        let report = Box::pin(async {
+            let view = recipient.read(self.node, self.tenant).await?;
+            let view = view.ok_or(NoReport::Pointless("the recipient is done"))?;
+            let action = match self.directory.resolve(&original_address(&view.recipient)) {
+                Resolution::Local(_, routes) if routes.len() > 1 => DeliveryAction::Expanded,
+                _ => action,
+            };
+            self.report_to_sender(recipient.message, &view, action, None)
+                .await
+        });
+        let report = report.await;
+        if let Err(NoReport::NotNow(error)) = &report {
+            tracing::warn!(target: "angarium::queue", message = %recipient.message, why = error, "cannot report a delivery to the sender");
+        }
+        report.ok()
+    }
+
+    /// A message to the sender, to be accepted with the recipient's state.
+    pub(super) async fn report_to_sender(
+        &self,
+        message: MessageId,
+        view: &SpoolView,
+        action: DeliveryAction,
+        failure: Option<&Failure>,
+    ) -> Result<Accept, NoReport> {
+        let original = &view.message;
+        let mut sender = self.report_address(view, action)?;
+        let accounts = self.directory.snapshot();
+
+        // The address of a connected account is unproven, and its mailbox may be just what cannot be reached.
+        if leads_to_provider(&view.recipient.route)
+            && let Some(account) = original.login
+        {
+            sender = accounts
+                .address(account)
+                .ok_or(NoReport::Pointless("the sender's account was deleted"))?;
+        }
+
+        // The address that an account had before a rename is dead, or has another holder.
+        if let Some(account) = original.login
+            && !accounts.may_send_as(account, sender)
+            && let Some(present) = accounts.address(account)
+        {
+            let tenant = self.tenant;
+            let address = sender.clone();
+            let is_former = self
+                .node
+                .try_read(move |store| is_former_address(&store.snapshot(), tenant, account, &address));
+            if is_former.await? {
+                sender = present;
+            }
+        }
+
+        let looked_up = self.directory.look_up_address(sender).await;
+        looked_up.map_err(|error| NoReport::NotNow(error.message))?;
+        let root = self
+            .directory
+            .snapshot()
+            .root_instead_of_sender(sender, original.login);
+        let (tenant, routes) = self.resolve_sender(root.as_ref().unwrap_or(sender))?;
+
+        let reader = ReportReader {
+            address: sender,
+            tenant,
+            routes,
+            role: ReaderRole::Sender,
+        };
+        self.write_report_for(reader, message, view, action, failure)
+            .await
+    }
+
+    /// Writes a report, to be accepted with the recipient's state.
+    pub(super) async fn write_report_for(
+        &self,
+        reader: ReportReader<'_>,
+        message: MessageId,
+        view: &SpoolView,
+        action: DeliveryAction,
+        failure: Option<&Failure>,
+    ) -> Result<Accept, NoReport> {
+        let ReportReader {
+            address: to,
+            tenant,
+            routes,
+            role,
+        } = reader;
+        let original = &view.message;
+        let now = self.node.clock.timestamp();
+
+        let mut named = original_address(&view.recipient);
+        let mut mail_options = original.options.clone();
+        let mut recipient_options = view.recipient.options.clone();
+        if role == ReaderRole::Operator {
+            named.clone_from(&view.recipient.address);
+            mail_options.ret = Some(Return::Full);
+            recipient_options.notify = None;
+        }
+
+        let ours = if original.login.is_some() { to } else { &named };
+        let leaves_server = routes.iter().any(|(_, route)| route.remote_domain().is_some());
+        let (domain, keys) = if leaves_server {
+            self.find_signing_domain(ours).await?
+        } else {
+            (to.domain().clone(), None)
+        };
+        let from = EmailAddress::new(LocalPart::postmaster(), domain)
+            .or(Err(NoReport::Pointless("the domain of the sender is too long")))?;
+
+        let mut cause = failure.map(|failure| failure.cause.clone());
+        let mut returned = self.read_first_chunk(message, view).await;
+        // The copy that returns to an account after a failed redirect still has the fields that name the redirect's target.
+        if matches!(view.recipient.route, Route::Local(_)) {
+            returned = privacy::without_redirects(&returned);
+        }
+        if named != view.recipient.address {
+            cause =
+                cause.and_then(|cause| privacy::hide_target_in_cause(cause, &view.recipient.address, &named));
+            returned = privacy::hide_target_in_header(&returned, &view.recipient.address);
+        }
+
+        let id: MessageId = self.node.ids.id();
+        let report = DeliveryReport {
+            id,
+            at: now,
+            host: &self.config.server.hostname,
+            from: &from,
+            to,
+            accepted: original.arrived,
+            options: &mail_options,
+            recipients: &[RecipientReport {
+                address: &named,
+                options: &recipient_options,
+                action,
+                status: failure.map_or(SUCCESS, |failure| failure.status),
+                diagnosis: cause.as_ref().and_then(Cause::diagnosis),
+                tried: Some(now),
+            }],
+            original: &returned,
+            // RFC 8689 §5 advises against returning more of a message with REQUIRETLS than its header.
+            is_whole: view.blob.octets <= MAX_RETURNED_BYTES && !original.options.require_tls,
+        };
+        let text = report.compose().ok_or(NOT_WANTED)?;
+
+        let (mut spooled, sealed) =
+            write_signed_message(self.node, tenant, id, &text, keys.as_deref(), to, routes).await?;
+        spooled
+            .arrival
+            .add_mark(Mark::MadeFrom(Relation::Report, message));
+        if original.login.is_none() && role == ReaderRole::Sender {
+            spooled.arrival.add_mark(Mark::SentFor(&named));
+        }
+        spooled.options.require_tls = original.options.require_tls;
+        Ok(Accept::generated(spooled, sealed, self.actor))
+    }
+
+    /// Where a report goes, if the sender wants one and is known to be genuine.
+    fn report_address<'v>(
+        &self,
+        view: &'v SpoolView,
+        action: DeliveryAction,
+    ) -> Result<&'v EmailAddress, NoReport> {
+        let SpoolView {
+            message, recipient, ..
+        } = view;
+        let ReversePath::Address(sender) = &message.reverse_path else {
+            return Err(NoReport::Pointless("the return path is <>"));
+        };
+        if !action.is_wanted(recipient.options.notify) {
+            return Err(NOT_WANTED);
+        }
+        if message.login.is_none() && !message.screening.is_sender_proven {
+            return Err(NoReport::Unverified);
+        }
+        // With XVERP the return path of each recipient is another address of the sender.
+        if let Route::Forward { return_path, .. } = &recipient.route
+            && message.login.is_some()
+            && let Resolution::Local(..) | Resolution::Unreadable = self.directory.resolve(return_path)
+        {
+            return Ok(return_path);
+        }
+        Ok(sender)
+    }
+
+    /// The tenant of a sender, and the addresses that get its mail.
+    fn resolve_sender(&self, sender: &EmailAddress) -> Result<(TenantId, Routes), NoReport> {
+        match (self.directory.resolve(sender), sender.domain()) {
+            (Resolution::Local(tenant, routes), _) => Ok((tenant, routes)),
+            // The domain was local when the message was accepted.
+            (Resolution::Foreign | Resolution::Relay, Domain::Name(domain)) => {
+                let route = Route::Remote(domain.clone());
+                Ok((self.tenant, vec![(sender.clone(), route)]))
+            }
+            (Resolution::AliasLoop | Resolution::Unreadable, _) => Err(NoReport::NotNow(
+                "the address of the sender cannot be resolved".to_owned(),
+            )),
+            (
+                Resolution::Discard
+                | Resolution::Unknown
+                | Resolution::Refused
+                | Resolution::Foreign
+                | Resolution::Relay,
+                _,
+            ) => Err(NoReport::Pointless("the sender receives no mail")),
+        }
+    }
+
+    /// The domain of From in a report that leaves this server, with its keys: that of an address, or the host name if its
+    /// domain is not ours any more.
+    pub(super) async fn find_signing_domain(
+        &self,
+        ours: &EmailAddress,
+    ) -> Result<(Domain, Option<Arc<DomainKeys>>), Problem> {
+        let hostname = &self.config.server.hostname;
+        for domain in ours.domain().name().into_iter().chain([hostname]) {
+            let keys = self.directory.dkim_keys(self.node, domain).await;
+            if let Some(keys) = keys? {
+                return Ok((Domain::Name(domain.clone()), Some(keys)));
+            }
+        }
+        Ok((Domain::Name(hostname.clone()), None))
+    }
+
+    /// The first chunk of a message; nothing if it cannot be read, so that the sender is told all the same.
+    pub(super) async fn read_first_chunk(&self, message: MessageId, view: &SpoolView) -> Bytes {
+        let reader = self.node.store.blob_reader(self.tenant, &view.blob);
+        let chunk = self.node.try_read(move |_| reader.chunk(0)).await;
+        chunk.unwrap_or_else(|error| {
+            tracing::error!(target: "angarium::queue", %message, why = %error, "cannot return the header of a message");
+Bytes::new()
+})
+    }
+}

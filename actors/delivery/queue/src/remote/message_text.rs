@@ -1,0 +1,88 @@
+//! Reads the text of a queued message from the store, chunk by chunk, while the message is sent to another server.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use message::{conversion::ConversionTarget, id::TenantId, long_lines::LongLineFinder};
+use runtime::node::Node;
+use smtp::client::DeliveryFailure;
+use store::{blob::BlobRef, store::Store};
+
+/// The text of a message in the store.
+pub(super) struct MessageText<'m> {
+    pub(super) node: &'m Node,
+    pub(super) tenant: TenantId,
+    pub(super) blob: &'m BlobRef,
+    /// Header fields that precede the data: its seal, the results of its checks, and its signatures.
+    pub(super) fields: Bytes,
+    /// The first chunk, which is read only once.
+    pub(super) first: &'m OnceLock<Bytes>,
+    pub(super) conversion: Option<ConversionTarget>,
+    pub(super) beginning: Option<Arc<NewBeginning>>,
+    pub(super) has_secret_link: bool,
+}
+
+/// What is sent in place of the first chunks of a message whose header is replaced.
+pub(super) struct NewBeginning {
+    /// The new header, and the part of the body that those chunks have.
+    pub(super) text: Bytes,
+    pub(super) replaced_chunks: u32,
+}
+
+impl NewBeginning {
+    /// `None` if the stored chunk with this number is sent.
+    pub(super) fn chunk(&self, number: u32) -> Option<Bytes> {
+        if number == 0 {
+            return Some(self.text.clone());
+        }
+        if number < self.replaced_chunks {
+            Some(Bytes::new())
+        } else {
+            None
+        }
+    }
+}
+
+impl MessageText<'_> {
+    pub(super) async fn chunk(&self, number: u32) -> Option<Bytes> {
+        if let (0, Some(first)) = (number, self.first.get()) {
+            return Some(first.clone());
+        }
+
+        let tenant = self.tenant;
+        let blob = self.blob.clone();
+        let read = move |store: &Store| store.blob_reader(tenant, &blob).chunk(number);
+        let chunk = self.node.try_read(read).await;
+        if let Err(error) = &chunk {
+            tracing::error!(target: "angarium::queue", blob = %self.blob.id, why = %error, "cannot read a message");
+        }
+
+        let chunk = chunk.ok()?;
+        if number == 0 {
+            self.first.get_or_init(|| chunk.clone());
+        }
+        Some(chunk)
+    }
+
+    /// Whether its body has a line that is too long for SMTP.
+    pub(super) async fn has_long_lines(&self) -> Result<bool, DeliveryFailure> {
+        let mut finder = LongLineFinder::default();
+        for number in 0..self.blob.chunks {
+            let chunk = self.chunk(number).await.ok_or(DeliveryFailure::Interrupted)?;
+            if finder.feed(&chunk) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether it can be sent to a server that takes only ASCII.
+    pub(super) async fn is_ascii(&self) -> bool {
+        for number in 0..self.blob.chunks {
+            if !self.chunk(number).await.is_some_and(|chunk| chunk.is_ascii()) {
+                return false;
+            }
+        }
+        true
+    }
+}
