@@ -34,7 +34,7 @@ pub mod router {
     /// Answers a request with the contexts of the running server.
     ///
     /// # Errors
-    /// Why it is refused.
+    /// Fails with the reason if the request is refused.
     pub async fn respond(site: &Site, request: Request) -> Result<Response, Problem> {
         let rest = site.admin.service::<RestContext>()?;
         if rest.handles(site, &request) {

@@ -24,7 +24,7 @@ pub type Handler = fn(&Site, Request) -> BoxFuture<'_, Result<Response, Problem>
 
 /// What the connections of a listener share.
 pub struct WebListener {
-    /// What the handler gets, also for the next request of an open connection.
+    /// The site that is passed to the handler. A replacement also applies to the next request of an open connection.
     pub site: ArcSwap<Site>,
     /// Answers the requests.
     pub handler: Handler,
@@ -37,7 +37,7 @@ pub struct WebListener {
 }
 
 impl WebListener {
-    /// The function for the acceptor.
+    /// Returns the callback that the acceptor runs for each new connection.
     #[must_use]
     pub fn connect(self: Arc<Self>, security: Security) -> Connect {
         let listener = http_listener::listener::WebListener {
