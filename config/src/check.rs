@@ -28,15 +28,15 @@ use crate::{
 const SMTP_PORT: u16 = 25;
 /// Argon2 needs 8 KiB for each lane (RFC 9106 §3.1).
 const ARGON2_LANE: u64 = 8 * 1024;
-/// Memory of one hash times its iterations, at most: about a second of one core.
+/// Upper limit for the memory of one Argon2 hash times its iterations: about a second of one core.
 const ARGON2_WORK: u64 = 1 << 30;
-/// The time limits of the scanners of a listener together. A message can take twice as long, and its client waits for ten
+/// Upper limit for the sum of the timeouts of a listener's scanners. A message can take twice as long, and its client waits for ten
 /// minutes (RFC 5321 §4.5.3.2.6).
 const SCAN_TIME: Duration = Duration::from_secs(240);
-/// Scanners of a listener: the result of each is stored with the message.
+/// The most scanners that one listener may have, because the result of each is stored with the message.
 const MAX_SCANNERS: usize = 6;
 
-/// Adds an error for each conflict, unless one of the settings has an error already.
+/// Adds an error for each conflict between settings, unless one of the settings has an error already.
 pub(crate) fn check(draft: &mut Draft) {
     let mut checks = Checks {
         draft,
@@ -72,7 +72,7 @@ struct Checks<'d> {
 }
 
 impl Checks<'_> {
-    /// Adds an error about the first of these settings, at the place of the one that was set last.
+    /// Adds an error about the first of `keys`. Its position in the source is that of the key that was set last.
     fn error(&mut self, keys: &[&str], message: impl Into<String>) {
         let Draft { origins, wrong, .. } = self.draft;
         if keys.iter().any(|key| wrong.contains(*key)) {
@@ -91,7 +91,7 @@ impl Checks<'_> {
         });
     }
 
-    /// Settings without which a server cannot run.
+    /// Checks that the settings without which a server cannot run are set.
     fn required(&mut self) {
         let (config, origins) = (&self.draft.config, &self.draft.origins);
         let profile = config.server.profile;
@@ -195,7 +195,7 @@ impl Checks<'_> {
                      set tls = \"starttls\" or plaintext_auth = \"loopback\"",
                 );
             }
-            // RFC 2033 §5
+            // LMTP must not be used on port 25 (RFC 2033 §5).
             if listener.protocol == Protocol::Lmtp
                 && listener.bind.iter().any(|bind| bind.port() == SMTP_PORT)
             {
@@ -283,7 +283,7 @@ impl Checks<'_> {
         }
     }
 
-    /// Something must answer the challenges.
+    /// Checks the ACME settings, including that something can answer the challenges.
     fn acme(&mut self) {
         let config = &self.draft.config;
         let acme = &config.acme;
@@ -323,7 +323,7 @@ impl Checks<'_> {
         );
     }
 
-    /// No two sockets can have the same address and port.
+    /// Checks that no two sockets have the same address and port.
     fn addresses(&mut self) {
         let config = &self.draft.config;
         let listeners = config.listeners.iter().filter(|(_, listener)| listener.enabled);
@@ -342,7 +342,7 @@ impl Checks<'_> {
         }
     }
 
-    /// Each certificate has two files.
+    /// Checks that each certificate has both a certificate file and a key file.
     fn certificates(&mut self) {
         let config = &self.draft.config;
         let tls = ("tls".to_owned(), &config.tls.certificate, &config.tls.key);
@@ -368,7 +368,7 @@ impl Checks<'_> {
         }
     }
 
-    /// Values that must not be greater than others.
+    /// Checks pairs of settings of which one must not be greater than the other.
     fn limits(&mut self) {
         for (small, large) in [
             ("smtp.data_block_timeout", "smtp.data_timeout"),
@@ -416,7 +416,7 @@ impl Checks<'_> {
     }
 }
 
-/// A number, a size in bytes or a duration in milliseconds.
+/// Parses a setting's value for comparison: a number, a size in bytes or a duration in milliseconds.
 fn number(value: &str) -> u128 {
     let value = value.trim_matches('"');
     let size = || value.parse().map(ByteSize::as_bytes).ok();
@@ -426,7 +426,7 @@ fn number(value: &str) -> u128 {
     }
 }
 
-/// Whether two sockets exclude each other. An IPv6 socket accepts no IPv4 connections.
+/// Whether two sockets conflict, so that only one of them can be bound. An IPv6 socket accepts no IPv4 connections.
 fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
     let is_same_family = a.is_ipv4() == b.is_ipv4();
     let has_any = a.ip().is_unspecified() || b.ip().is_unspecified();

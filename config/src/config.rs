@@ -136,7 +136,7 @@ sections! {
     queue: QueueConfig,
     /// Events for web servers.
     webhooks: WebhooksConfig,
-    /// Connected accounts.
+    /// Connected accounts, whose mail is fetched from other providers.
     fetch: FetchConfig,
     /// Mail to other servers.
     outbound: OutboundConfig,
@@ -147,7 +147,7 @@ sections! {
 }
 
 impl Config {
-    /// The domain of addresses without one: that of log-ins, or the host name.
+    /// The domain for addresses that lack one: `auth.default_domain`, or else the host name.
     pub fn default_domain(&self) -> &DomainName {
         self.auth.default_domain.as_ref().unwrap_or(&self.server.hostname)
     }
@@ -157,7 +157,7 @@ impl Config {
         self.tiers.get(name?)
     }
 
-    /// The route of mail to a domain, from a domain, of a tenant. Without one it is sent to the mail servers of the domain.
+    /// The route for mail to the domain `to`, from the domain `from`, of `tenant`. `None` means delivery to the recipient's MX hosts.
     pub fn route(&self, to: &DomainName, from: Option<&DomainName>, tenant: &str) -> Option<&RouteConfig> {
         let routes = &self.routes;
         let of_sender = || routes.get(format!("from:{}", from?).as_str());
@@ -183,7 +183,7 @@ impl Config {
             .collect()
     }
 
-    /// The names under which mail is sent, and their addresses.
+    /// The EHLO names under which mail is sent, each with its source IP addresses.
     pub fn mail_sources(&self) -> Vec<MailSource> {
         let of_routes = self.routes.values().flat_map(|route| &route.sources);
         let mut sources: Vec<_> = self.outbound.sources.iter().chain(of_routes).cloned().collect();
@@ -196,7 +196,7 @@ impl Config {
         sources
     }
 
-    /// The source of mail if none is configured.
+    /// The source of mail if none is configured: the host name in EHLO, and an address that the system chooses.
     pub fn usual_source(&self) -> MailSource {
         MailSource {
             name: self.server.hostname.clone(),
@@ -276,7 +276,7 @@ impl Config {
             .filter_map(|(setting, file)| Some((setting, file.as_deref()?)))
     }
 
-    /// Those of them that refer to a secret.
+    /// Each certificate or key setting whose value refers to a secret, with its reference.
     pub fn certificate_references(&self) -> impl Iterator<Item = (String, SecretReference)> {
         let files = self.certificate_files();
         files.filter_map(|(setting, file)| Some((setting, SecretReference::in_path(file)?)))

@@ -111,7 +111,7 @@ pub fn difference(old: &Sourced, new: &Sourced) -> Vec<Difference> {
 }
 
 impl Sourced {
-    /// This configuration with the settings of a running server that only a restart changes.
+    /// This configuration, but with the values of `running` for the settings that only a restart can change.
     #[must_use]
     pub fn with_restart_settings_of(self, running: &Self) -> Self {
         let Self { config, mut values } = self;

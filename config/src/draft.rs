@@ -19,9 +19,9 @@ use crate::{
     text::lookalike,
 };
 
-/// Errors that are listed.
+/// The most errors that are listed.
 const MAX_ERRORS: usize = 100;
-/// Characters of a key that an error repeats.
+/// The most characters of a key that an error message quotes.
 const MAX_SHOWN: usize = 120;
 /// How similar a known setting must be to be suggested for an unknown one, from 0 to 1.
 const SIMILAR: f64 = 0.8;
@@ -32,7 +32,7 @@ const SMTP_PORT: u16 = 25;
 /// smtp.max_recipients?`
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct ConfigError {
-    /// Where it is; [`SettingOrigin::Default`] if something is missing.
+    /// The place of the error; [`SettingOrigin::Default`] if something is missing.
     pub origin: SettingOrigin,
     /// The setting or section; empty if the text is not TOML.
     pub key: String,
@@ -123,7 +123,7 @@ impl Draft {
         }
     }
 
-    /// A table of a section that is a map.
+    /// Opens a named section of a map, such as `[listeners.mx]`.
     fn open(
         &mut self,
         lines: &LineIndex<'_>,
@@ -276,7 +276,7 @@ impl Draft {
         }
     }
 
-    /// All errors, in the order of their places.
+    /// All errors, in the order of their positions in the sources.
     pub(crate) fn take_errors(&mut self) -> Vec<ConfigError> {
         let mut errors = std::mem::take(&mut self.errors);
         errors.sort_by(|a, b| a.origin.cmp(&b.origin));
@@ -295,9 +295,9 @@ impl Draft {
 /// Finds the line of an offset in a text.
 struct LineIndex<'o> {
     origin: &'o SettingOrigin,
-    /// Where each line starts.
+    /// The byte offset at which each line starts.
     starts: Vec<usize>,
-    /// Lines that are not TOML.
+    /// The lines that have a TOML syntax error.
     broken: BTreeSet<usize>,
 }
 

@@ -31,7 +31,7 @@ impl ConfigText {
     /// Parses the text of a configuration file.
     ///
     /// # Errors
-    /// When the text is not TOML.
+    /// Fails if the text is not TOML.
     pub fn parse(text: &str) -> Result<Self, EditError> {
         text.parse().map(Self).map_err(EditError::because)
     }
@@ -42,7 +42,7 @@ impl ConfigText {
     /// other values. Either can happen when the file was edited after the last reload.
     ///
     /// # Errors
-    /// When a value is not TOML.
+    /// Fails if a value is not TOML.
     pub fn of_values(values: &[Explained], file: &str) -> Result<Self, EditError> {
         let is_not_from_file = |origin: &SettingOrigin| !matches!(origin, SettingOrigin::File(..));
         let commented = Self::parse(file).and_then(|text| text.with_values(values, is_not_from_file));
@@ -95,7 +95,7 @@ impl ConfigText {
     /// Sets a setting to a value in TOML. The text stays as it is if the setting has that value.
     ///
     /// # Errors
-    /// When the key or the value is not TOML, or the key leads through something other than a table.
+    /// Fails if the key or the value is not TOML, or the key leads through something other than a table.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), EditError> {
         let mut new: Value = value.parse().map_err(EditError::because)?;
         let (table, name) = self.open_parent(key)?;
@@ -113,7 +113,7 @@ impl ConfigText {
     /// Removes a setting, or a section such as `routes."*"`.
     ///
     /// # Errors
-    /// As [`Self::set`].
+    /// Fails in the same cases as [`Self::set`].
     pub fn remove(&mut self, key: &str) -> Result<(), EditError> {
         let (table, name) = self.open_parent(key)?;
         table.remove(&name);

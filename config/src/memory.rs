@@ -2,13 +2,13 @@
 
 use crate::{draft::Draft, source::SettingOrigin, values::byte_size::ByteSize};
 
-/// The memory tables of the store and the hashing of passwords need half of this.
+/// The lowest allowed `server.memory`. The store's memtables and password hashing alone need half of this.
 const MIN_MEMORY: ByteSize = ByteSize::mib(256);
 
-/// The most that each cache accepts.
+/// The largest size that a cache can be given.
 const MAX_SHARE: ByteSize = ByteSize::gib(64);
 
-/// Gives each cache its share, unless it has a setting of its own. The rest is for connections and the directory.
+/// Gives each cache its share of `server.memory`, unless it has a setting of its own. The rest is for connections and the directory.
 pub(crate) fn divide(draft: &mut Draft) {
     let memory = draft.config.server.memory;
     if memory.as_bytes() == 0 {

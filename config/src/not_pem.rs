@@ -1,11 +1,12 @@
-//! Names the files that people have in place of a certificate or key in PEM.
+//! Recognises certificate and key files that are not in PEM format, so that the error can say how to convert them.
 
 /// The tag of a SEQUENCE in ASN.1.
 const SEQUENCE: u8 = 0x30;
 /// The tag of an OBJECT IDENTIFIER in ASN.1.
 const IDENTIFIER: u8 = 0x06;
 
-/// What a file is that has no usable certificate or key in PEM, and the command that converts it. `None` for an unknown form.
+/// Describes the format of a file that has no usable PEM certificate or key, with the command that converts it. `None` for an unknown
+/// format.
 pub fn describe_not_pem(content: &[u8]) -> Option<&'static str> {
     let Some(fields) = sequence_content(content) else {
         let has_bundle = String::from_utf8_lossy(content).contains("-----BEGIN PKCS7-----");

@@ -1,4 +1,4 @@
-//! What follows from `store.postgres` and `shards`.
+//! Checks and defaults that depend on the settings `store.postgres` and `shards`.
 
 use crate::{
     Config,
@@ -10,7 +10,8 @@ use crate::{
 /// The name of the shard in the database of `store.postgres`.
 pub const MAIN_SHARD: &str = "main";
 
-/// Checks the settings, without repeating their values, and has messages leave the database early.
+/// Checks the PostgreSQL settings without quoting their values in errors, and lowers the default age at which messages move to the
+/// bucket.
 pub(crate) fn apply(draft: &mut Draft) {
     for (key, why) in faults(&draft.config) {
         let origin = draft.origins.get(&key).cloned();
@@ -75,7 +76,8 @@ fn fault(value: &str) -> Option<&'static str> {
         .then_some("a URL with a password is a secret: put it into a file, and write \"file:/path\" here")
 }
 
-/// What stands before the host. An `@` in the query, as in `db:5432/mail?user=app@corp`, ends no credentials.
+/// The user and password before the host of a URL. An `@` in the query, as in `db:5432/mail?user=app@corp`, does not mark
+/// credentials.
 fn credentials(url: &str) -> Option<&str> {
     let mut before_each_at = url.rmatch_indices('@').filter_map(|(at, _)| url.get(..at));
     before_each_at.find(|before| {

@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl Config {
-    /// The settings of a profile. Production needs more than these.
+    /// The settings of a profile. A production server must set more than these.
     pub fn of(profile: Profile) -> Self {
         Draft::of(profile).config
     }
@@ -22,7 +22,7 @@ impl Config {
 /// `server.profile`, or else `fallback`.
 ///
 /// # Errors
-/// All errors of all sources.
+/// Fails with a list of all errors in all sources.
 pub fn parse(sources: &[Source], fallback: Profile) -> Result<Config, Vec<ConfigError>> {
     parse_sourced(sources, fallback).map(|sourced| sourced.config)
 }

@@ -5,7 +5,8 @@ use message::{DomainName, EmailAddress, ReversePath};
 use crate::{Config, RouteConfig, RouteName, section::Name as _};
 
 impl Config {
-    /// The names of the routes that come before those by MX and before `*`, the first choice first. They need not exist.
+    /// The names of the routes that take precedence over routes by MX and over `*`, in order of precedence. These routes need not
+    /// exist.
     pub fn specific_route_names(to: &DomainName, from: &ReversePath, tenant: &str) -> Vec<String> {
         let mut names = vec![to.to_string()];
         if let ReversePath::Address(sender) = from {

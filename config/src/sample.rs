@@ -46,7 +46,7 @@ pub fn sample() -> String {
                 _ if index == 0 => format!("[{section}.{name}]\n"),
                 _ => format!("\n[{section}.{name}]\n"),
             };
-            // Only the first is explained.
+            // Only the first section of a map gets the documentation of its settings.
             if index == 0 {
                 settings(&mut text, table, is_set);
             } else {
@@ -85,7 +85,7 @@ fn settings(text: &mut String, section: &dyn Section, is_set: impl Fn(&Key) -> b
     }
 }
 
-/// For a URL, the first one in its documentation; otherwise the example of the type.
+/// An example value for a setting: for a URL the first one in the setting's documentation, otherwise the example of its type.
 fn example(key: &Key) -> String {
     let mut quoted = key.doc.iter().flat_map(|line| line.split('`'));
     match quoted.find(|text| text.starts_with("http")) {

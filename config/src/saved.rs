@@ -1,6 +1,7 @@
-//! What `setting set` has saved: a source above the configuration file, and below the environment.
+//! The settings that `setting set` has saved. They override the configuration file, and the environment overrides them.
 //!
-//! The user of the server can write its file, and root reads it. So it can have nothing but [usual settings](crate::UsualSetting).
+//! The user of the server can write their file, and root reads it. So the file may contain nothing but [usual
+//! settings](crate::UsualSetting).
 
 use std::collections::BTreeMap;
 
@@ -16,18 +17,18 @@ pub const SAVED_SETTINGS_FILE: &str = "settings.toml";
 
 const HEAD: &str = "# Written by `angarium setting set`. These values override the configuration file.\n";
 
-/// Usual settings with valid values.
+/// The values saved by `setting set`. All are valid, and belong to settings that a command may change ([`UsualSetting`]).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SavedSettings {
-    /// In TOML, by key.
+    /// The values in TOML syntax, by the key of their setting.
     values: BTreeMap<&'static str, String>,
 }
 
 impl SavedSettings {
-    /// Reads their file.
+    /// Parses the file of saved settings.
     ///
     /// # Errors
-    /// Wrong values, and settings other than the usual ones.
+    /// Fails for wrong values, and for settings that a command may not change.
     pub fn parse(file: &Source) -> Result<Self, Vec<ConfigError>> {
         let mut draft = Draft::default();
         draft.apply(file);
@@ -67,7 +68,7 @@ impl SavedSettings {
     /// Sets a value, which is written as after `--set`.
     ///
     /// # Errors
-    /// What is wrong with the value. Nothing has changed then.
+    /// Fails if the value is invalid. Nothing has changed then.
     pub fn set(&mut self, setting: &UsualSetting, value: &str) -> Result<(), ConfigError> {
         let mut draft = Draft::default();
         draft.apply(&Source::setting(SettingOrigin::Default, setting.key, value));
@@ -85,12 +86,12 @@ impl SavedSettings {
         }
     }
 
-    /// Leaves a setting to the configuration file again.
+    /// Removes the saved value, so that the configuration file decides again.
     pub fn remove(&mut self, setting: &UsualSetting) {
         self.values.remove(setting.key);
     }
 
-    /// The content of their file.
+    /// The content of the file of saved settings.
     pub fn text(&self) -> String {
         let mut text = HEAD.to_owned();
         for (key, value) in &self.values {

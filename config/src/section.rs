@@ -13,14 +13,14 @@ const MAX_NAME: usize = 32;
 /// Where a setting applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingScope {
-    /// To one node of a cluster: addresses, files, use of the machine.
+    /// The setting applies to one node of a cluster: addresses, files, use of the machine.
     Node,
-    /// To the whole cluster.
+    /// The setting applies to the whole cluster.
     Shared,
 }
 
 impl SettingScope {
-    /// Its name.
+    /// The name of the scope, as it is shown to users.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Node => "node",
@@ -29,7 +29,7 @@ impl SettingScope {
     }
 }
 
-/// How a setting differs from the others of its section.
+/// A marker for a setting that differs from the rest of its section, in its scope or by needing a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flag {
     Node,
@@ -42,7 +42,7 @@ pub(crate) enum Flag {
 #[derive(Debug)]
 pub(crate) struct Key {
     pub(crate) name: &'static str,
-    /// The lines of its documentation.
+    /// The lines of the setting's documentation.
     pub(crate) doc: &'static [&'static str],
     /// A value in TOML, for settings without a default.
     pub(crate) example: &'static str,
@@ -66,7 +66,7 @@ impl Key {
 
 /// One table of the configuration.
 pub(crate) trait Section {
-    /// The lines of its documentation.
+    /// The lines of the section's documentation.
     fn doc(&self) -> &'static [&'static str];
 
     fn keys(&self) -> &'static [Key];
@@ -176,16 +176,16 @@ pub(crate) use {flag, read, section};
 
 /// What a field of [`crate::Config`] can be: a section such as `[smtp]`, or a map of sections such as `[listeners.mx]`.
 pub(crate) trait Sections {
-    /// Whether it is a map.
+    /// Whether this is a map of named sections, and not a single section.
     fn is_map(&self) -> bool;
 
-    /// The sections with their names. A section that is not in a map has an empty one.
+    /// The sections with their names. A section that is not in a map has an empty name.
     fn all(&self) -> Vec<(&str, &dyn Section)>;
 
     /// The section with this name, which is added if it is new.
     ///
     /// # Errors
-    /// What a name must look like.
+    /// Fails for an invalid name, with a description of valid names.
     fn open(&mut self, name: &str) -> Result<&mut dyn Section, &'static str>;
 
     /// A section with the defaults.

@@ -12,19 +12,19 @@ use toml::{Spanned, de::DeValue};
 
 /// The longest text of a setting, in bytes (Linux: PATH_MAX).
 const MAX_TEXT: usize = 4096;
-/// The longest list.
+/// The most elements of a list.
 const MAX_LIST: usize = 1000;
-/// Characters of a wrong value that an error repeats.
+/// The most characters of an invalid value that an error message quotes.
 const MAX_SHOWN: usize = 60;
 
-/// A text that is not the value of a setting.
+/// The error for a text that cannot be parsed as the value of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("expected {0}")]
 pub struct InvalidSetting(pub(crate) &'static str);
 
 /// A type that a setting can have.
 pub(crate) trait Setting: Sized {
-    /// What it is, such as `a size`.
+    /// The name of the type in error messages, such as `a size`.
     const NOUN: &'static str;
     /// An example in TOML; empty where none is needed.
     const EXAMPLE: &'static str;
@@ -65,7 +65,7 @@ impl Invalid {
     }
 }
 
-/// A wrong value as an error repeats it: in one line, and not too long.
+/// An invalid value as an error message quotes it: in one line, and shortened.
 fn shown(value: &DeValue<'_>) -> String {
     match value {
         DeValue::String(text) => {
@@ -92,7 +92,7 @@ pub(crate) fn read_within<T: Setting + PartialOrd>(
     })
 }
 
-/// Text of the environment and of the command line is a string also where a number is meant, so both are accepted.
+/// Parses a number from a TOML integer or string. Values from the environment and the command line are always strings.
 fn parse<T: FromStr + TryFrom<i64>>(value: &DeValue<'_>) -> Option<T> {
     match value {
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
@@ -158,8 +158,8 @@ impl Setting for bool {
     }
 }
 
-/// Makes a type a setting that is a string in TOML: with its noun, an example, the function that reads the text, and the one
-/// that writes it if that is not `to_string`. With `confidential`, an error does not repeat the value.
+/// Implements `Setting` for a type that is a string in TOML. The arguments are its name for errors, an example, the function that
+/// reads the text, and the one that writes it if that is not `to_string`. With `confidential`, an error does not repeat the value.
 macro_rules! text_setting {
     (confidential $type:ty: $noun:literal, $example:literal, $parse:expr) => {
         text_setting!($type: $noun, $example, $parse, ToString::to_string, without_value);
@@ -250,7 +250,7 @@ impl<T: Setting> Setting for Vec<T> {
     }
 }
 
-/// A string in TOML.
+/// Quotes and escapes `text` as a TOML string.
 pub(crate) fn quoted(text: &str) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {

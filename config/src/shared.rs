@@ -32,7 +32,7 @@ impl Sourced {
     /// This node's own settings, with those of the cluster instead of its shared ones.
     ///
     /// # Errors
-    /// Settings that this version does not know, or that conflict with those of this node.
+    /// Fails for settings that this version does not know, or that conflict with those of this node.
     pub fn with_shared(&self, shared: &BTreeMap<String, String>) -> Result<Self, Vec<ConfigError>> {
         let (mut draft, replaced) = (Draft::default(), self.shared());
         let is_removed = |table: &str| replaced.contains_key(table) && !shared.contains_key(table);
@@ -41,7 +41,7 @@ impl Sourced {
                 && !setting.table().is_some_and(is_removed)
             {
                 draft.apply(&Source::setting(setting.origin.clone(), &setting.key, value));
-                // The line in the file, not that in the source above.
+                // Errors should point to the setting's line in the configuration file, not in the temporary source built above.
                 draft.origins.insert(setting.key.clone(), setting.origin.clone());
             }
         }

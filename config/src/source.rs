@@ -94,7 +94,7 @@ pub(crate) enum Content {
     Hosts(String),
     /// The port of the listener `mx`.
     Port(String),
-    /// Why it cannot be read.
+    /// The source cannot be read, for this reason.
     Unreadable(String),
 }
 
@@ -143,7 +143,7 @@ impl Source {
         Self::setting(SettingOrigin::CommandLine(option.into()), key, value)
     }
 
-    /// Whether it is a configuration file.
+    /// Whether this source is a configuration file.
     pub const fn is_file(&self) -> bool {
         matches!(self.origin, SettingOrigin::File(..))
     }
@@ -155,7 +155,7 @@ impl Source {
             "host" => Content::Hosts(value.to_owned()),
             "port" => Content::Port(value.to_owned()),
             _ => {
-                // Anything else is text, also 1.2.
+                // Only quoted strings, arrays and tables are parsed as TOML. Any other value is a string, even `1.2`.
                 let is_toml = value.starts_with(['"', '\'', '[', '{']) && DeValue::parse(value).is_ok();
                 let value = if is_toml { value.to_owned() } else { quoted(value) };
                 Content::Toml(format!("{key} = {value}"))
@@ -190,7 +190,7 @@ pub fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Vec
 
 fn key_of_variable(name: &str) -> String {
     let mut parts: Vec<String> = name.split("__").map(str::to_lowercase).collect();
-    // The name of a variable has no dots, and a domain no underscores.
+    // A variable's name cannot contain dots, and a domain has no underscores, so `_` stands for `.` in the domain of a route.
     if let [section, domain, _] = parts.as_mut_slice()
         && section == "routes"
     {

@@ -2,7 +2,7 @@
 
 pub use crate::not_pem::describe_not_pem;
 
-/// Notepad and PowerShell put it before UTF-8 and UTF-16.
+/// Notepad and PowerShell put this character before UTF-8 and UTF-16.
 pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// A file without its byte order mark, and in UTF-8 if it was valid UTF-16. Anything else stays as it is.
@@ -37,8 +37,8 @@ pub fn replace_bare_cr(text: &str) -> String {
     Vec::from_iter(pieces).join("\r\n")
 }
 
-/// PEM in its regular form. Its parser skips a certificate without an error if a byte order mark or a space precedes it, or
-/// if `cat` has put it on the last line of the one before.
+/// Normalises PEM text. The PEM parser skips a certificate without an error if a byte order mark or a space precedes it, or if `cat`
+/// has put it on the last line of the previous certificate.
 pub fn regular_pem(content: &[u8]) -> Vec<u8> {
     let text = from_utf16(content).unwrap_or_else(|| String::from_utf8_lossy(content).into_owned());
     let text = text
@@ -51,7 +51,7 @@ pub fn regular_pem(content: &[u8]) -> Vec<u8> {
         .into_bytes()
 }
 
-/// Names the first character in a broken line that only looks like one of TOML, or cannot be seen.
+/// Names the first character in an invalid line that is invisible or only looks like TOML syntax, such as a typographic quote.
 pub(crate) fn lookalike(line: &str) -> Option<String> {
     line.chars().find_map(|character| {
         let (name, remedy) = match character {

@@ -1,27 +1,27 @@
 //! The settings that `setting set` and the console can change.
 //!
-//! Whoever has a token of the API must not gain the machine by them. So none names a file, a program, a secret, a listener, an
-//! address to connect to, or who may reach the console. A reload applies each of them.
+//! Whoever has a token of the API must not gain control of the machine through these settings. So none of them names a file, a
+//! program, a secret, a listener, an address to connect to, or who may reach the console. A reload applies each of them.
 
 use crate::{config::Config, sections::inbound::InboundAction};
 
-/// What the value of a usual setting is.
+/// The type of the value of a setting that a command can change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingKind {
     /// `true` or `false`.
     Switch,
     /// A whole number.
     Number,
-    /// Such as `50MiB`.
+    /// A size, such as `50MiB`.
     Size,
-    /// Such as `30d`.
+    /// A duration, such as `30d`.
     Duration,
     /// An [`InboundAction`].
     Action,
 }
 
 impl SettingKind {
-    /// Its name.
+    /// The name of the type, as it is shown to users.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Switch => "switch",
@@ -45,25 +45,25 @@ impl SettingKind {
 /// A setting that a command can change.
 #[derive(Debug, PartialEq, Eq)]
 pub struct UsualSetting {
-    /// Such as `smtp.max_recipients`.
+    /// The name of the setting, such as `smtp.max_recipients`.
     pub key: &'static str,
-    /// What its value is.
+    /// The type of the setting's value.
     pub kind: SettingKind,
     /// The heading under which it is shown.
     pub group: &'static str,
     /// The label in a form.
     pub title: &'static str,
-    /// Unlike the text of the reference, it is understood without its neighbours.
+    /// The explanation in a form. Unlike the text in the reference, it can be understood without the neighbouring settings.
     pub description: &'static str,
 }
 
 impl UsualSetting {
-    /// The one with this key.
+    /// The changeable setting with this key, if there is one.
     pub fn named(key: &str) -> Option<&'static Self> {
         USUAL_SETTINGS.iter().find(|setting| setting.key == key)
     }
 
-    /// Its value as one types it in a command: without quotes.
+    /// The setting's value in `config`, as it is typed in a command: without quotes.
     pub fn value(&self, config: &Config) -> String {
         let toml = config.get(self.key).unwrap_or_default();
         toml.trim_matches('"').to_owned()
@@ -72,7 +72,7 @@ impl UsualSetting {
 
 macro_rules! usual_settings {
     ($($group:literal { $($key:literal: $kind:ident, $title:literal, $description:literal;)+ })+) => {
-        /// All usual settings, by group.
+        /// All settings that a command can change, ordered by group.
         pub const USUAL_SETTINGS: &[UsualSetting] = &[$($(
             UsualSetting {
                 key: $key,

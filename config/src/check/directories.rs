@@ -1,10 +1,10 @@
-//! Checks the sections `directory`, and the separators of tags.
+//! Checks the `directory` sections (LDAP), and the separators for subaddress tags such as `alice+shop`.
 
 use std::collections::BTreeMap;
 
 use super::Checks;
 
-/// The characters that may begin a tag.
+/// The characters that may separate a local part from its subaddress tag, as in `alice+shop`.
 const TAG_SEPARATORS: &str = "+-_.=";
 
 impl Checks<'_> {

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::Checks;
 use crate::{sections::listener::Listener, values::network::Network};
 
-/// Public IPv4 addresses of all relays together: a /20.
+/// The most public IPv4 addresses that all relays together may cover: a /20.
 const MAX_IPV4: u128 = 1 << 12;
-/// Public IPv6 addresses of all relays together: a /48, which is what one site gets.
+/// The most public IPv6 addresses that all relays together may cover: a /48, which is what one site gets.
 const MAX_IPV6: u128 = 1 << 80;
 
 /// Networks from which nobody on the internet can connect: private, shared, loopback, link-local, and for documentation. RFC 6890
@@ -65,7 +65,8 @@ impl Checks<'_> {
         }
     }
 
-    /// Where a proxy does not name its client, the client has the address of the proxy.
+    /// Refuses a relay network that contains a proxy: where a proxy does not name its client, the client has the address of the
+    /// proxy.
     fn relay_proxies(&mut self, key: &str, network: &Network) {
         let takes_mail = |listener: &Listener| listener.enabled && listener.protocol.has_relays();
         let listeners = self.draft.config.listeners.iter();
@@ -88,7 +89,7 @@ impl Checks<'_> {
     }
 }
 
-/// A sum over all networks, so that a large one cannot be written in parts.
+/// Counts the public addresses of all relay networks, so that splitting a large network does not get around the limit.
 #[derive(Default)]
 struct PublicAddresses {
     ipv4: u128,

@@ -96,7 +96,7 @@ impl Checks<'_> {
         }
     }
 
-    /// How to log in to a smart host.
+    /// Checks the settings for logging in to a smart host.
     fn login(&mut self, route: &RouteConfig, key: impl Fn(&str) -> String) {
         let [user, password, token_url] = ["user", "password", "token_url"].map(&key);
         let (has_password, has_token) = (route.password.is_some(), route.token_url.is_some());
@@ -141,7 +141,7 @@ impl Checks<'_> {
     }
 }
 
-/// RFC 7208 §5
+/// Whether `term` is an SPF mechanism that names senders: `include`, `a`, `mx`, `ip4` or `ip6` with its argument (RFC 7208 §5).
 fn is_spf_sender(term: &str) -> bool {
     match term.split_once(':') {
         Some(("include" | "a" | "mx", name)) => {

@@ -28,7 +28,7 @@ section! {
         /// The pause between checks. A problem is reported when two checks in a row have found it.
         interval: Duration = 30 * SECOND, Duration::from_millis(100)..=HOUR;
 
-        /// An alert is resolved when its problem has been gone for so long.
+        /// An alert is resolved when its problem has been gone for this long.
         resolve_after: Duration = 5 * MINUTE, Duration::ZERO..=DAY;
 
         /// Whether alerts go to the mailbox of the postmaster if no receiver in `notify` takes them. The default is true in the
@@ -50,7 +50,7 @@ section! {
         /// "webhook", "slack", "pagerduty", "jira" (Jira Service Management, the successor of Opsgenie) or "email". Required.
         kind: ReceiverKind = ReceiverKind::Webhook;
 
-        /// Its URL, which may have http and a private address. Required for webhook and slack.
+        /// The URL of the receiver, which may use http and a private address. Required for webhook and slack.
         url: Option<SecretReference> = None;
 
         /// The integration key of pagerduty or jira, which require it, or a bearer token for a webhook.
@@ -59,10 +59,10 @@ section! {
         /// The recipient of email. Use an outside address, on another server.
         to: Option<EmailAddress> = None;
 
-        /// The rules whose alerts it gets, as in `alert rules`; all if there are none.
+        /// The rules whose alerts this receiver gets, as in `alert rules`; all if there are none.
         events: Vec<String> = Vec::new();
 
-        /// Whether it gets warnings, too, or only errors.
+        /// Whether this receiver gets warnings, too, or only errors.
         warnings: bool = true;
     }
 }

@@ -44,14 +44,14 @@ section! {
         /// The fewest characters of a password that a user chooses. Administrators can set any.
         min_password_length: u32 = 8, 1..=128;
 
-        /// How hard such a password must be to guess, from 0 (any) to 4. A common password is 0 or 1, and 2 takes a million
-        /// guesses.
+        /// How hard a password that a user chooses must be to guess, from 0 (any) to 4. A common password is 0 or 1, and 2 takes a
+        /// million guesses.
         min_password_strength: u32 = 2, 0..=4;
 
         /// Whether users may reset a forgotten password with a link that is mailed to their confirmed recovery address.
         password_reset: bool = false;
 
-        /// How long such a link works.
+        /// How long a link for resetting a password works.
         reset_link_lifetime: Duration = 30 * MINUTE, SECOND..=2 * HOUR;
 
         /// The domain of users that log in without one. If it is not set, they cannot.
@@ -63,8 +63,8 @@ section! {
         /// Log-ins that wait for a thread. Further ones are refused temporarily.
         max_waiting: u32 = 256, 1..=65_536 => Node;
 
-        /// Waiting log-ins of one IP address; a network (/24 in IPv4, /48 in IPv6) has four times as many. Addresses with
-        /// earlier successful log-ins have places of their own.
+        /// Waiting log-ins of one IP address; a network (/24 in IPv4, /48 in IPv6) has four times as many. Addresses with earlier
+        /// successful log-ins are counted separately.
         max_waiting_per_address: u32 = 40, 1..=65_536;
 
         /// How long a verified password is cached, as a keyed hash in memory. "0s" disables the cache.
@@ -93,7 +93,7 @@ section! {
 section! {
     /// Log-ins with access tokens of an OpenID provider (OAUTHBEARER and XOAUTH2). The tokens must be signed JWTs.
     pub struct OAuthConfig: Shared {
-        /// The provider, as in the claim "iss" of its tokens. If it is not set, these mechanisms are not offered.
+        /// The provider, as in the claim "iss" of its tokens. If it is not set, OAUTHBEARER and XOAUTH2 are not offered.
         issuer: Option<HttpsUrl> = None;
 
         /// The name of this server in the claim "aud". Tokens for other services are refused. Required with issuer.

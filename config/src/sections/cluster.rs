@@ -13,8 +13,8 @@ use crate::{
 };
 
 section! {
-    /// Applies after "angarium cluster init" or "angarium cluster join"; see docs/operate/cluster.md. Use the same times on all nodes.
-    /// With store.postgres, only hostnames, address and bind apply.
+    /// Replication between the nodes of a cluster. Applies after "angarium cluster init" or "angarium cluster join"; see
+    /// docs/operate/cluster.md. Use the same times on all nodes. With store.postgres, only hostnames, address and bind apply.
     pub struct ClusterConfig: Node {
         /// The server.hostname of every node. They get certificates by ACME, and are in MX and SPF records and MTA-STS policies.
         hostnames: Vec<DomainName> = Vec::new() => Shared;

@@ -16,9 +16,9 @@ use crate::{
 choices! {
     /// Which attributes a directory has.
     pub enum DirectoryPreset {
-        /// Those of inetOrgPerson, groupOfNames and posixGroup.
+        /// The attributes of inetOrgPerson, groupOfNames and posixGroup.
         OpenLdap = "openldap",
-        /// Those of Active Directory.
+        /// The attributes of Active Directory.
         ActiveDirectory = "ad",
     }
 }
@@ -29,7 +29,7 @@ section! {
         /// The server. With "ldap://", STARTTLS is required, except on a loopback address. Required.
         url: Option<LdapUrl> = None;
 
-        /// A PEM file with the authorities of its certificate, instead of those that browsers trust.
+        /// A PEM file with the authorities of the LDAP server's certificate, instead of those that browsers trust.
         ca_file: Option<PathBuf> = None;
 
         /// "openldap" or "ad" (Active Directory).
@@ -38,7 +38,7 @@ section! {
         /// The user that reads the directory. If it is not set, the directory is read anonymously.
         bind_dn: Option<String> = None;
 
-        /// Its password. Required with bind_dn.
+        /// The password of bind_dn. Required with bind_dn.
         password: Option<SecretReference> = None;
 
         /// Where people and groups are searched, such as "dc=example,dc=org". Required.
@@ -66,9 +66,9 @@ section! {
         /// The time limit for connecting, and for each answer.
         timeout: Duration = 10 * SECOND, SECOND..=30 * SECOND;
 
-        /// Different wrong passwords of an account that are passed on within 30 minutes; further logins are refused temporarily.
-        /// Keep it below the lockout threshold of the directory. The last one is reserved for IP addresses that have logged in
-        /// before. With 0, all are passed on.
+        /// Different wrong passwords of an account that are passed on to the directory within 30 minutes; further logins are refused
+        /// temporarily. Keep it below the lockout threshold of the directory. The last attempt is reserved for IP addresses that have
+        /// logged in before. With 0, all are passed on.
         max_failed_binds: u32 = 4, 0..=1000;
 
         /// If more than this percentage of the accounts, and more than one, are missing from the directory, a synchronisation suspends

@@ -16,13 +16,13 @@ use crate::{
 choices! {
     /// What happens to mail that fails a check, from the mildest to the strictest.
     pub enum InboundAction {
-        /// It is delivered, and the result is recorded.
+        /// The message is delivered, and the result is recorded.
         Note = "note",
-        /// It is delivered into Junk.
+        /// The message is delivered into Junk.
         Junk = "junk",
-        /// It is held in the queue until an administrator releases it, or it expires.
+        /// The message is held in the queue until an administrator releases it, or it expires.
         Quarantine = "quarantine",
-        /// It is refused.
+        /// The message is refused.
         Reject = "reject",
     }
 }
@@ -41,8 +41,8 @@ section! {
         /// Whether SPF, DKIM, DMARC and ARC are verified. The DNS servers are those of outbound.dns.
         authentication: bool = true;
 
-        /// Whether the built-in signals file mail in Junk. They need no training, and never refuse a message. With authentication,
-        /// the reverse name of each client is looked up for them.
+        /// Whether the built-in spam signals file mail in Junk. They need no training, and never refuse a message. With
+        /// authentication, the reverse DNS name of each client is looked up for them.
         signals: bool = true;
 
         /// The action if DMARC fails and the domain of the author has p=reject.
@@ -69,7 +69,8 @@ section! {
         /// The action for blocked clients.
         blocked: InboundAction = InboundAction::Reject;
 
-        /// The action for clients without a reverse name (PTR) that leads back to their address. Without it this is not checked.
+        /// The action for clients without a reverse DNS name (PTR) that resolves back to their address. Without it this is not
+        /// checked.
         reverse_name: Option<InboundAction> = None;
 
         /// The action for clients whose name in EHLO is ours, is not fully qualified, or does not exist. Without it this is
@@ -101,10 +102,10 @@ section! {
         /// What a listing adds to the score of a client; negative for an allow list. See inbound.block_threshold.
         weight: i32 = 1, -1_000..=1_000;
 
-        /// If above 0, a listing adds so many points to the built-in signals, of which 5 mean Junk, and weight is not used.
+        /// If above 0, a listing adds this many points to the built-in spam signals, of which 5 mean Junk, and weight is not used.
         points: u32 = 0, 0..=10;
 
-        /// Whether it lists domains, which are taken from the links in a message. Needs points.
+        /// Whether the list contains domains, which are taken from the links in a message. Needs points.
         links: bool = false;
 
         /// A name below the zone that the list always has, if it is not "2.0.0.127", or "test" for a list of domains.

@@ -43,7 +43,7 @@ section! {
         /// temporary error.
         max_connections_per_account: u32 = 500, 0..=1_000_000;
 
-        /// The same for all accounts of a tenant.
+        /// Connections to one node on which any account of a tenant is logged in, counted as for max_connections_per_account.
         max_connections_per_tenant: u32 = 0, 0..=1_000_000;
 
         /// The period for counting new connections.
@@ -95,21 +95,22 @@ section! {
         /// cannot do more harm than this.
         sent_per_account: u32 = 5_000, 0..=MAX_COUNT;
 
-        /// The same for all accounts of a tenant.
+        /// Recipients on other servers to whom all accounts of a tenant together can send in a day.
         sent_per_tenant: u32 = 50_000, 0..=MAX_COUNT;
 
         /// Recipients on other servers to whom an account can write for the first time in a day. Mail for further ones is held in
         /// the queue, with an alert. "angarium setup" sets it to 200.
         new_recipients_per_account: u32 = 0, 0..=MAX_COUNT;
 
-        /// The accounts that have no such limit, because they send newsletters or notices.
+        /// The accounts to which new_recipients_per_account does not apply, because they send newsletters or notices.
         bulk_senders: Vec<message::EmailAddress> = Vec::new();
 
         /// Audit entries and stored API responses that a user can cause in a day, half of it with one token or session. A
         /// change takes about 500 bytes. Further ones get 429.
         audit_per_account: ByteSize = ByteSize::mib(16), ByteSize::bytes(0)..=ByteSize::gib(2);
 
-        /// The same for the administrators of a tenant together. Operators have no limit.
+        /// Audit entries and stored API responses that the administrators of a tenant together can cause in a day. Operators have no
+        /// limit.
         audit_per_tenant: ByteSize = ByteSize::mib(256), ByteSize::bytes(0)..=ByteSize::gib(2);
 
         /// Whether clients are banned automatically. Bans can always be added with "angarium ban add".
@@ -119,19 +120,20 @@ section! {
         /// one kind and half of another do, too. 0 ignores a kind.
         offence_window: Duration = 10 * MINUTE, SECOND..=DAY;
 
-        /// Failed log-ins.
+        /// Failed log-ins within offence_window that lead to a ban.
         auth_failures: u32 = 50, 0..=10_000;
 
-        /// Unknown commands.
+        /// Unknown commands within offence_window that lead to a ban.
         unknown_commands: u32 = 100, 0..=10_000;
 
-        /// Other commands with errors.
+        /// Other commands with errors within offence_window that lead to a ban.
         errors: u32 = 500, 0..=10_000;
 
-        /// Unknown recipients.
+        /// Unknown recipients within offence_window that lead to a ban.
         unknown_recipients: u32 = 1_000, 0..=10_000;
 
-        /// Connections with data before the greeting; they are only detected with smtp.greeting_delay.
+        /// Connections with data before the greeting that lead to a ban within offence_window. They are only detected with
+        /// smtp.greeting_delay.
         early_talkers: u32 = 50, 0..=10_000;
 
         /// The duration of the first ban. Each further ban is twice as long.

@@ -44,7 +44,7 @@ impl Protocol {
         }
     }
 
-    /// Whether it is HTTP.
+    /// Whether the protocol runs over HTTP.
     pub const fn is_http(self) -> bool {
         matches!(self, Self::Web | Self::Acme)
     }
@@ -63,9 +63,9 @@ choices! {
     pub enum TlsMode {
         /// There is no TLS.
         None = "none",
-        /// After the command STARTTLS or STLS.
+        /// TLS starts after the command STARTTLS or STLS.
         Starttls = "starttls",
-        /// Immediately.
+        /// TLS starts as soon as the client connects.
         Implicit = "implicit",
     }
 }
@@ -73,11 +73,11 @@ choices! {
 choices! {
     /// Who may send a password without TLS.
     pub enum PlaintextAuth {
-        /// Nobody.
+        /// Nobody may send a password without TLS.
         Never = "never",
-        /// Clients on this machine (127.0.0.0/8 or ::1).
+        /// Only clients on this machine (127.0.0.0/8 or ::1) may send a password without TLS.
         Loopback = "loopback",
-        /// Everybody.
+        /// Every client may send a password without TLS.
         Always = "always",
     }
 }
@@ -111,8 +111,8 @@ section! {
         /// others.
         proxy_from: Vec<Network> = Vec::new();
 
-        /// If it has any networks, only their clients are served; others get a temporary refusal. Behind proxy_from, the
-        /// client's address counts.
+        /// If this list is not empty, only clients in these networks are served; others get a temporary refusal. Behind proxy_from,
+        /// the client's address counts.
         allow_from: Vec<Network> = Vec::new();
 
         /// One action for all mail that the section `inbound` would junk, quarantine or reject: "note", "junk", "quarantine" or
@@ -138,7 +138,7 @@ section! {
 }
 
 impl Listener {
-    /// Whether it is opened. Without TLS or AUTH some listeners would have no use.
+    /// Whether the listener is opened. Without TLS or AUTH some listeners would have no use.
     pub(crate) fn is_opened(&self, has_tls: bool, has_auth: bool) -> bool {
         let needs_tls = self.tls == TlsMode::Implicit;
         let needs_auth = self.protocol == Protocol::Submission;
@@ -149,9 +149,9 @@ impl Listener {
 choices! {
     /// A version of TLS.
     pub enum TlsVersion {
-        /// RFC 5246.
+        /// TLS 1.2 (RFC 5246).
         Tls12 = "1.2",
-        /// RFC 8446.
+        /// TLS 1.3 (RFC 8446).
         Tls13 = "1.3",
     }
 }

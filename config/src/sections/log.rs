@@ -47,16 +47,16 @@ pub struct LogTarget {
 text_setting!(LogTarget: "a log target and its level (\"info\" or less for libraries)", "\"angarium::smtp=debug\"", from_str);
 
 impl LogTarget {
-    /// The first parts of the server's own targets. Libraries log at "info" or less: at "debug" they log what they
-    /// transport, such as messages.
+    /// The prefixes of the server's own log targets. Libraries log at "info" or less: at "debug" they log what they transport, such
+    /// as messages.
     pub const OWN: [&str; 4] = ["angarium", "actors", "store", "supervision"];
 
-    /// The target.
+    /// The log target, such as `angarium::smtp`.
     pub fn target(&self) -> &str {
         &self.target
     }
 
-    /// Its level.
+    /// The log level for the target.
     pub const fn level(&self) -> LogLevel {
         self.level
     }

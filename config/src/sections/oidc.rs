@@ -20,7 +20,7 @@ section! {
         /// The id of this server at the provider. Required with issuer.
         client_id: Option<String> = None;
 
-        /// Its secret, unless it is a public client.
+        /// The secret of client_id, unless this server is a public client.
         client_secret: Option<SecretReference> = None;
 
         /// A PEM file with the authorities of the provider's certificate, instead of those that browsers trust.

@@ -36,13 +36,13 @@ choices! {
 choices! {
     /// Who validates the answers of DNS for outgoing mail (DNSSEC).
     pub enum Dnssec {
-        /// A DNS server on loopback, if it does; otherwise this server.
+        /// A DNS server on loopback is trusted if it validates DNSSEC; otherwise this server validates.
         Auto = "auto",
-        /// Any of the DNS servers, if it does; otherwise this server.
+        /// Any DNS server is trusted if it validates DNSSEC; otherwise this server validates.
         Trust = "trust",
-        /// Always this server.
+        /// This server always validates DNSSEC itself.
         Validate = "validate",
-        /// Nobody, so DANE is not used.
+        /// DNSSEC is not validated, so DANE is not used.
         Off = "off",
     }
 }
@@ -64,9 +64,10 @@ choices! {
 section! {
     /// Mail to other servers. Only users who have logged in can send it.
     pub struct OutboundConfig: Shared {
-        /// Names of this server in EHLO, each with the addresses of this machine from which mail is sent under it: at most one
-        /// of each IP version. The address should lead back to the name (PTR): many servers refuse mail otherwise. Messages are
-        /// spread over them, and each keeps its own. Without any, the name is server.hostname, and the system chooses.
+        /// Names of this server in EHLO, each with the addresses of this machine from which mail is sent under it: at most one of
+        /// each IP version. The address should have the name as its reverse DNS (PTR): many servers refuse mail otherwise. Messages
+        /// are spread over the sources, and each message keeps its source. Without any, the name is server.hostname, and the system
+        /// chooses.
         sources: Vec<MailSource> = Vec::new() => Node;
 
         /// Which addresses of a mail server are tried first: "ipv4" or "ipv6". Many servers refuse mail from IPv6 addresses
@@ -97,8 +98,8 @@ section! {
         /// quarantine or in the account's Junk. Providers blame forwarded junk on this server, and then delay its other mail.
         forward_junk: bool = false;
 
-        /// A domain elsewhere. "domain check" and the routine checks greet its mail server, to see whether port 25 is open. They
-        /// send no mail.
+        /// A domain on another server. "domain check" and the routine checks greet its mail server, to see whether port 25 is open.
+        /// They send no mail.
         probe: Option<DomainName> = None;
 
         /// Whether domains that ask for it get a daily report about the mail that came in their name (DMARC).
@@ -130,19 +131,19 @@ section! {
 }
 
 choices! {
-    /// What happens to mail.
+    /// What a route does with mail.
     pub enum RouteKind {
-        /// It is sent to the mail servers of the recipient's domain.
+        /// Mail is sent to the mail servers of the recipient's domain.
         Mx = "mx",
-        /// It is sent to another mail server, which passes it on.
+        /// Mail is sent to another mail server, which passes it on.
         SmartHost = "smarthost",
-        /// It is sent to a server that delivers it (LMTP, RFC 2033).
+        /// Mail is sent to a server that delivers it (LMTP, RFC 2033).
         Lmtp = "lmtp",
-        /// It is written into directories that other software reads.
+        /// Mail is written into directories that other software reads.
         Maildir = "maildir",
-        /// It is refused.
+        /// Mail is refused.
         Reject = "reject",
-        /// It is accepted and then deleted, to measure how fast mail is received.
+        /// Mail is accepted and then deleted, to measure how fast mail is received.
         Discard = "discard",
     }
 }
@@ -198,7 +199,7 @@ section! {
         /// `https://oauth2.googleapis.com/token`.
         token_url: Option<HttpsUrl> = None;
 
-        /// The id of the application there.
+        /// The id of the application at token_url.
         client_id: Option<String> = None;
 
         /// Where the secret of the application is, if it has one.
@@ -219,7 +220,8 @@ section! {
         /// a smart host that takes only verified authors, such as Amazon SES. The author goes into Reply-To.
         rewrite_from: bool = false;
 
-        /// What domain publish adds to SPF records for the smart host, such as "include:spf.example.net". Its provider names that.
+        /// What domain publish adds to SPF records for the smart host, such as "include:spf.example.net". The provider of the smart
+        /// host documents this value.
         spf: Option<String> = None;
 
         /// What the sender is told when mail is refused.
@@ -242,7 +244,7 @@ impl RouteConfig {
     }
 }
 
-/// Where mail goes.
+/// Describes where the route sends mail.
 impl fmt::Display for RouteConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let host = self.host.as_ref().map(Host::as_str).unwrap_or_default();
@@ -269,13 +271,13 @@ pub struct LoginMechanism(&'static str);
 text_setting!(LoginMechanism: "a mechanism (scram-sha-256, plain, login or cram-md5)", "\"plain\"", Self::new);
 
 impl LoginMechanism {
-    /// Takes capitals too, as servers and their manuals write them.
+    /// Parses the name of a mechanism. Upper case is accepted too, as servers and their manuals write it.
     fn new(text: &str) -> Option<Self> {
         let mut known = ["scram-sha-256", "plain", "login", "cram-md5"].into_iter();
         known.find(|name| name.eq_ignore_ascii_case(text)).map(Self)
     }
 
-    /// Its name in lower case.
+    /// The name of the mechanism in lower case.
     pub const fn as_str(self) -> &'static str {
         self.0
     }
@@ -290,9 +292,9 @@ impl fmt::Display for LoginMechanism {
 /// A name of this server in EHLO, and the addresses of this machine that have it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MailSource {
-    /// The name.
+    /// The host name that is sent in EHLO.
     pub name: DomainName,
-    /// At most one of each IP version. Without any, the system chooses.
+    /// The source IP addresses, at most one of each IP version. Without any, the system chooses.
     pub addresses: Vec<IpAddr>,
 }
 
@@ -328,7 +330,7 @@ impl fmt::Display for MailSource {
 pub struct RouteName(String);
 
 impl RouteName {
-    /// The route of mail that has no other, `*`.
+    /// The name of the default route, `*`, for mail that matches no other route.
     pub fn others() -> Self {
         Self("*".to_owned())
     }

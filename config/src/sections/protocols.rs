@@ -79,7 +79,8 @@ section! {
         /// tenant's is accepted and logged, as by a Postfix without reject_sender_login_mismatch.
         check_senders: bool = true;
 
-        /// The same for sendmail. With false, each user of this machine may write as anybody of its tenant, as with Postfix.
+        /// Whether users of sendmail may send only from their own addresses and identities. With false, each user of this machine may
+        /// write as anybody of its tenant, as with Postfix.
         check_local_senders: bool = true;
 
         /// Whether the Received field of submitted mail tells its recipients the sender's IP address and computer name. The trail
@@ -161,7 +162,7 @@ section! {
         /// How long messages stay in Junk before they are deleted. With "0s" they are never deleted.
         junk_retention: Duration = Duration::ZERO, Duration::ZERO..=3_650 * DAY;
 
-        /// The same for Trash.
+        /// How long messages stay in Trash before they are deleted. With "0s" they are never deleted.
         trash_retention: Duration = Duration::ZERO, Duration::ZERO..=3_650 * DAY;
 
         /// Whether users get a message when they have used 80 and 95 % of their quota.

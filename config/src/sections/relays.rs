@@ -10,20 +10,20 @@ section! {
     /// Printers and applications that send without a login. On all SMTP and submission listeners they send as an account, with
     /// its identities, limits and DKIM signatures.
     pub struct RelayConfig: Shared {
-        /// Their addresses or networks. All relays together may have at most 4,096 public IPv4 addresses and one public /48 of
-        /// IPv6, and no proxy of a listener. Required.
+        /// The IP addresses or networks of these senders. All relays together may have at most 4,096 public IPv4 addresses and one
+        /// public /48 of IPv6, and no proxy of a listener. Required.
         networks: Vec<Network> = Vec::new();
 
-        /// The address of the account. Required.
+        /// The address of the account as which they send. Required.
         account: Option<EmailAddress> = None;
 
-        /// Whether that account may send from any address that is not another tenant's, as mynetworks of Postfix may.
+        /// Whether the account may send from any address that is not another tenant's, as mynetworks of Postfix may.
         any_sender: bool = false;
     }
 }
 
 impl RelayConfig {
-    /// The name and the account of the relay that has the smallest network with a client.
+    /// The name and the account of the relay whose network contains `client`. The smallest such network wins.
     pub fn find(relays: &BTreeMap<String, Self>, client: IpAddr) -> Option<(&str, &EmailAddress)> {
         let networks = relays.iter().flat_map(|(name, relay)| {
             let with_client = relay.networks.iter().filter(|network| network.contains(client));
@@ -35,7 +35,7 @@ impl RelayConfig {
 }
 
 impl Protocol {
-    /// Whether relays can send on its listeners.
+    /// Whether relays can send on listeners with this protocol.
     pub const fn has_relays(self) -> bool {
         matches!(self, Self::Smtp | Self::Submission)
     }

@@ -20,7 +20,7 @@ section! {
         /// "rspamd" (HTTP), "spamd" (SpamAssassin), "clamd" (ClamAV) or "milter". Required.
         protocol: ScannerProtocol = ScannerProtocol::Rspamd;
 
-        /// Its host and port, or the absolute path of its Unix socket. Required.
+        /// The host and port of the scanner, or the absolute path of its Unix socket. Required.
         address: Option<ScannerAddress> = None;
 
         /// What happens to spam or a virus: "note", "junk", "quarantine" or "reject". Without it, rspamd decides itself,
@@ -39,7 +39,7 @@ section! {
         /// Larger messages are not scanned, and get a mark in their header.
         max_size: ByteSize = ByteSize::mib(25);
 
-        /// Whether they are refused (552) instead.
+        /// Whether messages larger than max_size are refused (552) instead of being accepted without a scan.
         reject_larger: bool = false;
     }
 }
@@ -47,13 +47,13 @@ section! {
 choices! {
     /// The protocol of a scanner.
     pub enum ScannerProtocol {
-        /// HTTP of rspamd.
+        /// The HTTP protocol of rspamd.
         Rspamd = "rspamd",
-        /// That of SpamAssassin.
+        /// The protocol of SpamAssassin.
         Spamd = "spamd",
-        /// That of ClamAV.
+        /// The protocol of ClamAV.
         Clamd = "clamd",
-        /// That of filters for Sendmail and Postfix.
+        /// The protocol of filters for Sendmail and Postfix.
         Milter = "milter",
     }
 }
@@ -63,7 +63,7 @@ choices! {
     pub enum OnScanFailure {
         /// The client is told to try again.
         Defer = "defer",
-        /// It gets a mark in its header.
+        /// The message is accepted, and gets a mark in its header.
         Accept = "accept",
     }
 }

@@ -14,11 +14,11 @@ use crate::{
 choices! {
     /// How the server logs in to Vault.
     pub enum VaultAuth {
-        /// It is given a token.
+        /// The server is given a Vault token.
         Token = "token",
-        /// With a role id and a secret id.
+        /// The server logs in with a role id and a secret id (AppRole).
         AppRole = "approle",
-        /// With the token of its service account.
+        /// The server logs in with the token of its Kubernetes service account.
         Kubernetes = "kubernetes",
     }
 }
@@ -46,7 +46,7 @@ section! {
         /// The log-in to Vault: "token", "approle" or "kubernetes".
         vault_auth: VaultAuth = VaultAuth::Token;
 
-        /// Where that method is mounted, if not under its own name.
+        /// Where the method of vault_auth is mounted, if not under its own name.
         vault_auth_mount: Option<String> = None;
 
         /// The role id for "approle", or the name of the role for "kubernetes".

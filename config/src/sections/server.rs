@@ -25,7 +25,8 @@ section! {
         /// The name of this host in DNS, for greetings and Received fields. Required in staging and production.
         hostname: DomainName = localhost();
 
-        /// The number of this node in ids and in the names for StatsD. In a cluster, ids have the number that it has assigned.
+        /// The number of this node in ids and in the names for StatsD. In a cluster, ids have the number that the cluster has
+        /// assigned.
         node: NodeId = NodeId::new(0) => Restart;
 
         /// The data directory. It is created at the first start.
@@ -76,7 +77,7 @@ impl MetricPrefix {
         (text.len() <= MAX_PREFIX && text.split('.').all(is_part)).then(|| Self(text.to_owned()))
     }
 
-    /// The text.
+    /// The prefix as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

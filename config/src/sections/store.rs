@@ -65,7 +65,7 @@ section! {
         readers: u32 = 8, 1..=1_024;
 
         /// Whether io_uring starts the reads of downloads, searches, exports and backups. It needs Linux 6.6, and many containers
-        /// forbid it; then system calls do, and the log says so.
+        /// forbid it; then ordinary system calls are used, and the log says so.
         io_uring: bool = false;
 
         /// How long the events of a message are kept for "angarium trace", and to recognise repeated deliveries.
@@ -161,7 +161,7 @@ section! {
         /// Memory for models of the spam filter, each of 0.1 to 2 MiB. Others are computed again when mail arrives.
         filter_cache: ByteSize = ByteSize::mib(64), ByteSize::mib(1)..=ByteSize::gib(64) => Node;
 
-        /// The waits between attempts, each from "1s" to "1d". The last one is repeated until the message expires
+        /// The waits between delivery attempts, each from "1s" to "1d". The last one is repeated until the message expires
         /// (outbound.expire).
         retry: Vec<Duration> = [1, 5, 15, 60, 240].map(|minutes| minutes * MINUTE).to_vec();
     }

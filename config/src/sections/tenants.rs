@@ -14,7 +14,7 @@ section! {
 }
 
 choices! {
-    /// What a tier may include.
+    /// A feature that a tier may include.
     pub enum Feature {
         /// The REST API with tokens.
         Api = "api",
@@ -28,7 +28,7 @@ choices! {
         SpamFilter = "spam-filter",
         /// Mailing lists.
         Lists = "lists",
-        /// Archives. They count for no limit.
+        /// Archives. They do not count against any limit of the tier.
         Archive = "archive",
     }
 }
@@ -37,13 +37,13 @@ section! {
     /// Tiers: named sets of limits and features for "angarium tenant add --tier". You can change these four and add others.
     /// 0 means no limit.
     pub struct Tier: Shared {
-        /// Accounts.
+        /// The most accounts that a tenant can have.
         accounts: u32 = 0;
 
-        /// Domains.
+        /// The most domains that a tenant can have.
         domains: u32 = 0;
 
-        /// The size of all mail.
+        /// The total size of all mail that a tenant can store.
         size: ByteSize = ByteSize::bytes(0);
 
         /// Messages that all accounts can submit in a day (UTC). Further ones get 450 4.7.1.

@@ -18,11 +18,11 @@ use crate::{
 choices! {
     /// What other mail servers do when they cannot verify this one (RFC 8461 §5).
     pub enum MtaStsMode {
-        /// They forget the policy.
+        /// Other servers forget the policy.
         None = "none",
-        /// They deliver, and report the failure.
+        /// Other servers deliver anyway, and report the failure.
         Testing = "testing",
-        /// They do not deliver.
+        /// Other servers do not deliver.
         Enforce = "enforce",
     }
 }
@@ -41,8 +41,8 @@ section! {
         /// X-Forwarded-Proto.
         proxies: Vec<Network> = Vec::new();
 
-        /// The header field in which these proxies name their client, such as "Forwarded", "X-Real-IP" or "CF-Connecting-IP".
-        /// They must write it in every request, or clients can choose their address.
+        /// The header field in which reverse proxies name their client, such as "Forwarded", "X-Real-IP" or "CF-Connecting-IP". They
+        /// must write it in every request, or clients can choose their address.
         client_header: String = "X-Forwarded-For".to_owned();
 
         /// The longest wait for a client: for the header of its next request, and for each 16 KiB that it sends or reads.
@@ -83,7 +83,7 @@ section! {
 }
 
 choices! {
-    /// How control of a name is proven to the authority.
+    /// How control of a name is proven to the certificate authority.
     pub enum AcmeChallenge {
         /// By a certificate on port 443 (RFC 8737).
         TlsAlpn = "tls-alpn-01",
@@ -113,7 +113,7 @@ section! {
         /// Whether certificates are ordered and renewed. With true you accept the terms of service of the authority.
         enabled: bool = false;
 
-        /// The directory of the authority.
+        /// The URL of the ACME directory of the certificate authority.
         directory: HttpsUrl = lets_encrypt();
 
         /// The file with further root certificates (PEM) for connections to the authority and to acme-dns.
@@ -122,7 +122,7 @@ section! {
         /// The email address that the authority is given when the account is created.
         contact: Option<String> = None;
 
-        /// Names besides server.hostname and that of web.url.
+        /// Further host names that get certificates, besides server.hostname and the host of web.url.
         names: Vec<DomainName> = Vec::new();
 
         /// Names below each domain. Each gets a certificate once it has an address of this server in DNS.

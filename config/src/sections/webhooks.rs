@@ -10,11 +10,12 @@ use crate::{
 section! {
     /// Webhooks: events are sent to web servers. More are added with `webhook add`; see docs/reference/events.md.
     pub struct WebhooksConfig: Shared {
-        /// Gets the event message.received for the incoming mail of all tenants. It may have http and a private address.
+        /// The URL of a webhook that gets the event message.received for the incoming mail of all tenants. It may have http and a
+        /// private address.
         url: Option<WebhookUrl> = None;
 
-        /// Signs the requests to this URL: whsec_ and 24 to 64 bytes in base64. Without it the secret is random, and
-        /// `webhook rotate config` shows a new one.
+        /// The secret that signs the requests to webhooks.url: whsec_ and 24 to 64 bytes in base64. Without it the secret is random,
+        /// and `webhook rotate config` shows a new one.
         secret: Option<SecretReference> = None;
 
         /// Private networks in which all webhooks may be, also those of tenants, and the servers of connected accounts.

@@ -67,7 +67,7 @@ section! {
         /// "infomaniak", "ionos", "linode", "netcup", "ovh", "porkbun", "route53", "scaleway" or "vultr". Required.
         kind: Option<DnsProviderKind> = None;
 
-        /// The zones that it has. Required.
+        /// The zones that this provider hosts. Required.
         zones: Vec<DomainName> = Vec::new();
 
         /// Where the token or the TSIG key is.

@@ -12,7 +12,7 @@ use crate::setting::{InvalidSetting, from_str, text_setting};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ByteSize(u64);
 
-/// From the largest to the smallest.
+/// The units with their sizes in bytes, from the largest to the smallest.
 const UNITS: [(&str, u64); 9] = [
     ("TiB", 1 << 40),
     ("TB", 1_000_000_000_000),
@@ -81,7 +81,7 @@ impl FromStr for ByteSize {
         let (number, unit) = text.split_at(end);
         let factor = factor_of(unit.trim_start()).ok_or(INVALID)?;
 
-        // Three digits after the mark may be thousands or decimals.
+        // Three digits after a point or comma are ambiguous (thousands or decimals), so they are refused.
         let (whole, decimals) = number.split_once(['.', ',']).unwrap_or((number, ""));
         if whole.is_empty() || decimals.len() > 2 {
             return Err(INVALID);

@@ -17,7 +17,7 @@ pub enum Endpoint {
     Address(SocketAddr),
     /// A host name.
     Name {
-        /// The name.
+        /// The host name, which is not resolved yet.
         host: String,
         /// The port.
         port: u16,
@@ -68,12 +68,12 @@ impl Host {
         (text.parse::<IpAddr>().is_ok() || is_name(text)).then(|| Self(text.to_owned()))
     }
 
-    /// The text.
+    /// The host name or IP address as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Whether it is an address of this machine.
+    /// Whether the host is a loopback address of this machine.
     pub(crate) fn is_loopback(&self) -> bool {
         self.0.parse().is_ok_and(|address: IpAddr| address.is_loopback())
     }

@@ -30,7 +30,7 @@ impl Network {
         matches!(self.0, IpNet::V4(_))
     }
 
-    /// The number of its addresses; one less for `::/0`.
+    /// The number of addresses in the network; one less for `::/0`.
     pub(crate) fn size(&self) -> u128 {
         let bits = self.0.max_prefix_len() - self.0.prefix_len();
         1_u128.checked_shl(bits.into()).unwrap_or(u128::MAX)

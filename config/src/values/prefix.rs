@@ -1,4 +1,4 @@
-//! A text that may be empty, which other texts may not.
+//! A setting whose text may be empty, unlike other text settings.
 
 use std::ops::Deref;
 
@@ -6,7 +6,7 @@ use toml::{Spanned, de::DeValue};
 
 use crate::setting::{Invalid, Setting, quoted};
 
-/// What precedes some names.
+/// A prefix of mailbox names, such as `INBOX.`. It may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Prefix(pub(crate) String);
 

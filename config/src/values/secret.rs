@@ -1,4 +1,4 @@
-//! References to secrets: a configuration says where a password is, and never has it.
+//! References to secrets: a configuration says where a password is, and never contains the password itself.
 
 use std::{
     fmt,
@@ -10,7 +10,7 @@ use crate::setting::{choices, text_setting};
 /// Where a secret is.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SecretReference {
-    /// In a file, written `file:/path`. A line end at its end is not a part of it.
+    /// The secret is in a file, written `file:/path`. A trailing newline is not a part of the secret.
     File(PathBuf),
     /// In an environment variable of the server, written `env:NAME`.
     Variable(String),
@@ -20,7 +20,7 @@ pub enum SecretReference {
     Managed {
         /// The manager.
         manager: SecretManager,
-        /// The name of the secret there.
+        /// The name of the secret in the secret manager.
         name: String,
         /// The field, if the secret is a JSON object.
         field: Option<String>,
@@ -66,7 +66,7 @@ impl SecretReference {
             Some((name, field)) => (name, Some(field.to_owned())),
             None => (place, None),
         };
-        // What AWS allows in names and ARNs. None of it needs encoding in the path of a URL.
+        // The characters that AWS allows in names and ARNs. None of them needs encoding in the path of a URL.
         let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"/_+=.@-:!".contains(&octet);
         let is_valid = !name.is_empty() && name.bytes().all(is_plain) && field.as_deref() != Some("");
         let is_whole = manager != SecretManager::Vault || (name.contains('/') && field.is_some());
@@ -74,7 +74,7 @@ impl SecretReference {
         (is_valid && is_whole).then_some(Self::Managed { manager, name, field })
     }
 
-    /// Whether it can be read without waiting for another program.
+    /// Whether the secret can be read without waiting for another program.
     pub const fn is_local(&self) -> bool {
         matches!(self, Self::File(_) | Self::Variable(_))
     }

@@ -10,7 +10,7 @@ const MAX_URL: usize = 2048;
 /// The URL of a webhook.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WebhookUrl {
-    /// Whether it begins with `https`.
+    /// Whether the URL begins with `https`.
     pub has_tls: bool,
     /// Host and port as they are written.
     pub authority: String,
@@ -69,7 +69,7 @@ pub struct HttpsUrl {
     pub host: String,
     /// The port, usually 443.
     pub port: u16,
-    /// The rest, which begins with `/`.
+    /// The rest of the URL after the host and port. It begins with `/`.
     pub path: String,
 }
 

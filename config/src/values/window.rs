@@ -7,7 +7,7 @@ use crate::setting::{InvalidSetting, from_str, text_setting};
 const MINUTES_OF_HOUR: u16 = 60;
 const MINUTES_OF_DAY: u16 = 24 * MINUTES_OF_HOUR;
 
-/// A part of each day. It may be over midnight; if both ends are the same, it is the whole day.
+/// A daily time window. It may span midnight; if both ends are the same, it covers the whole day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Window {
     from: u16,
@@ -24,8 +24,7 @@ impl Window {
         }
     }
 
-    /// The day on which the window opened, if a moment is in it. Moments are seconds, and days are counted, since the start
-    /// of 1970.
+    /// If the Unix time `seconds` is inside the window: the day on which the window opened, in days since 1970.
     pub fn day(&self, seconds: u64) -> Option<u64> {
         let day = u64::from(MINUTES_OF_DAY);
         let since_opening = (seconds / 60).checked_sub(self.from.into())?;
