@@ -1,11 +1,12 @@
-//! What a client must be sent so that it has what a folder has: first changes and removals of what it knows, then new items, then
-//! the older ones that have entered or left its date filter, the newest first. The first pass is a filter that grows from nothing.
+//! Computes the changes that bring a client up to date with a folder. They are sent in this order: changes and removals of items that
+//! the client knows, then new items, then older items that have entered or left its date filter, the newest first. The initial sync
+//! is treated as a date filter that grows from nothing.
 
 use std::ops::Range;
 
 use crate::key::SyncState;
 
-/// UIDs that are read at once.
+/// How many UIDs are read from the folder at once.
 const STEP: u32 = 256;
 /// The value of [`SyncState::after`] when all changes are sent, but not all new items.
 const NEW_ITEMS: u32 = u32::MAX - 1;
@@ -13,13 +14,13 @@ const NEW_ITEMS: u32 = u32::MAX - 1;
 /// An item as of its last change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncedItem {
-    /// Its UID.
+    /// The UID of the item in its folder.
     pub uid: u32,
     /// The MODSEQ of the change.
     pub modseq: u64,
-    /// The day that the filter compares; `None` if it was removed.
+    /// The item's date for the date filter, in days since 1970; `None` if the item was removed.
     pub day: Option<u16>,
-    /// The lowest day that it has had; `None` if that cannot change.
+    /// The lowest value that `day` has ever had; `None` if the item's date cannot change.
     pub lowest_day: Option<u16>,
 }
 
@@ -30,33 +31,34 @@ pub fn day_of(seconds: i64) -> u16 {
 
 /// A folder at one moment.
 pub trait FolderContent {
-    /// Why it cannot be read.
+    /// The error when the folder cannot be read.
     type Error;
 
-    /// Its highest MODSEQ, and the UID of its next item.
+    /// The folder's highest MODSEQ, and the UID that its next item will get.
     fn counters(&self) -> (u64, u32);
 
-    /// The next changes and removals after a MODSEQ, in any order: all up to some MODSEQ, and none only at the end.
+    /// The next batch of changes and removals after the MODSEQ `after`, in any order. A batch is complete up to some MODSEQ, and is
+    /// empty only when no changes are left.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if the folder cannot be read.
     fn changes(&self, after: u64) -> Result<Vec<SyncedItem>, Self::Error>;
 
     /// The items with these UIDs, in order.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if the folder cannot be read.
     fn items(&self, uids: Range<u32>) -> Result<Vec<SyncedItem>, Self::Error>;
 }
 
 /// What the client is told of an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncStep {
-    /// It does not have the item.
+    /// The client does not have the item.
     Add,
-    /// It has an older version.
+    /// The client has an older version of the item.
     Change,
-    /// It may or may not have the item, and must not get it twice: Delete, then Add.
+    /// The client may or may not have the item, and must not get it twice: Delete, then Add.
     Replace,
     /// The item was removed.
     Delete,
@@ -65,14 +67,14 @@ pub enum SyncStep {
 }
 
 impl SyncState {
-    /// Begins to move the start of the filter to this day, unless it is still being moved to another.
+    /// Begins to move the start of the date filter to the day `since`, unless an earlier move is still in progress.
     pub const fn aim_at(&mut self, since: u16) {
         if self.position == 0 && self.since != since {
             (self.previous, self.since, self.position) = (self.since, since, self.uid_next);
         }
     }
 
-    /// Whether nothing is to be sent of a folder with this highest MODSEQ.
+    /// Whether the client is up to date with a folder whose highest MODSEQ is `modseq`.
     pub const fn is_at(&self, modseq: u64) -> bool {
         self.modseq == modseq && self.after == u32::MAX && self.position == 0
     }
@@ -82,12 +84,13 @@ impl SyncState {
         self.modseq.saturating_sub((self.after < NEW_ITEMS) as u64)
     }
 
-    /// Offers `send` one step after the other, and records those that it takes. Returns whether it has taken all.
+    /// Offers the pending sync steps to `send` one by one, and records each step that `send` accepts. Returns whether all were
+    /// accepted.
     ///
-    /// `own` has the UIDs and MODSEQs of what the client has just written itself, which is left out.
+    /// `own` has the UIDs and MODSEQs of the items that the client has just written itself, which are not sent back.
     ///
     /// # Errors
-    /// Those of the folder and of `send`.
+    /// Fails if the folder cannot be read, or if `send` fails.
     pub fn advance<F: FolderContent>(
         &mut self,
         folder: &F,

@@ -9,7 +9,7 @@ use crate::tags::Tag;
 /// An element with its content.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Element {
-    /// Its name.
+    /// The name of the element.
     pub tag: Tag,
     pub(crate) content: ElementContent,
 }
@@ -17,7 +17,7 @@ pub struct Element {
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum ElementContent {
     Children(Vec<Element>),
-    /// Not empty, and without NUL, which would end it.
+    /// Inline text. It is never empty and has no NUL, which ends a string in WBXML.
     Text(Bytes),
     Opaque(Bytes),
 }
@@ -65,7 +65,7 @@ impl Tag {
 }
 
 impl Element {
-    /// Its children.
+    /// The child elements.
     pub fn children(&self) -> &[Self] {
         match &self.content {
             ElementContent::Children(children) => children,
@@ -78,22 +78,22 @@ impl Element {
         self.children().iter().filter(move |child| child.tag == tag)
     }
 
-    /// The first of them.
+    /// The first child with this tag.
     pub fn child(&self, tag: Tag) -> Option<&Self> {
         self.all(tag).next()
     }
 
-    /// The children of that child.
+    /// The children of the first child with this tag.
     pub fn inside(&self, tag: Tag) -> &[Self] {
         self.child(tag).map_or(&[], Self::children)
     }
 
-    /// Whether it has such a child.
+    /// Whether the element has a child with this tag.
     pub fn has(&self, tag: Tag) -> bool {
         self.child(tag).is_some()
     }
 
-    /// Its text or binary data.
+    /// The element's text or binary data.
     pub fn octets(&self) -> Bytes {
         match &self.content {
             ElementContent::Text(octets) | ElementContent::Opaque(octets) => octets.clone(),
@@ -101,7 +101,7 @@ impl Element {
         }
     }
 
-    /// Its text; empty if it has children, or data that is not UTF-8.
+    /// The element's text; empty if it has children, or data that is not UTF-8.
     pub fn text(&self) -> &str {
         match &self.content {
             ElementContent::Text(text) | ElementContent::Opaque(text) => {
@@ -131,7 +131,7 @@ impl Element {
         self.extend([child]);
     }
 
-    /// About the octets of its encoding.
+    /// The approximate size of the encoded element, in bytes.
     pub fn size(&self) -> usize {
         3 + self.octets().len() + self.children().iter().map(Self::size).sum::<usize>()
     }

@@ -53,7 +53,7 @@ impl ItemClass {
         }
     }
 
-    /// Whether a client can be shown the object: it is of this class, and no group of contacts.
+    /// Whether a client can be shown the object: it is of this class, and not a group of contacts.
     pub fn holds(self, object: &Component) -> bool {
         match self.entry() {
             Some(kind) => object.main().is_some_and(|entry| entry.name() == kind.name()),
@@ -61,7 +61,7 @@ impl ItemClass {
         }
     }
 
-    /// The children of `ApplicationData`.
+    /// Converts a stored object into the children of `ApplicationData` that the client is sent.
     pub fn show(self, object: &Component, context: &ItemContext) -> Option<Vec<Element>> {
         if !self.holds(object) {
             return None;
@@ -96,8 +96,9 @@ impl ItemClass {
         Ok(object)
     }
 
-    /// Applies a `Change`. Returns whether the client must be sent the item, because exceptions have changed too, or a
-    /// value has moved into an element that it takes for empty: its next change would delete that value.
+    /// Applies a `Change`. Returns whether the client must be sent the item again. That is needed if exceptions have changed too, or
+    /// a value has moved into an element that the client believes to be empty, so that the client's next change would delete that
+    /// value.
     pub fn change(
         self,
         object: &mut Component,
@@ -107,7 +108,7 @@ impl ItemClass {
         if !self.holds(object) {
             return Err(ItemError::NotFound);
         }
-        // MS-ASCAL §3.1.5.3
+        // From version 16.0, `Supported` has no effect on events (MS-ASCAL §3.1.5.3).
         let ignores_supported = self == Self::Event && context.version >= Version::V16_0;
         let supported = if ignores_supported { 0 } else { context.supported };
         let edit = ItemEdit::new(self.show(object, context).unwrap_or_default(), data, supported);

@@ -5,32 +5,32 @@ use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use crate::options::SyncOptions;
 
-/// Octets of the MAC. With it a key has 58 characters; the limit is 64. MS-ASCMD §2.2.3.181.4
+/// The length of the MAC, in bytes. With it a key has 58 characters; the limit is 64. MS-ASCMD §2.2.3.181.4
 const MAC: usize = 8;
-/// The octets of each number in a key.
+/// The width in bytes of each number in a sync key.
 const WIDTHS: [usize; 8] = [1, 5, 4, 4, 4, 2, 2, 4];
 
 /// What a client has of a folder. Dates are days since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncState {
-    /// Differs from that of the key before.
+    /// A counter that makes each sync key differ from the previous one.
     pub serial: u8,
-    /// The client has the changes and removals before this MODSEQ, and at it up to the UID `after`.
+    /// The client has the changes and removals before this MODSEQ, and those with exactly this MODSEQ up to the UID `after`.
     pub modseq: u64,
-    /// See `modseq`: one command can change more items than fit into an answer.
+    /// The last UID that was sent at `modseq`. It is needed because one command can change more items than fit into an answer.
     pub after: u32,
     /// Items from this UID on are new to the client.
     pub uid_next: u32,
-    /// From this UID on the client has the items since `since`, below it those since `previous`. It goes down to 0 in the first
-    /// pass, and again when the filter has moved.
+    /// The UID that a change of the date filter has reached. From this UID on, the client has the items since the day `since`; below
+    /// it, those since `previous`. It goes down to 0 in the initial sync, and again when the filter has moved.
     pub position: u32,
     /// The start of the date filter.
     pub since: u16,
-    /// The start that it had before.
+    /// The previous start of the date filter.
     pub previous: u16,
     /// The highest UID that the client has added itself.
     pub added: u32,
-    /// Its last options.
+    /// The options that the client has sent last.
     pub options: SyncOptions,
 }
 
@@ -50,7 +50,7 @@ impl SyncState {
         }
     }
 
-    /// The start of the filter that was applied to an item.
+    /// The start day of the date filter that was applied to the item with this UID.
     pub const fn start_for(&self, uid: u32) -> u16 {
         if uid >= self.position {
             self.since
@@ -59,7 +59,7 @@ impl SyncState {
         }
     }
 
-    /// The key. `secret` must be another for each account and folder.
+    /// Encodes and authenticates the state as a sync key. `secret` must differ for each account and folder.
     pub fn seal(&self, secret: &[u8; 32]) -> String {
         let numbers: [u64; WIDTHS.len()] = [
             self.serial.into(),
@@ -85,7 +85,7 @@ impl SyncState {
         let (signed, mac) = Base64UrlUnpadded::decode(key, &mut buffer)
             .ok()?
             .split_last_chunk::<MAC>()?;
-        // One comparison of numbers takes constant time.
+        // The MAC is compared as one integer, which takes constant time.
         let expected = u64::from_le_bytes(*blake3::keyed_hash(secret, signed).as_bytes().first_chunk()?);
         let (options, mut rest) = signed
             .split_first_chunk()

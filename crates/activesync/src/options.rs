@@ -17,32 +17,32 @@ pub enum BodyType {
 }
 
 const BODY_TYPES: [BodyType; 3] = [BodyType::Plain, BodyType::Html, BodyType::Mime];
-/// Octets for each value of `MIMETruncation`.
+/// The size limit in bytes for each value of `MIMETruncation`.
 const MIME_SIZES: [u32; 8] = [0, 4096, 5120, 7168, 10_240, 20_480, 51_200, 102_400];
 /// Days for each value of `FilterType` from 1.
 const FILTER_DAYS: [u16; 7] = [1, 3, 7, 14, 31, 92, 183];
-/// Packed sizes from this one on count KiB.
+/// In the packed options, sizes below this value are exact bytes, and larger sizes are stored in KiB.
 const EXACT: u32 = 1 << 15;
 
 /// The options of a folder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncOptions {
-    /// `FilterType`.
+    /// The value of `FilterType`, which limits the items that are synchronised, usually by their age.
     pub filter: u8,
-    /// Whether a change of the client replaces one that it has not seen.
+    /// Whether a change of the client overwrites a conflicting change on the server.
     pub client_wins: bool,
-    /// 0: never the whole message, 1: for S/MIME, 2: always.
+    /// When the client wants the whole MIME message. 0: never, 1: for S/MIME, 2: always.
     pub mime_support: u8,
-    /// Characters of the preview.
+    /// The length of the body preview that the client wants, in characters.
     pub preview: u8,
-    /// For each of [`BODY_TYPES`] that the client takes, the most octets.
+    /// For each of [`BODY_TYPES`] that the client accepts, the size limit in bytes.
     sizes: [Option<u32>; 3],
-    /// A bit for each of them that must not be truncated.
+    /// A bit for each body type that must be sent whole or not at all (`AllOrNone`).
     all_or_none: u8,
 }
 
 impl SyncOptions {
-    /// Octets of the packed form.
+    /// The size of the packed options, in bytes.
     pub(crate) const PACKED: usize = 9;
 
     /// Reads the children of `Options`, of any command.
@@ -74,12 +74,12 @@ impl SyncOptions {
         parsed
     }
 
-    /// How many days back the filter reaches, if it is one of dates.
+    /// How many days back the filter reaches, if it is a date filter.
     pub fn days(&self) -> Option<u16> {
         FILTER_DAYS.get(usize::from(self.filter).checked_sub(1)?).copied()
     }
 
-    /// The most octets of a body of this type, if the client takes it.
+    /// The size limit in bytes for a body of this type, if the client accepts the type.
     pub fn size(&self, kind: BodyType) -> Option<usize> {
         let (_, size) = BODY_TYPES
             .into_iter()
@@ -99,15 +99,15 @@ impl SyncOptions {
         self.body(BodyType::Plain, text.into(), text.len())
     }
 
-    /// A `Body` with as much of `data` as the client wants. The whole has `length` octets.
+    /// A `Body` with as much of `data` as the client wants. The whole body has `length` bytes.
     pub fn body(&self, kind: BodyType, mut data: Vec<u8>, length: usize) -> Element {
-        // A client that names only another type gets this one within the same limit.
+        // A client that asks only for another body type gets this type within the same size limit.
         let other = self.sizes.into_iter().flatten().max().unwrap_or(u32::MAX);
         let mut end = match self.size(kind) {
             Some(_) if !self.takes(kind, length) => 0,
             size => size.unwrap_or(other as usize),
         };
-        // Not within a character of UTF-8.
+        // Do not truncate in the middle of a UTF-8 character.
         while end > 0 && data.get(end).is_some_and(|octet| octet & 0xC0 == 0x80) {
             end -= 1;
         }
@@ -120,7 +120,8 @@ impl SyncOptions {
         ])
     }
 
-    /// For the sync key, because options last until the client sends others. Sizes above 32 KiB are rounded down to KiB.
+    /// Packs the options for the sync key, because options last until the client sends others. Sizes above 32 KiB are rounded down to
+    /// KiB.
     pub(crate) fn pack(&self) -> [u8; Self::PACKED] {
         let [[a, b], [c, d], [e, f]] = self.sizes.map(|size| {
             let packed = match size {

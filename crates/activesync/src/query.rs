@@ -9,24 +9,24 @@ use crate::{
     tags::{self, Tag},
 };
 
-/// Characters of the id or the type of a device.
+/// The most characters of the id or the type of a device.
 const MAX_NAME: usize = 64;
 
 /// A version of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Version {
-    /// 14.0
+    /// Version 14.0.
     V14_0 = 140,
-    /// 14.1
+    /// Version 14.1.
     V14_1 = 141,
-    /// 16.0
+    /// Version 16.0.
     V16_0 = 160,
-    /// 16.1
+    /// Version 16.1.
     V16_1 = 161,
 }
 
 impl Version {
-    /// Those that are offered.
+    /// The versions that the server offers.
     pub const ALL: [Self; 4] = [Self::V14_0, Self::V14_1, Self::V16_0, Self::V16_1];
 
     /// The version in the header field `MS-ASProtocolVersion`.
@@ -46,13 +46,13 @@ impl fmt::Display for Version {
 /// A command with the tags of its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommandTags {
-    /// Its code in base64 queries.
+    /// The command's code in base64 queries.
     code: u8,
-    /// Its name.
+    /// The command's name, as in `Cmd=` of a text query.
     pub name: &'static str,
-    /// The root of its request and its answer.
+    /// The root element of the command's request and response.
     pub root: Tag,
-    /// `Status` in its code page.
+    /// The tag `Status` in the command's code page.
     pub status: Tag,
 }
 
@@ -100,7 +100,7 @@ pub struct CommandQuery {
     pub device: String,
     /// The type of the device.
     pub device_type: String,
-    /// In base64 only, as are the following; otherwise they are in header fields.
+    /// The protocol version. Only base64 queries have this and the following fields; otherwise they come in HTTP headers.
     pub version: Option<Version>,
     /// The key of the policy that the device has accepted.
     pub policy_key: Option<u32>,
@@ -118,7 +118,7 @@ impl CommandQuery {
             found.map_or("", |(_, value)| value.as_ref())
         };
         let query = match pairs {
-            // The padding was taken for the start of a value, and a plus for a space.
+            // Form decoding has taken the base64 padding for the start of a value, and each plus for a space. Undo both.
             [(text, _)] => Self::of_base64(text.as_ref().replace(' ', "+").trim_end_matches('='))?,
             _ => Self {
                 command: COMMANDS
@@ -147,7 +147,7 @@ impl CommandQuery {
         let (device, policy_key, device_type) = (field(&mut rest)?, field(&mut rest)?, field(&mut rest)?);
         let mut query = Self {
             command: COMMANDS.into_iter().find(|it| it.code == code),
-            // As the same device writes it in a query of text.
+            // Write the device id as the same device would in a text query.
             device: match device.iter().all(u8::is_ascii_alphanumeric) {
                 true => String::from_utf8_lossy(device).into_owned(),
                 false => device.iter().map(|octet| format!("{octet:02X}")).collect(),

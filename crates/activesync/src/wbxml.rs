@@ -7,11 +7,11 @@ use crate::{
     tags::{LAST_PAGE, Tag, base, compose},
 };
 
-/// Octets of a document, without the messages and attachments in it.
+/// The largest document in bytes, not counting the messages and attachments in it.
 pub const MAX_OCTETS: usize = 1 << 20;
-/// Levels of elements.
+/// The deepest nesting of elements.
 pub const MAX_DEPTH: usize = 32;
-/// Elements of a document: one octet of input can be an element of 48 octets in memory.
+/// The most elements in a document: one byte of input can become an element of 48 bytes in memory.
 pub const MAX_ELEMENTS: usize = 100_000;
 
 /// WBXML 1.3, an unknown public identifier, UTF-8, no string table.
@@ -22,7 +22,7 @@ const END: u8 = 0x01;
 const STR_I: u8 = 0x03;
 const OPAQUE: u8 = 0xC3;
 const HAS_CONTENT: u8 = 0x40;
-/// Their data does not count for [`MAX_OCTETS`].
+/// Elements that carry messages and attachments. Their data does not count against [`MAX_OCTETS`].
 const MESSAGE_DATA: [Tag; 3] = [compose::Mime, base::Content, base::Data];
 
 /// Why a document is refused.
@@ -35,7 +35,7 @@ const INCOMPLETE: WbxmlError = WbxmlError("is incomplete");
 /// Reads a document. Its data shares the memory of the input. Unknown tags of known code pages are kept.
 ///
 /// # Errors
-/// When it is malformed or exceeds a limit.
+/// Fails if the document is malformed or exceeds a limit.
 pub fn decode(input: &Bytes) -> Result<Element, WbxmlError> {
     let mut decoder = WbxmlDecoder {
         input,

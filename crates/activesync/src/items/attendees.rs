@@ -59,7 +59,7 @@ fn set_kind(attendee: &mut Property, wanted: u8) {
     }
 }
 
-/// The address of an attendee that clients see. They show the organizer by itself.
+/// The address of an attendee for the client's list of attendees. Clients show the organizer separately, so it is not listed.
 fn listed(line: &Property, organizer: Option<&String>) -> Option<String> {
     let address = (line.name() == "ATTENDEE").then(|| line.address())??;
     (Some(&address) != organizer).then_some(address)
@@ -145,7 +145,7 @@ pub(super) fn change(entry: &mut Component, edit: &ItemEdit, context: &ItemConte
         .filter(|attendee| known.insert(address(attendee)))
         .collect();
     if !added.is_empty() && entry.get("ORGANIZER").is_none() {
-        // Before 16.0 a client also adds the meetings of others.
+        // Before version 16.0, a client also adds meetings that somebody else organizes, and names their organizer.
         let named = edit.sent.text_of(cal::OrganizerEmail);
         let named = named.filter(|it| !it.is_empty() && context.version < Version::V16_0);
         let organizer = named

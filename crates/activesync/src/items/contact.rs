@@ -11,18 +11,18 @@ use super::{
 };
 use crate::{Element, Tag, tags::contacts as c};
 
-/// The property of each date in vCard 3.0 and in 4.0.
+/// The tag of each date of a contact, with the name of its property in vCard 3.0 and in 4.0.
 const DATES: [(Tag, [&str; 2]); 2] = [
     (c::Birthday, ["BDAY"; 2]),
     (c::Anniversary, ["X-ANNIVERSARY", "ANNIVERSARY"]),
 ];
-/// Stands for an unknown year on Apple's devices.
+/// The year that Apple's devices write for a date whose year is unknown.
 const NO_YEAR: i16 = 1604;
 const FILE_AS: &str = "X-EVOLUTION-FILE-AS";
 
 pub(super) fn show(card: &Component, context: &ItemContext) -> Vec<Element> {
     let mut elements = slots::show(card);
-    // Phones make the name of its parts, which a card need not have.
+    // Phones build the displayed name from first and last name, but a card may have only the full name (FN).
     let full_name = card.text("FN").unwrap_or_default();
     let is_name = |it: &Element| [c::FirstName, c::LastName].contains(&it.tag) || it.text() == full_name;
     if !elements.iter().any(is_name) && card.text(FILE_AS).as_ref() != Some(&full_name) {
@@ -30,7 +30,7 @@ pub(super) fn show(card: &Component, context: &ItemContext) -> Vec<Element> {
     }
     elements.push(c::FileAs.text(card.text(FILE_AS).unwrap_or(full_name)));
     for (tag, names) in DATES {
-        // As Exchange does: at this time, nearly all zones have the same day.
+        // Dates are sent with the time 11:59 UTC, as Exchange does: nearly all time zones then have the same day.
         elements.extend(date(card, names).map(|date| tag.text(format_args!("{date}T11:59:00.000Z"))));
     }
     elements.extend(
@@ -55,9 +55,9 @@ fn date(card: &Component, names: [&str; 2]) -> Option<Date> {
     Some(When::parse(&digits, None)?.civil().date())
 }
 
-/// The base64 of a picture that is in the card. One at a URL is never fetched.
+/// The base64 of a picture that is in the card. A picture at a URL is never fetched.
 fn picture(line: &Property) -> Option<String> {
-    // A phone sends it back with each change, which must fit into a request. One that is not shown stays in the card.
+    // A phone sends the picture back with each change, so it must fit into a request. A picture that is not sent stays in the card.
     if line.value().len() > crate::wbxml::MAX_OCTETS * 3 / 4 {
         return None;
     }
@@ -109,7 +109,7 @@ pub(super) fn change(card: &mut Component, edit: &ItemEdit, context: &ItemContex
     Ok(())
 }
 
-/// A card needs FN, and in version 3.0 also N.
+/// Updates the name properties after a client's edit. A card needs FN, and in version 3.0 also N.
 fn change_names(card: &mut Component, before: &Component, edit: &ItemEdit) {
     let is_company = before
         .get("ORG")
@@ -139,7 +139,7 @@ fn change_names(card: &mut Component, before: &Component, edit: &ItemEdit) {
     }
 }
 
-/// A plain date: with a time, iOS drops it.
+/// Applies a client's change of a birthday or anniversary. It is stored as a plain date, because iOS drops a date with a time.
 fn change_date(
     card: &mut Component,
     edit: &ItemEdit,

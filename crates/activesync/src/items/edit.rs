@@ -16,15 +16,15 @@ use crate::{
 pub struct ItemContext {
     /// The client's version.
     pub version: Version,
-    /// Which bodies it takes.
+    /// The client's options, which say what types and sizes of bodies it accepts.
     pub options: SyncOptions,
-    /// The result of [`supported`].
+    /// The elements that the client has listed in `Supported`, as the bit set that [`supported`] returns.
     pub supported: u64,
     /// The addresses of the collection's owner in lower case, beginning with the account's own.
     pub addresses: Vec<String>,
     /// The zone of dates and of times without a zone.
     pub zone: TimeZone,
-    /// Unix seconds.
+    /// The current time, in Unix seconds.
     pub now: i64,
 }
 
@@ -71,9 +71,10 @@ pub fn supported(element: &Element) -> u64 {
 }
 
 fn bit(tag: Tag) -> u64 {
-    /// Tokens that no ghosted element of the page Contacts has, for those of Contacts2.
+    /// Contacts2 has no bits of its own in the set. Its tags borrow these tokens, which no ghosted element of the code page Contacts
+    /// uses.
     const SPARE: [u8; 10] = [0, 1, 2, 3, 4, 9, 10, 11, 0x3D, 0x3E];
-    // These keep their value whenever they are missing. MS-ASCMD §2.2.3.24
+    // Bodies, exceptions and pictures always keep their value when a change omits them, so they need no bit. MS-ASCMD §2.2.3.24
     if tag.page == base::Body.page || [cal::Exceptions, contacts::Picture].contains(&tag) {
         return 0;
     }
@@ -101,7 +102,8 @@ impl<'a> ItemEdit<'a> {
         }
     }
 
-    /// What the client has now. A missing element keeps its value unless it was named in `Supported`; an empty one has none.
+    /// The value of an element after the client's edit. A missing element keeps its value unless it was named in `Supported`; an
+    /// empty element has no value.
     pub(super) fn value(&self, tag: Tag) -> Option<&Element> {
         let kept = || self.shown.child(tag).filter(|_| self.supported & bit(tag) == 0);
         self.sent.child(tag).or_else(kept).filter(|it| has_content(it))
@@ -145,7 +147,7 @@ fn is_same(one: &Element, other: &Element) -> bool {
         && ones.iter().zip(others).all(|(one, other)| is_same(one, other))
 }
 
-/// Clients change line ends, and trim texts.
+/// Compares texts without regard to line endings and surrounding white space, which clients change.
 pub(super) fn is_same_text(one: &str, other: &str) -> bool {
     one.trim().lines().eq(other.trim().lines())
 }

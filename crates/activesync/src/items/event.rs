@@ -16,11 +16,11 @@ use crate::{
     tags::{base, calendar as cal},
 };
 
-/// The most that the schema allows. Those nearest to the present are sent.
+/// The most exceptions of a series that the ActiveSync schema allows. Those nearest to the present are sent.
 const MAX_EXCEPTIONS: usize = 256;
-/// Says more than TRANSP. MS-OXCICAL
+/// Outlook's property for the free/busy status, which has more values than TRANSP. MS-OXCICAL
 pub(super) const BUSY_STATUS: &str = "X-MICROSOFT-CDO-BUSYSTATUS";
-/// Its values, in the order of `BusyStatus`.
+/// The values of `X-MICROSOFT-CDO-BUSYSTATUS`, indexed by the number in `BusyStatus`.
 pub(super) const BUSY_WORDS: [&str; 5] = ["FREE", "TENTATIVE", "BUSY", "OOF", "WORKINGELSEWHERE"];
 
 pub(super) fn show(object: &Component, context: &ItemContext) -> Option<Vec<Element>> {
@@ -56,7 +56,7 @@ pub(super) fn show(object: &Component, context: &ItemContext) -> Option<Vec<Elem
     Some(elements)
 }
 
-/// The elements that an exception has, too. Some may be empty.
+/// The elements that both an event and an exception of a series have. Some may be empty.
 pub(super) fn details(entry: &Component, clock: &EventClock, context: &ItemContext) -> Option<Vec<Element>> {
     let (start, end) = clock.span(entry)?;
     let stamp = entry.when("DTSTAMP").unwrap_or_else(|| start.clone());
@@ -85,7 +85,7 @@ pub(super) fn details(entry: &Component, clock: &EventClock, context: &ItemConte
     ])
 }
 
-/// `old` is the tag before version 16.0.
+/// The location of an event as an element. `old` is the tag that is used before version 16.0.
 pub(super) fn location(old: Tag, entry: &Component, context: &ItemContext) -> Element {
     if context.version < Version::V16_0 {
         return fields::text(old, entry, "LOCATION");
@@ -103,7 +103,7 @@ pub(super) fn coordinates(entry: &Component) -> Option<(f64, f64)> {
     number(latitude).zip(number(longitude))
 }
 
-/// `answer` is that of the owner, if invited.
+/// The `BusyStatus` of an event. `answer` is the response of the calendar's owner, if the owner is an attendee.
 fn busy_status(entry: &Component, answer: Option<u8>) -> usize {
     let named = BUSY_WORDS.iter().position(|word| entry.is(BUSY_STATUS, word));
     let is_free = entry.is("TRANSP", "TRANSPARENT") || entry.is("STATUS", "CANCELLED");
@@ -120,7 +120,7 @@ fn busy_status(entry: &Component, answer: Option<u8>) -> usize {
     }
 }
 
-/// The place of the first alarm that is not after the start, and its minutes.
+/// The first alarm that is not after the start: its index among the entry's components, and its minutes before the start.
 pub(super) fn reminder(entry: &Component, clock: &EventClock) -> Option<(usize, u32)> {
     let (start, end) = clock.span(entry)?;
     let (start, end) = (clock.zones.instant(&start), clock.zones.instant(&end));
@@ -185,7 +185,7 @@ fn exceptions(object: &Component, series: &[Element], clock: &EventClock, contex
             Some(entry) => details(entry, clock, context)?,
             None => vec![cal::Deleted.flag(true)],
         };
-        // A missing element has the value of the series.
+        // An exception inherits missing elements from the series, so an empty element is sent only to override a value of the series.
         elements
             .retain(|own| has_content(own) || series.iter().any(|it| it.tag == own.tag && has_content(it)));
         elements.insert(0, id_tag.text(compact(id)));

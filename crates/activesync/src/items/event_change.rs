@@ -15,7 +15,7 @@ use crate::{
     tags::{base, calendar as cal},
 };
 
-/// Seconds of an event that is added without an end. MS-ASCAL §3.2.4.4
+/// The duration, in seconds, of an event that is added without an end. MS-ASCAL §3.2.4.4
 const HALF_HOUR: i64 = 1800;
 
 fn has_new_times(edit: &ItemEdit) -> bool {
@@ -30,7 +30,7 @@ fn has_new_times(edit: &ItemEdit) -> bool {
         || edit.changed_number(cal::AllDayEvent, 0).is_some()
 }
 
-/// A time in the client's zone, if the event changes to that. Clients send their own zone with any change, so it counts only
+/// A time in the client's zone, if the event moves to that zone. Clients send their own zone with any change, so the zone counts only
 /// together with new times or a new series.
 pub(super) fn new_zone(
     object: &mut Component,
@@ -140,7 +140,7 @@ fn change_times(
     if end < start {
         return Err(ItemError::Invalid(cal::EndTime));
     }
-    // Start and end of a flight have different zones.
+    // Start and end each keep their own zone: those of a flight differ.
     let like = |name| match edit.text(cal::AllDayEvent) {
         "1" => When::Date(jiff::civil::Date::ZERO),
         _ => {

@@ -16,13 +16,13 @@ use crate::{
     tags::{base, calendar as cal},
 };
 
-/// `Exception` elements in one change: twice as many as a client is sent.
+/// The most `Exception` elements in one change: twice as many as a client is sent.
 const MAX_SENT_EXCEPTIONS: usize = 512;
-/// Octets that one change may copy from a series into its exceptions.
+/// The most bytes that one change may copy from a series into its exceptions.
 pub(super) const MAX_COPIED: usize = 2 * MAX_OBJECT_SIZE;
 
-/// Applies `Exceptions`. Those that are missing stay as they are (MS-ASCMD §2.2.3.24), and those of no instance are left over
-/// from an earlier form of the series.
+/// Applies a client's `Exceptions`. Exceptions that it omits stay as they are (MS-ASCMD §2.2.3.24). Exceptions that match no instance
+/// are left over from an earlier form of the series, and are ignored.
 pub(super) fn change_exceptions(
     object: &mut Component,
     data: &Element,
@@ -100,13 +100,13 @@ struct InstanceEditor<'a> {
     context: &'a ItemContext,
     clock: EventClock,
     form: Option<When>,
-    /// A calendar with only the master, and its octets.
+    /// A calendar with only the master event of the series, and its size in bytes.
     series: (Component, usize),
-    /// The places of the changed instances, by their original start.
+    /// The index of each changed instance among the object's components, by its original start.
     places: BTreeMap<i64, usize>,
     /// The original starts of the instances that are excluded or cancelled.
     removed: BTreeSet<i64>,
-    /// Those that the client removes.
+    /// The instances that the client removes in this change, by their original start.
     excluded: BTreeMap<i64, When>,
     copied: usize,
     budget: Budget,
@@ -200,7 +200,7 @@ impl<'a> InstanceEditor<'a> {
         Ok(())
     }
 
-    /// Removes instances last, since that changes the places of the others.
+    /// Removes instances last, since that changes the indices of the other components.
     fn finish(self) {
         let master = self.series.0.master();
         let is_excluded = |id| {

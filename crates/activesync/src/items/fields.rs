@@ -25,7 +25,7 @@ pub(super) fn body(entry: &Component, name: &str, context: &ItemContext) -> Elem
         .options
         .size(BodyType::Html)
         .and_then(|_| entry.text(HTML));
-    // Other programs change the text and leave the HTML as it was.
+    // Other programs change the plain text and leave the HTML as it was, so the HTML is used only if it still matches the text.
     match html.filter(|html| is_text_of(html, &text)) {
         Some(html) => context
             .options
@@ -81,7 +81,8 @@ pub fn body_text(body: &Element) -> Option<String> {
     })
 }
 
-/// Whether a text is that of the HTML. White space does not count: each program lays out lines and tables in its own way.
+/// Whether `text` is the plain-text form of `html`. White space does not count: each program lays out lines and tables in its own
+/// way.
 fn is_text_of(html: &str, text: &str) -> bool {
     let visible = |text: &str| text.replace(char::is_whitespace, "");
     visible(&html_to_text(html)) == visible(text)
@@ -115,7 +116,7 @@ pub(super) fn sensitivity(tag: Tag, entry: &Component) -> Element {
         match entry.value("CLASS").map(str::to_ascii_uppercase).as_deref() {
             None | Some("PUBLIC") => 0,
             Some("CONFIDENTIAL") => 3,
-            // Also unknown values. RFC 5545 §3.8.1.3
+            // An unknown value of CLASS is treated as PRIVATE. RFC 5545 §3.8.1.3
             Some(_) => 2,
         },
     )
@@ -130,7 +131,7 @@ pub(super) fn change_sensitivity(tag: Tag, entry: &mut Component, edit: &ItemEdi
     }
 }
 
-/// The alarms that a device raises itself: the place of each among the entry's components, and its time.
+/// The alarms that a device raises itself: the index of each among the entry's components, and its time.
 pub(super) fn alarms(
     entry: &Component,
     start: Option<i64>,

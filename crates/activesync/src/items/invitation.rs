@@ -18,7 +18,7 @@ use crate::{
     tags::{calendar as cal, email, email2},
 };
 
-/// The same as [`invitation_from`] for an unknown sender. Kept for compatibility.
+/// Like [`invitation_from`] for an unknown sender. Kept for compatibility.
 pub fn invitation(object: &Component, context: &ItemContext) -> Option<(&'static str, Element)> {
     invitation_from(object, None, context)
 }
@@ -97,7 +97,7 @@ pub fn invitation_from(
     Some((class, request))
 }
 
-/// From this the client gets the UID by which it finds the event in its calendar. MS-ASEMAIL §2.2.2.37
+/// Builds the `GlobalObjId`, from which the client gets the UID by which it finds the event in its calendar. MS-ASEMAIL §2.2.2.37
 pub(super) fn global_object_id(uid: &str, instance: Option<&When>) -> String {
     let mut id = b"\x04\0\0\0\x82\0\xE0\0\x74\xC5\xB7\x10\x1A\x82\xE0\x08".to_vec();
     id.extend(instance.map(When::civil).map_or([0; 4], |day| {

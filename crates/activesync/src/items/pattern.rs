@@ -18,7 +18,7 @@ use crate::{
     tags::{calendar as cal, email, email2, tasks},
 };
 
-/// `Recurrence` and its children in one code page.
+/// The tags of `Recurrence` and its children, which differ between the code pages.
 pub(super) type PatternTags = [Tag; 11];
 
 #[rustfmt::skip]
@@ -46,10 +46,10 @@ const LUNAR: [u8; 6] = [6, 8, 14, 15, 20, 23];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PatternDays {
     Daily,
-    /// These days, in weeks that begin with that one.
+    /// Weekly: the days as a `DayOfWeek` bit set, and the first day of the week.
     Weekly(u8, Weekday),
     DayOfMonth(i16),
-    /// The n-th of these days in the month.
+    /// The n-th day in the month among the days of a `DayOfWeek` bit set.
     Nth(i16, u8),
 }
 
@@ -57,7 +57,7 @@ enum PatternDays {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RecurrencePattern {
     days: PatternDays,
-    /// For yearly rules.
+    /// The month of a yearly rule.
     month: Option<i16>,
     interval: u32,
     count: Option<u32>,
@@ -105,7 +105,7 @@ impl RecurrencePattern {
         fits.then(|| pattern.normal())
     }
 
-    /// The first day of the week matters only if weeks are skipped.
+    /// Normalises the pattern for comparison: the first day of the week matters only if weeks are skipped.
     fn normal(mut self) -> Self {
         if let (PatternDays::Weekly(_, first), 1) = (&mut self.days, self.interval) {
             *first = Weekday::Monday;
@@ -113,7 +113,7 @@ impl RecurrencePattern {
         self
     }
 
-    /// The same days without an end.
+    /// This pattern without its end.
     pub(super) const fn endless(self) -> Self {
         Self {
             count: None,
@@ -167,7 +167,7 @@ impl RecurrencePattern {
         element
     }
 
-    /// Reads a client's element. What it leaves out is taken from the start, and the first day of the week from `old`.
+    /// Parses a client's `Recurrence`. Missing values are taken from the start date, and the first day of the week from `old`.
     fn parse(
         element: &Element,
         tags: &PatternTags,
@@ -273,8 +273,8 @@ impl RecurrencePattern {
         rule
     }
 
-    /// Gives the entry the client's pattern, and returns that. `old` is what the client was shown: a rule that it could not be
-    /// shown stays until it sends one of its own.
+    /// Sets the entry's RRULE from the client's pattern, and returns the pattern. `old` is the pattern that the client was shown. A
+    /// rule that ActiveSync cannot express stays until the client sends a rule of its own.
     pub(super) fn change(
         entry: &mut Component,
         edit: &ItemEdit,
@@ -302,7 +302,7 @@ impl RecurrencePattern {
                     || (is_other_form && edit.changed_number(cal::AllDayEvent, 0).is_some()) =>
             {
                 let mut rule = new.rule(start, zone);
-                // Another end keeps the stored form of the days, which may say more than the pattern.
+                // If only the end has changed, keep the days of the stored rule, which may say more than the pattern.
                 if let Some(stored) = stored.filter(|_| shown.map(Self::endless) == Some(new.endless())) {
                     rule = Rrule {
                         count: rule.count,

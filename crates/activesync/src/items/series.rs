@@ -22,7 +22,7 @@ const INHERITED: [Tag; 9] = [
     cal::Reminder, cal::Attendees,
 ];
 
-/// Returns whether exceptions have changed that the client has not sent.
+/// Applies a client's change to an event and its series. Returns whether exceptions have changed that the client has not sent.
 pub(super) fn change(
     object: &mut Component,
     edit: &ItemEdit,
@@ -48,7 +48,7 @@ pub(super) fn change(
         .is_some_and(|(was, _)| clock.instant(was) != clock.instant(&start));
     let has_other_end = old_span.is_some_and(|(_, was)| clock.instant(&was) != clock.instant(&end));
     let has_other_days = old.map(RecurrencePattern::endless) != new.map(RecurrencePattern::endless);
-    // From 16.0 the client has dropped all exceptions then. MS-ASCAL §2.2.2.22
+    // From version 16.0, the client drops all exceptions when the times, end or days of a series change. MS-ASCAL §2.2.2.22
     let is_reset =
         context.version >= Version::V16_0 && old.is_some() && (has_moved || has_other_end || has_other_days);
     if is_reset {
@@ -74,7 +74,8 @@ pub(super) fn change(
     Ok(has_inherited && !edit.sent.has(cal::Exceptions))
 }
 
-/// An exception follows the series in what it has not changed. In iCalendar it has copies of these values.
+/// Copies changes of the series into its exceptions. In ActiveSync an exception inherits every value that it does not override, but
+/// in iCalendar it has its own copies of these values.
 fn inherit(
     object: &mut Component,
     edit: &ItemEdit,

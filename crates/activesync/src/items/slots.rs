@@ -51,7 +51,7 @@ const SLOTS: &[(&str, &[ContactSlot])] = &[
     ("X-GOVERNMENT-ID", &[(&[], &[c2::GovernmentId])]),
     ("X-ACCOUNT-NAME", &[(&[], &[c2::AccountName])]),
 ];
-/// Slots of these types take no line of another type.
+/// A slot with one of these TYPE values takes only lines of that type.
 const SPECIAL: [&str; 5] = ["FAX", "PAGER", "X-ASSISTANT", "MAIN", "X-MMS"];
 
 pub(super) fn is_slot(tag: Tag) -> bool {
@@ -61,14 +61,14 @@ pub(super) fn is_slot(tag: Tag) -> bool {
         .any(|(_, tags)| tags.contains(&tag))
 }
 
-/// For each slot the place of its line in the card.
+/// For each slot, the index of the card's line that is shown in it.
 fn assign(card: &Component, name: &str, slots: &[ContactSlot]) -> Vec<Option<usize>> {
     let lines = card.properties.iter().enumerate();
     let mut lines: Vec<_> = lines
         .filter(|(_, line)| line.name() == name && !line.value().is_empty())
         .collect();
     let mut places = vec![None; slots.len()];
-    // Lines of an unknown type, or with all slots of their type taken, get what is left.
+    // Lines of an unknown type, or with all slots of their type taken, get the remaining slots in a second pass.
     for is_strict in [true, false] {
         lines.retain(|(place, line)| {
             let has = |kind: &&str| line.has_param("TYPE", kind);
@@ -91,7 +91,7 @@ fn assign(card: &Component, name: &str, slots: &[ContactSlot]) -> Vec<Option<usi
     places
 }
 
-/// The number of fields of a property's value, and the first that has an element.
+/// The number of fields in a structured property's value, and the index of the first field that has an ActiveSync element.
 fn layout(name: &str) -> Option<(usize, usize)> {
     match name {
         "N" => Some((5, 0)),
@@ -111,7 +111,8 @@ fn read(line: &Property, count: usize) -> Vec<String> {
     values
 }
 
-/// A value without what only one side writes.
+/// The value without the decoration that only the client or only vCard writes: a display name around an email address, `tel:` or
+/// `im:`.
 fn bare<'a>(name: &str, text: &'a str) -> &'a str {
     let inner = match name {
         "EMAIL" => text
@@ -239,14 +240,14 @@ fn change_lines(card: &mut Component, name: &str, slots: &[ContactSlot], edit: &
         .rev()
         .map(|(.., place)| card.properties.remove(*place))
         .collect();
-    // Apple's label of a line is another line of its group.
+    // Apple stores the label of a line as another line of the same vCard group.
     let is_label_of =
         |line: &Property, gone: &Property| line.group().is_some() && line.group() == gone.group();
     card.properties.retain(|line| {
         !(line.name().starts_with("X-AB") && removed.iter().any(|gone| is_label_of(line, gone)))
     });
     for (_, types, values) in wanted {
-        // The client may have added it in a later slot than the one in which it is shown.
+        // Skip a value that the card already has: the client may have added it in a later slot than the one in which it is shown.
         let is_it = |line: &Property| {
             read(line, values.len()) == values && types.iter().all(|kind| line.has_param("TYPE", kind))
         };

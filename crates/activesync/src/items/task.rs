@@ -27,7 +27,7 @@ fn date(entry: &Component, name: &str, zones: &Zones) -> Option<When> {
     })
 }
 
-/// The time on the owner's clock.
+/// Converts a time to the wall-clock time of the task's owner.
 fn civil(when: &When, zones: &Zones, context: &ItemContext) -> jiff::civil::DateTime {
     match when {
         When::Utc(_) => local(zones.instant(when), &context.zone),
@@ -189,7 +189,7 @@ fn change_dates(
     if new == old {
         return Ok(());
     }
-    // Both are dates or both times, and the start is not after the end. RFC 5545 §3.8.2.3
+    // DTSTART and DUE must both be dates or both be times, and the start is not after the end. RFC 5545 §3.8.2.3
     if let [Some(start), Some(due)] = &mut new {
         match (start.is_date(), due.is_date()) {
             (true, false) => *start = due.with_civil(start.civil()),

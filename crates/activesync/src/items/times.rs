@@ -12,7 +12,7 @@ use super::edit::ItemContext;
 use crate::Version;
 
 const DAY: i32 = 86_400;
-/// UTF-16 units of a zone's name, with the final NUL.
+/// The length of a zone's name in UTF-16 units, including the final NUL.
 const NAME: usize = 32;
 
 /// Unix seconds of `20260102T030405Z` or `2026-01-02T03:04:05.000Z`.
@@ -40,7 +40,7 @@ pub(super) fn instant(civil: DateTime, zone: &TimeZone) -> i64 {
     zone.to_timestamp(civil).unwrap_or(Timestamp::MAX).as_second()
 }
 
-/// Changes a time. The parameters that say nothing about its form remain.
+/// Sets a date or time property. Parameters that do not describe its type or zone are kept.
 pub(super) fn set_when(entry: &mut Component, name: &str, when: &When) {
     if entry.when(name).as_ref() == Some(when) {
         return;
@@ -129,7 +129,7 @@ pub(super) struct EventClock {
 }
 
 impl EventClock {
-    /// `blob` is the `Timezone` that the client has sent.
+    /// Makes the converter for an event. `blob` is the `Timezone` that the client has sent.
     pub(super) fn new(object: &Component, blob: Option<&str>, context: &ItemContext) -> Self {
         let zones = context.zones(object);
         let of_client = blob.and_then(parse_zone).and_then(|(rules, _)| rules.zone());
@@ -151,7 +151,7 @@ impl EventClock {
         }
     }
 
-    /// The time as the client knows it.
+    /// Converts a stored time to the Unix seconds that the client is sent.
     pub(super) fn instant(&self, when: &When) -> i64 {
         if when.is_date() {
             instant(when.civil(), &self.days)
@@ -160,7 +160,7 @@ impl EventClock {
         }
     }
 
-    /// A time of the client, in the form and zone of `like`.
+    /// Converts a client's time in Unix seconds to the form and zone of `like`.
     pub(super) fn at(&self, seconds: i64, like: &When) -> When {
         match like.is_date() {
             true => When::Date(nearest_day(local(seconds, &self.days))),
@@ -185,7 +185,7 @@ impl EventClock {
         Some((start, end))
     }
 
-    /// The `Timezone` of an event. It has one rule for all years, so a series gets that of this year.
+    /// The `Timezone` of an event. It has one rule for all years, so a series gets the rule of the current year.
     pub(super) fn blob(&self, entry: &Component, start: &When, now: i64) -> String {
         let this_year = entry.get("RRULE").map(|_| local(now, &TimeZone::UTC).year());
         zone_blob(
@@ -195,7 +195,7 @@ impl EventClock {
     }
 }
 
-/// The day whose beginning is meant. Clients send midnight of another zone than they name, or 23:59 as an end.
+/// Rounds a time to the nearest midnight. Clients send midnight of another zone than they name, or 23:59 as an end.
 pub(super) fn nearest_day(time: DateTime) -> Date {
     match time.time() > Time::constant(12, 0, 0, 0) {
         true => time.saturating_add(SignedDuration::from_hours(12)).date(),
