@@ -10,12 +10,12 @@ use zeroize::Zeroizing;
 
 use crate::secret::Secret;
 
-/// Octets of randomness.
+/// The number of random bytes in an app password.
 pub const APP_PASSWORD_RANDOMNESS: usize = 15;
-/// Octets of the hash.
+/// The length of an app password's hash, in bytes.
 pub const APP_PASSWORD_HASH_LENGTH: usize = 32;
 
-/// Five bits each.
+/// The number of characters in an app password; each encodes five bits.
 const CHARACTERS: usize = APP_PASSWORD_RANDOMNESS * 8 / 5;
 /// Characters between two dashes.
 const GROUP: usize = 4;
@@ -23,7 +23,7 @@ const GROUP: usize = 4;
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 /// Characters of the longest text that is parsed, with dashes and spaces.
 const MAX_TEXT: usize = 2 * CHARACTERS;
-/// The purpose of the hashes, as BLAKE3 requires it.
+/// The context string that BLAKE3 requires to separate these hashes from others.
 const CONTEXT: &str = "angarium 2026 application password";
 
 /// An app password without its dashes.
@@ -85,7 +85,7 @@ impl AppPassword {
         blake3::derive_key(CONTEXT, &*self.0)
     }
 
-    /// Whether this is its hash.
+    /// Whether `hash` is the hash of this password.
     pub fn matches(&self, hash: &[u8; APP_PASSWORD_HASH_LENGTH]) -> bool {
         bool::from(self.hash().ct_eq(hash))
     }

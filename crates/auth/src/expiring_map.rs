@@ -5,7 +5,7 @@ use std::hash::Hash;
 
 use message::Tick;
 
-/// Without room, the entry that would expire first is removed.
+/// A map whose entries expire. When it is full, the entry that would expire first is evicted.
 #[derive(Debug)]
 pub(crate) struct ExpiringMap<K, V> {
     capacity: usize,
@@ -27,7 +27,7 @@ impl<K: Copy + Ord + Hash, V: Copy> ExpiringMap<K, V> {
         (now < *expiry).then_some(*value)
     }
 
-    /// Replaces the value of a key. One that expires now is removed.
+    /// Inserts or replaces the value of a key. If `expiry` has already been reached, the key is removed instead.
     pub(crate) fn insert(&mut self, now: Tick, key: K, expiry: Tick, value: V) {
         if let Some((expiry, _)) = self.entries.remove(&key) {
             self.by_expiry.remove(&(expiry, key));

@@ -15,42 +15,42 @@ use crate::password::Cost;
 
 /// The longest hash, in bytes.
 const MAX_TEXT: usize = 512;
-/// Rounds of SHA-crypt and PBKDF2. Passlib makes 656,000.
+/// The most rounds of SHA-crypt and PBKDF2. Passlib makes 656,000.
 const MAX_ROUNDS: u32 = 1_000_000;
-/// The cost of bcrypt, which is the logarithm of its rounds.
+/// The highest cost of bcrypt, which is the logarithm of its rounds.
 const MAX_BCRYPT_COST: u32 = 14;
-/// The memory of yescrypt. Debian uses 16 MiB.
+/// The most memory that a yescrypt hash may need, in bytes. Debian uses 16 MiB.
 const MAX_YESCRYPT_BYTES: u64 = 256 << 20;
-/// Each round of SHA-crypt hashes the whole password.
+/// The longest password for crypt(3) hashes, in bytes. It is limited because each round of SHA-crypt hashes the whole password.
 const MAX_CRYPT_PASSWORD: usize = 256;
 /// The bytes of a password that bcrypt and DES look at.
 const BCRYPT_BYTES: usize = 72;
 const DES_BYTES: usize = 8;
-/// The characters that DES makes of them.
+/// The number of hash characters that DES crypt makes of each eight bytes of a password.
 const DES_BLOCK: usize = 11;
 
 /// Why a hash cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum HashError {
-    /// It does not say what it is.
+    /// The hash does not name its scheme.
     #[error(
         "not a password hash; one that does not begin with $ needs its scheme before it, such as {{SSHA}}"
     )]
     NoScheme,
-    /// Its scheme is not supported.
+    /// The hash's scheme is not supported.
     #[error("hashes of the scheme {{{0}}} cannot be verified")]
     Unsupported(String),
-    /// It is not what its scheme says.
+    /// The hash does not have the format of its scheme.
     #[error("the hash is malformed or cut off")]
     Malformed,
-    /// Verifying it would take too long.
+    /// Verifying the hash would take too long.
     #[error("verifying this hash would take too much time or memory")]
     Cost,
 }
 
 /// A hash, parsed.
 pub(crate) enum Imported<'t> {
-    /// One of crypt(3) other than yescrypt, with the bytes of a password that count if these are not all.
+    /// A crypt(3) hash other than yescrypt, with the number of password bytes that count if the scheme ignores the rest.
     Crypt(&'t str, Option<usize>),
     /// DES for each eight bytes, which `slappasswd -h {CRYPT}` writes on Linux.
     BigCrypt(&'t str),
@@ -76,7 +76,7 @@ pub(crate) struct Derivation {
     output: Vec<u8>,
 }
 
-/// The scheme in capitals and the rest, of a text such as `{SSHA}…`.
+/// Splits a text such as `{SSHA}…` into the scheme, in upper case, and the rest.
 pub fn split_scheme(text: &str) -> Option<(String, &str)> {
     let (scheme, rest) = text.strip_prefix('{')?.split_once('}')?;
     let is_name = (1..=32).contains(&scheme.len())
@@ -142,7 +142,7 @@ impl<'t> Imported<'t> {
                 (Self::Crypt(text, Some(BCRYPT_BYTES)), output, 53)
             }
             ["", id @ ("5" | "6"), options @ .., salt, output] if options.len() <= 1 => {
-                // The verifier would take it for the rounds, which have then not been checked.
+                // The verifier would take such a salt for the number of rounds, which would escape the cost check.
                 if salt.starts_with("rounds=") {
                     return Err(HashError::Malformed);
                 }
@@ -189,7 +189,7 @@ impl<'t> Imported<'t> {
         Ok(Self::Salted(function, output, salt))
     }
 
-    /// `$1$salt$rounds$hex`, which is not MD5-crypt.
+    /// Parses Dovecot's PBKDF2 format `$1$salt$rounds$hex`, which only looks like MD5-crypt.
     fn pbkdf2_of_dovecot(text: &str) -> Result<Self, HashError> {
         let ["", "1", salt, rounds, output] = text.split('$').collect::<Vec<_>>()[..] else {
             return Err(HashError::Malformed);
@@ -197,7 +197,7 @@ impl<'t> Imported<'t> {
         Derivation::new(pbkdf2::PBKDF2_HMAC_SHA1, rounds, salt.into(), hex(output)?).map(Self::Pbkdf2)
     }
 
-    /// `rounds$salt$output`, in base64 with `.` for `+`.
+    /// Parses OpenLDAP's PBKDF2 format `rounds$salt$output`, in base64 with `.` for `+`.
     fn pbkdf2_of_openldap(algorithm: pbkdf2::Algorithm, text: &str) -> Result<Self, HashError> {
         let text = text.replace('.', "+");
         let [rounds, salt, output] = text.split('$').collect::<Vec<_>>()[..] else {
@@ -206,7 +206,7 @@ impl<'t> Imported<'t> {
         Derivation::new(algorithm, rounds, base64(salt)?, base64(output)?).map(Self::Pbkdf2)
     }
 
-    /// `rounds,salt,StoredKey,ServerKey`
+    /// Parses a SCRAM verifier in the format `rounds,salt,StoredKey,ServerKey`.
     fn scram(algorithm: pbkdf2::Algorithm, mac: hmac::Algorithm, text: &str) -> Result<Self, HashError> {
         let [rounds, salt, stored_key, _] = text.split(',').collect::<Vec<_>>()[..] else {
             return Err(HashError::Malformed);
@@ -266,7 +266,7 @@ impl<'t> Imported<'t> {
     }
 }
 
-/// The hash of a password with the salt of another hash. The salt of each block is the beginning of the one before.
+/// The hash of a password with the salt of another hash. The salt of each block is the beginning of the previous block's hash.
 fn big_crypt(password: &[u8], other: &str) -> Option<String> {
     let mut hash = other.get(..2)?.to_owned();
     for part in password.chunks(DES_BYTES) {
@@ -305,7 +305,7 @@ impl Derivation {
 }
 
 fn check_yescrypt(parameters: &str) -> Result<(), HashError> {
-    // Flavour, blocks and block size. libc writes no more, and further parameters multiply the time.
+    // The three yescrypt parameters are flavour, block count and block size. libc writes no more, and further ones multiply the time.
     if parameters.len() != 3 {
         return Err(HashError::Cost);
     }
@@ -321,7 +321,7 @@ fn check_argon2(text: &str) -> Result<(), HashError> {
     let decimal = |name: &str| parsed.params.get_decimal(name).ok_or(HashError::Malformed);
     Cost::new(decimal("m")?, decimal("t")?, decimal("p")?).map_err(|_| HashError::Cost)?;
 
-    // Of a parameter that is repeated, the first was checked here, and the verifier would take the last.
+    // Refuse a repeated parameter: its first value was checked here, but the verifier would use the last.
     if parsed.params.iter().count() != 3 {
         return Err(HashError::Malformed);
     }

@@ -15,16 +15,16 @@ use serde_json::Value;
 
 /// Seconds by which the clock of the provider may differ from ours.
 const CLOCK_SKEW: f64 = 60.0;
-/// Keys that are tried for a token without a key id.
+/// The most keys that are tried for a token without a key id.
 const MAX_TRIED_KEYS: usize = 4;
 
 /// Why a token is refused, for the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// The provider may have a new key.
+    /// No known key verifies the signature. The provider may have a new key.
     #[error("the token is not signed by a key of the provider with RS256, ES256 or EdDSA")]
     Signature,
-    /// Any other reason.
+    /// The token is invalid for a reason other than its signature.
     #[error("the token {0}")]
     Invalid(&'static str),
 }
@@ -70,7 +70,7 @@ impl KeySet {
         let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
         let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
         let (header, signature) = (json(header)?, decode(signature).ok_or(MALFORMED)?);
-        // RFC 7515 §4.1.11
+        // `crit` lists extensions that a verifier must understand, and none is supported. RFC 7515 §4.1.11
         if header.get("crit").is_some() {
             return Err(TokenError::Invalid("requires an extension"));
         }
@@ -89,13 +89,13 @@ impl KeySet {
     }
 }
 
-/// RFC 7518 §3, §6, RFC 8037
+/// Verifies a token's signature with one JSON Web Key. RFC 7518 §3, §6, RFC 8037
 fn verify_signature(key: &Value, algorithm: &str, signed: &[u8], signature: &[u8]) -> Option<()> {
     let octets = |name| decode(text(key, name)?);
     let verified = match (algorithm, text(key, "kty")?, text(key, "crv")) {
         ("RS256", "RSA", _) => {
             let (n, e) = (octets("n")?, octets("e")?);
-            // Some providers add a sign octet.
+            // Some providers put a zero sign byte before the RSA modulus.
             let (n, e) = (n.strip_prefix(&[0]).unwrap_or(&n), e.as_slice());
             RsaPublicKeyComponents { n, e }.verify(&RSA_PKCS1_2048_8192_SHA256, signed, signature)
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use message::{AccountId, Domain, EmailAddress, LocalPart};
 
-/// Characters of a login name that are written to a log.
+/// The most characters of a login name that are written to a log.
 const MAX_SHOWN: usize = 100;
 
 /// The name with which a client tries to log in: the address of the account, with any `+tag`. It is not verified.
@@ -36,7 +36,7 @@ impl LoginName {
         &self.given
     }
 
-    /// The same name, as a further login name of the account with this address. Logs still show what the client has written.
+    /// Makes this name an alias that logs in to the account with `address`. Logs still show what the client has written.
     #[must_use]
     pub fn standing_for(self, address: &EmailAddress) -> Self {
         Self {
@@ -69,7 +69,7 @@ impl fmt::Display for LoginName {
 pub struct Login {
     /// The account.
     pub account: AccountId,
-    /// Its address, as [`LoginName::key`] returns it.
+    /// The account's address, as [`LoginName::key`] returns it.
     pub name: Arc<str>,
     /// The SASL mechanism, or the command of the protocol.
     pub mechanism: &'static str,
@@ -89,11 +89,11 @@ pub enum LoginStep {
 /// Why a log-in has failed, as far as the client is told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LoginDenial {
-    /// Its message does not follow the mechanism.
+    /// The client's message does not follow the mechanism.
     Malformed,
     /// Name or password is wrong: which of them is not told.
     Credentials,
-    /// It may try again later.
+    /// A temporary failure: the client may try again later.
     Temporary,
 }
 

@@ -27,7 +27,7 @@ pub const SALT_LENGTH: usize = 16;
 
 /// Characters of the longest hash that is parsed.
 const MAX_TEXT: usize = 256;
-/// Octets of the shortest salt. RFC 9106 §3.1
+/// The shortest salt, in bytes. RFC 9106 §3.1
 const MIN_SALT: usize = 8;
 /// Octets of the shortest output: a shorter one could be guessed.
 const MIN_OUTPUT: usize = 16;
@@ -44,9 +44,9 @@ impl Cost {
     const MAX_MEMORY_KIB: u32 = 256 * 1024;
     const MAX_PASSES: u32 = 16;
     const MAX_LANES: u32 = 16;
-    /// Memory times passes, in KiB: about a second of one core.
+    /// The upper limit for memory times passes, in KiB: about a second of one core.
     const MAX_WORK_KIB: u32 = 1024 * 1024;
-    /// RFC 9106 §3.1
+    /// Argon2 needs at least this much memory for each lane (RFC 9106 §3.1).
     const MIN_MEMORY_KIB_PER_LANE: u32 = 8;
 
     /// Fails if a parameter, or memory times passes, is out of bounds.
@@ -136,12 +136,12 @@ impl PasswordHash {
         }
     }
 
-    /// Whether other software has made it. That did not prepare the password with SASLprep.
+    /// Whether other software has made the hash. Such software did not prepare the password with SASLprep.
     pub fn is_imported(&self) -> bool {
         self.0.starts_with('{')
     }
 
-    /// Whether it is imported, and can be replaced by a hash of this password, which it has verified.
+    /// Whether this hash is imported and can safely be replaced by a new hash of `password`, which it has just verified.
     pub fn may_be_replaced(&self, password: &Secret) -> bool {
         self.is_imported() && Imported::parse(&self.0).is_ok_and(|hash| hash.proves(password.expose()))
     }
@@ -176,7 +176,8 @@ impl PasswordHash {
     }
 }
 
-/// The text must have passed [`PasswordHash::from_phc`], which checks its algorithm, its version and its cost.
+/// Verifies a password against an Argon2id hash. `text` must have passed [`PasswordHash::from_phc`], which checks its algorithm, its
+/// version and its cost.
 fn argon2id_matches(text: &str, password: &[u8]) -> bool {
     let Ok(hash) = argon2::PasswordHash::new(text) else {
         return false;
@@ -217,13 +218,13 @@ impl TryFrom<String> for PasswordHash {
 /// Why a password or a stored hash is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum PasswordError {
-    /// It has no octets.
+    /// The password is empty.
     #[error("the password is empty")]
     Empty,
-    /// It exceeds [`MAX_PASSWORD`].
+    /// The password exceeds [`MAX_PASSWORD`].
     #[error("the password is longer than {MAX_PASSWORD} octets")]
     TooLong,
-    /// The text is not such a hash.
+    /// The text is not an Argon2id hash in the PHC format.
     #[error("not an argon2id hash of version 19 in the PHC format")]
     Format,
     /// The cost is out of bounds.

@@ -1,7 +1,7 @@
 //! A cache of verified passwords, so that a client that logs in every minute does not cost an Argon2 hash each time.
 //!
-//! It contains no passwords, but keyed BLAKE3 hashes of account, stored hash and password. The key is only in memory.
-//! A changed password does not match any more, because its stored hash is another.
+//! It contains no passwords, but keyed BLAKE3 hashes of account, stored hash and password. The key is only in memory. A changed
+//! password does not match any more, because its stored hash differs.
 
 use std::any::Any;
 use std::collections::{BTreeSet, HashMap};
@@ -18,7 +18,7 @@ use crate::expiring_map::ExpiringMap;
 use crate::password::{MAX_PASSWORD, PasswordHash};
 use crate::secret::Secret;
 
-/// Something that exists as long as the connection of a client.
+/// A weak reference to an object that lives as long as a client's connection.
 pub type PasswordHolder = Weak<dyn Any + Send + Sync>;
 
 type Halves = ([u8; 16], [u8; 16]);
@@ -35,7 +35,7 @@ pub struct PasswordCache {
     key: Zeroizing<[u8; 32]>,
     /// The first half of a hash finds the second half, which is compared in constant time.
     entries: ExpiringMap<[u8; 16], [u8; 16]>,
-    /// The passwords of open connections, by the address of the holder.
+    /// The passwords of open connections, keyed by the memory address of their holder.
     held: HashMap<usize, (PasswordHolder, Halves)>,
 }
 
@@ -59,7 +59,7 @@ impl PasswordCache {
         found.is_some_and(|found| bool::from(found.ct_eq(&second)))
     }
 
-    /// Keeps a password that [`PasswordHash::verify`] has accepted, for this time.
+    /// Caches a password that [`PasswordHash::verify`] has accepted, for a limited time.
     pub fn insert(
         &mut self,
         now: Tick,
@@ -82,7 +82,7 @@ impl PasswordCache {
     ) {
         if self.held.len() == self.held.capacity() {
             self.held.retain(|_, (holder, _)| holder.strong_count() > 0);
-            // So that the next scan is as many log-ins away as this one has kept.
+            // Reserve room, so that the next scan for closed connections comes only after as many logins as there are entries now.
             self.held.reserve(self.held.len());
         }
         let hash = self.hash(account, stored, password);
@@ -101,7 +101,7 @@ impl PasswordCache {
         }
     }
 
-    /// Fills an empty cache with the passwords of another, for this time.
+    /// Fills an empty cache with the passwords exported from another cache, which expire after `lifetime`.
     pub fn import(&mut self, now: Tick, lifetime: Duration, saved: SavedPasswords) {
         *self.key = saved.key;
         for (first, second) in saved.hashes {
@@ -114,7 +114,7 @@ impl PasswordCache {
         self.entries.len()
     }
 
-    /// Whether there are no passwords.
+    /// Whether the cache has no passwords.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -122,7 +122,7 @@ impl PasswordCache {
     fn hash(&self, account: AccountId, stored: &PasswordHash, password: &Secret) -> Halves {
         let mut hasher = blake3::Hasher::new_keyed(&self.key);
         hasher.update(account.as_bytes());
-        // Of fixed length, so that no other account, hash and password have the same octets.
+        // The stored hash is reduced to a fixed length, so that no other account, hash and password give the same input bytes.
         hasher.update(blake3::hash(stored.to_phc().as_bytes()).as_bytes());
         hasher.update(password.expose());
         let [mut first, mut second] = [[0; 16]; 2];

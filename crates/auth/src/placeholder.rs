@@ -1,6 +1,6 @@
-//! What exports and identity providers write where they do not tell a password.
+//! Recognises placeholders such as `****`, which exports and identity providers write in place of a password.
 
-/// The most common ones. Each costs a hash for each account when stored passwords are examined.
+/// The most common placeholders. Each costs a hash for each account when stored passwords are examined.
 pub const COMMON: [&str; 8] = [
     "****",
     "********",
@@ -12,7 +12,7 @@ pub const COMMON: [&str; 8] = [
     "N/A",
 ];
 
-/// Also those of /etc/shadow, of databases, and the errors of spreadsheets.
+/// Words that stand for a missing password, including those of /etc/shadow, of databases, and the error values of spreadsheets.
 const WORDS: &str = "n/a,na,n.a.,none,null,nil,undefined,\\n,not set,no password,unchanged,hidden,masked,redacted,lk,np,\
     #n/a,#ref!,#value!,#name?,#null!,#num!,#div/0!,system.security.securestring";
 

@@ -22,9 +22,9 @@ pub use cram::cram_md5;
 pub use lines::Mechanisms;
 pub use scram::{Bindings, NONCE_LENGTH};
 
-/// Octets of a message of the client, except for tokens.
+/// The longest client message in bytes, except for messages with tokens.
 const MAX_MESSAGE: usize = 4096;
-/// Octets of a login name: an address has at most 256.
+/// The longest login name, in bytes. An address has at most 256.
 const MAX_NAME: usize = 512;
 
 /// A SASL mechanism.
@@ -32,17 +32,17 @@ const MAX_NAME: usize = 512;
 pub enum Mechanism {
     /// SCRAM-SHA-256 bound to the TLS connection. RFC 5802, RFC 7677
     ScramSha256Plus,
-    /// RFC 5802, RFC 7677
+    /// SCRAM-SHA-256 without channel binding. RFC 5802, RFC 7677
     ScramSha256,
     /// The client certificate. RFC 4422 appendix A
     External,
-    /// RFC 4616
+    /// Name and password in one message. RFC 4616
     Plain,
     /// Asks for name and password one after the other. draft-murchison-sasl-login
     Login,
     /// An access token of OAuth 2.0. RFC 7628
     OAuthBearer,
-    /// The same in the older format of Google and Microsoft.
+    /// An access token of OAuth 2.0 in the older format of Google and Microsoft.
     XOAuth2,
 }
 
@@ -64,12 +64,12 @@ impl Mechanism {
         all.find(|mechanism| mechanism.name().as_bytes().eq_ignore_ascii_case(name))
     }
 
-    /// Whether it needs a [`ScramVerifier`].
+    /// Whether the mechanism needs a [`ScramVerifier`].
     pub const fn is_scram(self) -> bool {
         matches!(self, Self::ScramSha256Plus | Self::ScramSha256)
     }
 
-    /// Whether it carries an access token.
+    /// Whether the mechanism carries an access token.
     pub const fn is_oauth(self) -> bool {
         matches!(self, Self::OAuthBearer | Self::XOAuth2)
     }
@@ -95,7 +95,7 @@ pub struct ExchangeContext {
     pub default_domain: Option<Domain>,
     /// The channel bindings of TLS.
     pub bindings: Bindings,
-    /// Whether SCRAM-SHA-256-PLUS was offered. A client that denies it has been deceived by an attacker.
+    /// Whether SCRAM-SHA-256-PLUS was offered. A client that claims otherwise has been deceived by an attacker.
     pub plus_offered: bool,
 }
 
@@ -138,7 +138,7 @@ pub enum Refusal {
     Proof,
 }
 
-/// One exchange.
+/// The server's state of one SASL exchange.
 #[derive(Debug)]
 pub struct Exchange {
     mechanism: Mechanism,
@@ -264,7 +264,7 @@ impl Exchange {
         }
     }
 
-    /// `[authzid] NUL authcid NUL passwd`. RFC 4616 §2
+    /// Parses the message of PLAIN, `[authzid] NUL authcid NUL passwd`. RFC 4616 §2
     fn plain(&self, response: &[u8]) -> Result<ExchangeStep, (Option<LoginName>, Refusal)> {
         let mut parts = response.split(|octet| *octet == 0);
         let (Some(identity), Some(name), Some(password), None) =
@@ -278,7 +278,8 @@ impl Exchange {
         Ok(ExchangeStep::Password(name, password))
     }
 
-    /// `n,a=name, ^A auth=Bearer token ^A ^A` (RFC 7628 §3.1); XOAUTH2 begins with `user=name` instead.
+    /// Parses the message of OAUTHBEARER, `n,a=name, ^A auth=Bearer token ^A ^A` (RFC 7628 §3.1); XOAUTH2 begins with `user=name`
+    /// instead.
     fn bearer(&self, response: &[u8]) -> Result<ExchangeStep, Refusal> {
         let malformed = Refusal::Malformed("no bearer token");
         let text = str::from_utf8(response)
@@ -314,7 +315,7 @@ impl Exchange {
         Ok(ExchangeStep::Verifier(name))
     }
 
-    /// The account, if the authorization identity is the same or not given.
+    /// Returns the login name, unless the client asks to act as another account (a different authorization identity).
     fn authorize(
         &self,
         name: &[u8],

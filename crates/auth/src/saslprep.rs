@@ -16,7 +16,7 @@ pub fn for_scram(password: &Secret) -> Option<Secret> {
 /// The form in which a password is hashed and verified.
 pub fn for_hash(password: Secret) -> Secret {
     if password.expose().is_ascii() {
-        // Nothing would change, except that control characters are forbidden.
+        // SASLprep does not change an ASCII password. It only forbids control characters.
         return password;
     }
     for_scram(&password).unwrap_or(password)

@@ -9,22 +9,22 @@ use zeroize::Zeroizing;
 pub struct Secret(Zeroizing<Vec<u8>>);
 
 impl Secret {
-    /// Takes the octets over. Copies that the caller keeps are not wiped.
+    /// Takes ownership of the bytes. Copies that the caller keeps are not wiped.
     pub fn new(octets: impl Into<Vec<u8>>) -> Self {
         Self(Zeroizing::new(octets.into()))
     }
 
-    /// The octets.
+    /// The secret bytes, which the caller must not log.
     pub fn expose(&self) -> &[u8] {
         &self.0
     }
 
-    /// The number of octets.
+    /// The length of the secret, in bytes.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are no octets.
+    /// Whether the secret is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

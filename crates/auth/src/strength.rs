@@ -1,6 +1,6 @@
 //! Whether a password that a user chooses is good enough. NIST SP 800-63B §5.1.1.2
 
-/// What a password must be.
+/// The requirements for a password that a user chooses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PasswordPolicy {
     /// The fewest characters.
@@ -13,7 +13,7 @@ impl PasswordPolicy {
     /// Checks a password. `known` is what an attacker knows of its owner, such as address and name. Takes some milliseconds.
     ///
     /// # Errors
-    /// What is wrong with it, for its owner.
+    /// Fails with a text for the user that says what is wrong with the password.
     pub fn check(&self, password: &str, known: &[&str]) -> Result<(), String> {
         if password.chars().count() < self.min_length {
             return Err(format!(

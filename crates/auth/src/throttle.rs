@@ -14,16 +14,16 @@ use message::Tick;
 use crate::expiring_map::ExpiringMap;
 use crate::login::LoginName;
 
-/// Addresses and networks with failures: about 150 octets each.
+/// The most addresses and networks whose failures are tracked. Each takes about 150 bytes.
 pub const MAX_PEERS: usize = 100_000;
-/// Accounts with failures: about 120 octets each.
+/// The most accounts whose failures are tracked. Each takes about 120 bytes.
 pub const MAX_ACCOUNTS: usize = 100_000;
-/// Known addresses: about 180 octets each.
+/// The most IP addresses that are remembered for a successful login. Each takes about 180 bytes.
 pub const MAX_KNOWN_ADDRESSES: usize = 100_000;
 
 /// How long an address stays known after the last log-in.
 const KNOWN_LIFETIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-/// Failures at a known address that are not counted.
+/// How many failed logins are not counted if the account has logged in from the address before.
 const KNOWN_FAILURES: u32 = 10;
 /// How many times as many failures a network may have as an address.
 const NETWORK_FACTOR: u32 = 8;
@@ -31,19 +31,19 @@ const NETWORK_FACTOR: u32 = 8;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// Failures that are counted beyond the free ones: enough for the longest pause.
 const MAX_COUNTED: u32 = 12;
-/// An attempt that would have to wait longer is refused.
+/// The longest wait for a login attempt. An attempt that would have to wait longer is refused.
 pub const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// The settings of a throttle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ThrottleLimits {
-    /// Failures without consequences.
+    /// How many failed logins cause no delay.
     pub free_failures: u32,
     /// The time after which one failure expires.
     pub forget: Duration,
     /// The longest pause between two attempts of an address.
     pub address_pause: Duration,
-    /// The longest delay of an unknown address at an account.
+    /// The longest delay for a login to an account from an address that the account has not used before.
     pub account_delay: Duration,
 }
 
@@ -72,7 +72,7 @@ type AccountKey = [u8; 16];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Failures {
-    /// When the last failure expires. The more there are, the later it is.
+    /// When the last failure expires. Each further failure moves this time later.
     expiry: Tick,
     /// When the next attempt is allowed.
     next: Tick,
@@ -94,7 +94,7 @@ impl LoginThrottle {
         self.limits = limits;
     }
 
-    /// When an attempt may be made. Unless it is refused, it counts as made.
+    /// Decides when a login attempt may be made. Unless the attempt is refused, it is counted as made.
     pub fn admit(&mut self, now: Tick, peer: IpAddr, name: &LoginName) -> Admission {
         let account = account_key(name);
         if self.is_known(now, peer, account) {
@@ -167,7 +167,7 @@ impl LoginThrottle {
         failures.is_some_and(|failures| self.count(now, failures) <= KNOWN_FAILURES)
     }
 
-    /// Where the failures of a peer are counted, and how many are free there.
+    /// The address and the network under which a peer's failures are counted, each with the number of failures that cause no delay.
     fn prefixes(&self, peer: IpAddr) -> [(PeerPrefix, u32); 2] {
         let free = self.limits.free_failures;
         [

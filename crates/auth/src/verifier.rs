@@ -1,6 +1,6 @@
 //! What the server stores for SCRAM-SHA-256 (RFC 5802 §3, RFC 7677).
 //!
-//! Nobody can log in with it, but passwords can be guessed at the cost of its iterations, which is far below that of an
+//! Nobody can log in with such a verifier, but passwords can be guessed at the cost of its iterations, which is far below that of an
 //! Argon2id hash. It is not stored with `auth.scram = false`.
 
 mod decoys;
@@ -23,17 +23,17 @@ use crate::secret::Secret;
 
 /// Octets of the salt of a new verifier.
 pub const SCRAM_SALT_LENGTH: usize = 16;
-/// Iterations, at least. RFC 7677 §4
+/// The fewest SCRAM iterations. RFC 7677 §4
 pub const ITERATIONS_MINIMUM: u32 = 4096;
-/// Iterations, at most: one or two seconds on a slow phone.
+/// The most SCRAM iterations: one or two seconds on a slow phone.
 pub const ITERATIONS_LIMIT: u32 = 1_000_000;
 
-/// Octets of SHA-256.
+/// The length of a SHA-256 hash, in bytes.
 pub(crate) const KEY_LENGTH: usize = 32;
 type ScramKey = Zeroizing<[u8; KEY_LENGTH]>;
 /// The beginning of the text form.
 const SCHEME: &str = "SCRAM-SHA-256";
-/// Octets of a salt that is parsed.
+/// The shortest salt that is accepted in a stored verifier, in bytes.
 const SALT_LENGTH_MINIMUM: usize = 8;
 const SALT_LENGTH_LIMIT: usize = 64;
 /// Characters of the longest text that is parsed.
@@ -117,17 +117,17 @@ impl ScramVerifier {
         format!("{SCHEME}${}:{salt}${stored_key}:{server_key}", self.iterations)
     }
 
-    /// Whether it was made from a password that is no secret: the comparison is not in constant time.
+    /// Whether the verifier was made from `password`. Only for passwords that are not secret: the comparison is not in constant time.
     pub fn is_of(&self, password: &Secret) -> bool {
         Self::derive(password, &self.salt, self.iterations()).is_ok_and(|(_, other)| other == *self)
     }
 
-    /// The iterations of the client.
+    /// The number of iterations that the client must compute.
     pub const fn iterations(&self) -> u32 {
         self.iterations.get()
     }
 
-    /// The salt of the client.
+    /// The salt that is sent to the client.
     pub fn salt(&self) -> &[u8] {
         &self.salt
     }

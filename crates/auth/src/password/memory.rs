@@ -1,4 +1,4 @@
-//! The memory in which a password is verified, kept for the next one.
+//! Keeps Argon2's working memory from one password verification for the next.
 //!
 //! The allocator would often give the next hash other pages while it still holds those of the last. That costs another 19 MiB, and
 //! a page fault for each 4 KiB of them.
@@ -13,7 +13,8 @@ use argon2::Block;
 /// The memory of the last verification. Only one is kept, because verifications rarely overlap.
 static SPARE: Mutex<Vec<Block>> = Mutex::new(Vec::new());
 
-/// Lends so many blocks. They need not be cleared, because Argon2 writes each before it reads it (RFC 9106 §3.2).
+/// Lends `count` blocks of working memory to `hash`. They need not be cleared, because Argon2 writes each before it reads it
+/// (RFC 9106 §3.2).
 pub(super) fn with_blocks<T>(count: usize, hash: impl FnOnce(&mut [Block]) -> T) -> T {
     let mut blocks = replace_spare(Vec::new());
     if blocks.len() != count {

@@ -8,7 +8,7 @@ use subtle::ConstantTimeEq;
 use crate::secret::Secret;
 use crate::verifier::ScramVerifier;
 
-/// One log-in.
+/// The client's state of one SCRAM login.
 pub struct ScramClient {
     header: String,
     bare: String,
@@ -19,14 +19,14 @@ pub struct ScramClient {
 
 /// The proof of the client, and the expected answer of the server.
 pub struct ClientProof {
-    /// client-final-message.
+    /// The client-final-message of RFC 5802, which is sent to the server.
     pub message: String,
     signature: [u8; 32],
 }
 
 impl ScramClient {
-    /// `binding` is the registered name of a channel binding and its value. `nonce` must be random and printable, without a
-    /// comma.
+    /// Begins a login. `binding` is the registered name of a channel binding and its value. `nonce` must be random and printable,
+    /// without a comma.
     pub fn new(name: &str, nonce: &str, binding: Option<(&str, &[u8])>) -> Self {
         let (header, bound) = match binding {
             Some((kind, octets)) => (format!("p={kind},,"), octets),
@@ -41,7 +41,7 @@ impl ScramClient {
         }
     }
 
-    /// client-first-message.
+    /// The client-first-message of RFC 5802, which opens the exchange.
     pub fn first(&self) -> String {
         format!("{}{}", self.header, self.bare)
     }

@@ -5,15 +5,15 @@ use base64ct::{Base64, Encoding};
 use super::Mechanism;
 use crate::secret::Secret;
 
-/// Octets of a line of an exchange, CRLF included. RFC 4954 §4
+/// The longest line of an exchange in bytes, CRLF included. RFC 4954 §4
 pub const MAX_LINE: usize = 12_288;
 
 /// The mechanisms that a listener offers, in the order in which it lists them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Mechanisms {
-    /// Without TLS.
+    /// The mechanisms for connections without TLS.
     pub clear: Vec<Mechanism>,
-    /// With TLS. EXTERNAL is offered only to clients with a verified certificate.
+    /// The mechanisms for connections with TLS. EXTERNAL is offered only to clients with a verified certificate.
     pub tls: Vec<Mechanism>,
 }
 

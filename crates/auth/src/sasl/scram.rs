@@ -9,7 +9,7 @@ use crate::verifier::{KEY_LENGTH, ScramVerifier};
 
 /// Octets of the server's part of the nonce.
 pub const NONCE_LENGTH: usize = 18;
-/// Characters of the client's part of the nonce.
+/// The most characters of the client's part of the nonce.
 const MAX_CLIENT_NONCE: usize = 256;
 
 /// The channel bindings of a TLS connection, which are the same on both of its ends.
@@ -35,15 +35,15 @@ impl Bindings {
 /// What the client says about channel binding. RFC 5802 §6
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum BindingFlag {
-    /// `n`: the client does not support it.
+    /// `n`: the client does not support channel binding.
     Unsupported,
-    /// `y`: the client supports it, and thinks that the server does not.
+    /// `y`: the client supports channel binding, and thinks that the server does not.
     NotOffered,
-    /// `p=name`
+    /// `p=name`: the client uses the channel binding with this name.
     Used(Box<str>),
 }
 
-/// client-first-message
+/// The parsed client-first-message of RFC 5802.
 #[derive(Debug)]
 pub(super) struct ClientFirst {
     binding: BindingFlag,
@@ -51,7 +51,7 @@ pub(super) struct ClientFirst {
     pub(super) name: String,
     /// The GS2 header, which the client repeats in its proof.
     header: Box<str>,
-    /// client-first-message-bare
+    /// The client-first-message without its GS2 header (client-first-message-bare).
     bare: Box<str>,
     nonce: Box<str>,
 }
@@ -92,7 +92,7 @@ impl ClientFirst {
         })
     }
 
-    /// RFC 5802 §6
+    /// Checks the client's channel binding flag against what the server has offered. RFC 5802 §6
     pub(super) fn check_binding(
         &self,
         mechanism: Mechanism,
@@ -181,7 +181,7 @@ fn parse_utf8(message: &[u8]) -> Result<&str, Refusal> {
     std::str::from_utf8(message).map_err(|_| Refusal::Malformed("not UTF-8"))
 }
 
-/// saslname: `=2C` is a comma, `=3D` an equals sign. RFC 5802 §5.1
+/// Decodes a saslname: `=2C` is a comma, `=3D` an equals sign. RFC 5802 §5.1
 pub(super) fn parse_name(text: &str) -> Result<String, Refusal> {
     let mut parts = text.split('=');
     let mut name = parts.next().unwrap_or_default().to_owned();

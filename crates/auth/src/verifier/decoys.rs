@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 
 use super::{ITERATIONS_MINIMUM, SCRAM_SALT_LENGTH, ScramVerifier, hmac};
 
-/// Octets of the key.
+/// The length of the key from which decoys are derived, in bytes.
 pub const DECOY_KEY_LENGTH: usize = 32;
 
 /// Makes a verifier for a name, always the same one, that matches no password.
@@ -18,7 +18,7 @@ pub const DECOY_KEY_LENGTH: usize = 32;
 #[derive(Clone)]
 pub struct Decoys {
     key: Zeroizing<[u8; DECOY_KEY_LENGTH]>,
-    /// Iterations, and the sum of accounts up to these.
+    /// Each iteration count that accounts use, with the running total of accounts up to and including it.
     cumulated: Vec<(NonZeroU32, u64)>,
 }
 
@@ -60,7 +60,7 @@ impl Decoys {
         ScramVerifier {
             iterations,
             salt: salt.iter().copied().take(SCRAM_SALT_LENGTH).collect(),
-            // No ClientKey is known that has this hash.
+            // StoredKey is the hash of a ClientKey. Nobody knows a ClientKey with this hash, so no proof can match.
             stored_key: Zeroizing::new(derive("stored key")),
             server_key: Zeroizing::new(derive("server key")),
         }
