@@ -2,21 +2,21 @@
 
 use crate::{Component, Instance, Length, Property, Zones};
 
-/// Alarms of one entry that count.
+/// The most alarms of one entry that are evaluated.
 const MAX_ALARMS: usize = 20;
 
 /// An alarm of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Alarm {
-    /// The instant at which it goes off.
+    /// The time at which the alarm goes off, in Unix seconds.
     pub at: i64,
-    /// Whether its ACTION is EMAIL.
+    /// Whether the alarm's ACTION is EMAIL.
     pub is_mail: bool,
 }
 
 impl Instance<'_> {
-    /// Its alarms, without those that the user has dismissed. REPEAT is ignored.
+    /// The alarms of this instance, without those that the user has dismissed. REPEAT is ignored.
     pub fn alarms(&self, zones: &Zones) -> Vec<Alarm> {
         let mut alarms = Vec::new();
         for alarm in self.component.children("VALARM").take(MAX_ALARMS) {
@@ -37,7 +37,7 @@ impl Instance<'_> {
     }
 
     fn time_of(&self, alarm: &Component, zones: &Zones) -> Option<i64> {
-        // Apple writes these with a date in 1976.
+        // Skip alarms without an action, and location alarms. Apple writes them with a dummy date in 1976.
         if alarm.is("ACTION", "NONE") || alarm.get("PROXIMITY").is_some() {
             return None;
         }
@@ -60,7 +60,7 @@ impl Instance<'_> {
 }
 
 impl Component {
-    /// A VALARM that is shown so many minutes before the start.
+    /// A VALARM that is shown this many minutes before the start.
     pub fn reminder(minutes: u32) -> Self {
         Self::new("VALARM")
             .with(Property::new("ACTION", "DISPLAY"))

@@ -38,7 +38,8 @@ impl BusyType {
         }
     }
 
-    /// The same for one person: what they declined is free, and what they have not accepted is tentative.
+    /// Like [`Self::of`], but for one person: an entry that they have declined is free, and one that they have not accepted is
+    /// tentative.
     fn for_owner(entry: &Component, is_owner: &dyn Fn(&str) -> bool) -> Self {
         let is_own = |property: &&Property| property.address().is_some_and(|address| is_owner(&address));
         let answer = entry.all("ATTENDEE").find(is_own).map(|attendee| {
@@ -58,11 +59,11 @@ impl BusyType {
 /// A time in which somebody is not free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BusyPeriod {
-    /// Its first instant.
+    /// The start of the period, in Unix seconds.
     pub start: i64,
-    /// The first instant after it.
+    /// The end of the period (exclusive), in Unix seconds.
     pub end: i64,
-    /// How busy.
+    /// The free-busy type of the period (FBTYPE).
     pub kind: BusyType,
 }
 
@@ -112,7 +113,7 @@ pub fn busy_periods(
     Ok(periods)
 }
 
-/// The same time as sorted periods that do not overlap, so that single events cannot be told apart.
+/// Merges busy periods into sorted periods that do not overlap, so that single events cannot be told apart.
 pub fn merge_periods(mut periods: Vec<BusyPeriod>) -> Vec<BusyPeriod> {
     periods.retain(|period| period.start < period.end && period.kind != BusyType::Free);
     let edges = periods

@@ -4,17 +4,18 @@ use std::collections::HashMap;
 
 use crate::{CalendarError, Component, Property, Result, card_in_version_3};
 
-/// Lines of both cards together. Each is compared with all others.
+/// The most lines of both cards together. It is limited because each line is compared with all others.
 const MAX_LINES: usize = 1000;
-/// Each line of the other card may rewrite all text, so these two limits bound the work. Photos and the like are only moved.
+/// The most lines that the other card may add. Each may rewrite all text, so this and the limit on text bound the work. Photos and
+/// the like are only moved.
 const MAX_ADDED_LINES: usize = 200;
 const MAX_TEXT_BYTES: usize = 64 << 10;
 const MEDIA: [&str; 4] = ["PHOTO", "LOGO", "SOUND", "KEY"];
-/// Longer values are compared only as they are written.
+/// Values longer than this are compared literally, without normalising their spelling.
 const MAX_NORMALIZED_BYTES: usize = 256;
-/// These describe the card, not the person.
+/// Properties that describe the card itself, not the person.
 const ABOUT_CARD: [&str; 6] = ["VERSION", "UID", "PRODID", "REV", "CREATED", "X-ABUID"];
-/// A card has each of these at most once. RFC 6350 §6, RFC 6474 §2
+/// Properties that a card may have at most once. RFC 6350 §6, RFC 6474 §2
 const SINGLE: [&str; 7] = [
     "BDAY",
     "ANNIVERSARY",
@@ -26,7 +27,7 @@ const SINGLE: [&str; 7] = [
 ];
 /// Two lines that differ only in these parameters are the same fact.
 const MINOR_PARAMS: [&str; 5] = ["TYPE", "PREF", "PROP-ID", "PID", "VALUE"];
-/// Apple's name for the other lines of its group.
+/// Apple's property that holds the label for the other lines of its vCard group.
 const LABEL: &str = "X-ABLABEL";
 /// Apple's line with the country of the address in its group.
 const COUNTRY: &str = "X-ABADR";
@@ -34,7 +35,7 @@ const COUNTRY: &str = "X-ABADR";
 /// Adds to `card` all that `other` says. A second name becomes a nickname, and a second birthday a line of the note.
 ///
 /// # Errors
-/// When the cards have too many lines, or too much text.
+/// Fails if the cards have too many lines, or too much text.
 pub fn merge_cards(mut card: Component, mut other: Component) -> Result<Component> {
     if card.properties.len() + other.properties.len() > MAX_LINES
         || other.properties.len() > MAX_ADDED_LINES
@@ -88,7 +89,7 @@ fn text_bytes(card: &Component) -> usize {
     bytes
 }
 
-/// Both cards may have a group `item1`. That of `other` gets a free name, or the name of an equal group of `card`.
+/// Both cards may have a group `item1`. The group of `other` gets a free name, or the name of an equal group of `card`.
 fn rename_groups(card: &Component, other: &mut Component) {
     let mut names = HashMap::new();
     for line in &other.properties {
@@ -166,7 +167,7 @@ fn remove_preference(line: &mut Property) {
     }
 }
 
-/// The value without what differs between its spellings.
+/// Normalises a line's value, so that different spellings of one value compare equal.
 fn normalized(line: &Property) -> String {
     let value = line.value().trim();
     match line.name() {
@@ -230,7 +231,7 @@ fn add_full_name(card: &mut Component, line: Property) {
     }
 }
 
-/// Programs use the address as the name of a contact that has none.
+/// Whether `name` is just an email address of the card. Programs use the address as the name of a contact that has none.
 fn is_address(card: &Component, name: &str) -> bool {
     card.all("EMAIL")
         .any(|line| line.value().eq_ignore_ascii_case(name))
@@ -256,7 +257,7 @@ fn has_all_parts(name: &[String], parts: &[String]) -> bool {
     parts.all(|(place, part)| part.is_empty() || name.get(place) == Some(part))
 }
 
-/// Most programs show only one note.
+/// Appends text to the card's note. A second NOTE is avoided, because most programs show only one.
 fn add_note(card: &mut Component, text: &str) {
     let known = card.text("NOTE").unwrap_or_default();
     if !format!("\n{known}\n").contains(&format!("\n{text}\n")) {

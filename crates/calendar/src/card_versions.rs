@@ -40,7 +40,7 @@ pub(crate) fn upgrade(card: &mut Component) {
             property.set_param("VALUE", "uri");
         }
 
-        // Commas were not escaped.
+        // vCard 2.1 does not escape commas, so the value is escaped anew.
         let escaped = match property.name() {
             "N" | "ADR" | "ORG" => Property::from_fields("", &property.fields()),
             "FN" | "NOTE" | "TITLE" | "ROLE" | "LABEL" => Property::from_text("", property.text()),
@@ -50,7 +50,7 @@ pub(crate) fn upgrade(card: &mut Component) {
         property.set_value(escaped.value());
     }
 
-    // The card of an agent has become a text.
+    // Drop the empty AGENT property that announces an embedded card. That card is converted to text below.
     card.properties
         .retain(|it| it.name() != "AGENT" || !it.value().trim().is_empty());
     for agent in std::mem::take(&mut card.components) {

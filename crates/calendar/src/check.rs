@@ -6,17 +6,17 @@ use crate::{
     Budget, BusyType, CalendarError, Component, Length, Property, Result, TimeRange, When, Zones, itip,
 };
 
-/// Bytes in an event or card: enough for a photo of 3 MB.
+/// The largest event or card, in bytes: enough for a photo of 3 MB.
 pub const MAX_OBJECT_SIZE: usize = 4 << 20;
-/// Attendees of one instance.
+/// The most attendees of one instance.
 pub const MAX_ATTENDEES: usize = 1_000;
-/// Instances of one object in a year.
+/// The most instances of one object in a year.
 pub const MAX_INSTANCES: usize = 10_000;
-/// Octets in a UID, which is a key in the store.
+/// The longest UID, in bytes. It is limited because it is a key in the store.
 pub(crate) const MAX_UID: usize = 1_000;
 const YEAR: i64 = 365 * DAY;
-/// The limit of instances is checked for so many years, in which dates and weekdays repeat, or for three times as
-/// many instances as it allows. Beyond that, the budget of each query applies.
+/// The limit of instances is checked for this many years, after which dates and weekdays repeat, or for three times as many instances
+/// as it allows. Beyond that, the budget of each query applies.
 const CHECKED_YEARS: i64 = 28;
 
 /// The kinds of components that a calendar holds.
@@ -57,17 +57,18 @@ impl EntryKind {
 pub struct Outline {
     /// The kind of its entries.
     pub kind: EntryKind,
-    /// Their UID.
+    /// The UID that all its entries share.
     pub uid: String,
-    /// No range that ends here or earlier matches an entry, whatever the zone of floating times.
+    /// A lower bound for the times of all entries, in Unix seconds: no range that ends here or earlier matches, whatever the zone of
+    /// floating times.
     pub start: i64,
-    /// No range that begins here or later matches an entry.
+    /// An upper bound for the times of all entries, in Unix seconds: no range that begins here or later matches.
     pub end: i64,
-    /// Whether it has rules, further dates or overrides.
+    /// Whether the object has recurrence rules, further dates (RDATE) or overrides.
     pub recurring: bool,
-    /// Whether it is one event from `start` to `end`, so that all other ranges match.
+    /// Whether the object is a single event from `start` to `end`, so that every range that overlaps these bounds matches.
     pub exact: bool,
-    /// The busiest of its entries.
+    /// The highest free-busy type among the object's entries.
     pub busy: BusyType,
     /// Whether an entry has a CLASS other than PUBLIC.
     pub private: bool,

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use crate::{CalendarError, Property, Result};
 
-/// Levels of components. The deepest in the standards is the fourth: a location in an alarm.
+/// The deepest nesting of components. The deepest in the standards is the fourth: a location in an alarm.
 pub(crate) const MAX_DEPTH: usize = 8;
-/// Lines and parameter values in one object. Each takes about 200 octets of memory.
+/// The most lines and parameter values in one object. Each takes about 200 octets of memory.
 pub(crate) const MAX_PARTS: usize = 100_000;
 const PRODUCT: &str = "-//Angarium//Angarium//EN";
 pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -14,9 +14,9 @@ pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// A VCALENDAR, a VCARD, or a component in one. Names are passed and returned in upper case.
 #[derive(Clone, Debug)]
 pub struct Component {
-    /// Its properties, in order.
+    /// The component's properties, in order.
     pub properties: Vec<Property>,
-    /// Its subcomponents, in order.
+    /// The nested components, in order.
     pub components: Vec<Component>,
     name: String,
     /// The lines BEGIN and END.
@@ -103,14 +103,14 @@ impl Component {
         }
     }
 
-    /// The octets to store.
+    /// Serialises the component to the bytes that are stored.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut output = Vec::new();
         self.write(&mut output, false);
         output
     }
 
-    /// The same, but lines in another character set, or folded within a character, are written anew.
+    /// Like [`Self::to_bytes`], but as UTF-8: lines in another character set, or folded within a character, are written anew.
     pub fn to_text(&self) -> String {
         let mut output = Vec::new();
         self.write(&mut output, true);
@@ -138,49 +138,49 @@ impl Component {
         &self.name
     }
 
-    /// The first property of a name.
+    /// The first property with this name.
     pub fn get(&self, name: &str) -> Option<&Property> {
         self.properties.iter().find(|property| property.name() == name)
     }
 
-    /// The first property of a name.
+    /// The first property with this name, for changing it.
     pub fn get_mut(&mut self, name: &str) -> Option<&mut Property> {
         self.properties
             .iter_mut()
             .find(|property| property.name() == name)
     }
 
-    /// All properties of a name.
+    /// All properties with this name.
     pub fn all<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Property> {
         self.properties
             .iter()
             .filter(move |property| property.name() == name)
     }
 
-    /// All properties of a name.
+    /// All properties with this name, for changing them.
     pub fn all_mut<'a>(&'a mut self, name: &str) -> impl Iterator<Item = &'a mut Property> {
         self.properties
             .iter_mut()
             .filter(move |property| property.name() == name)
     }
 
-    /// The first value of a name, with its escapes.
+    /// The value of the first property with this name, still escaped.
     pub fn value(&self, name: &str) -> Option<&str> {
         self.get(name).map(Property::value)
     }
 
-    /// The first value of a name, without escapes.
+    /// The value of the first property with this name, unescaped.
     pub fn text(&self, name: &str) -> Option<String> {
         self.get(name).map(Property::text)
     }
 
-    /// Whether the first value of a name is this one, in any case.
+    /// Whether the first property with this name has this value, ignoring case.
     pub fn is(&self, name: &str, value: &str) -> bool {
         self.value(name)
             .is_some_and(|first| first.trim().eq_ignore_ascii_case(value))
     }
 
-    /// Replaces all properties of this one's name, at the place of the first.
+    /// Puts `property` in place of all properties with its name, at the position of the first.
     pub fn set(&mut self, mut property: Property) {
         let mut seen = false;
         self.properties
@@ -195,7 +195,7 @@ impl Component {
         }
     }
 
-    /// Sets the first value of a name, and keeps its parameters.
+    /// Sets the value of the first property with this name, and keeps its parameters.
     pub fn set_value(&mut self, name: &str, value: impl AsRef<str>) {
         match self.get_mut(name) {
             Some(property) => property.set_value(value),
@@ -203,7 +203,7 @@ impl Component {
         }
     }
 
-    /// Sets the first text of a name, and keeps its parameters. An empty text removes the property.
+    /// Sets the text of the first property with this name, and keeps its parameters. An empty text removes the property.
     pub fn set_text(&mut self, name: &str, text: impl AsRef<str>) {
         match self.get_mut(name) {
             _ if text.as_ref().is_empty() => self.remove(name),
@@ -218,18 +218,18 @@ impl Component {
         self.properties.push(property);
     }
 
-    /// The same with one more property.
+    /// Returns the component with `property` added.
     pub fn with(mut self, property: Property) -> Self {
         self.push(property);
         self
     }
 
-    /// Removes all properties of a name.
+    /// Removes all properties with this name.
     pub fn remove(&mut self, name: &str) {
         self.properties.retain(|property| property.name() != name);
     }
 
-    /// The subcomponents of a name.
+    /// The subcomponents with this name.
     pub fn children<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Self> {
         self.components
             .iter()
@@ -245,7 +245,7 @@ impl Component {
         self.components.iter().filter(|component| component.is_entry())
     }
 
-    /// See [`Self::entries`].
+    /// Like [`Self::entries`], but for changing the entries.
     pub fn entries_mut(&mut self) -> impl Iterator<Item = &mut Self> {
         self.components
             .iter_mut()
@@ -257,7 +257,7 @@ impl Component {
         self.entries().find(|entry| entry.get("RECURRENCE-ID").is_none())
     }
 
-    /// See [`Self::master`].
+    /// The entry without RECURRENCE-ID, for changing it.
     pub fn master_mut(&mut self) -> Option<&mut Self> {
         self.entries_mut()
             .find(|entry| entry.get("RECURRENCE-ID").is_none())
@@ -268,7 +268,7 @@ impl Component {
         self.master().or_else(|| self.entries().next())
     }
 
-    /// See [`Self::main`].
+    /// The master entry, or else the first override, for changing it.
     pub fn main_mut(&mut self) -> Option<&mut Self> {
         match self.master() {
             Some(_) => self.master_mut(),
@@ -286,7 +286,7 @@ impl Component {
         holder.text("UID").filter(|uid| !uid.is_empty())
     }
 
-    /// The steps of a [`Budget`](crate::Budget) that copying it takes.
+    /// The steps of a [`Budget`](crate::Budget) that copying this component takes.
     pub(crate) fn cost(&self) -> usize {
         let properties = self
             .properties
@@ -297,7 +297,7 @@ impl Component {
     }
 }
 
-/// The content lines: the octets of each, which add up to the input, and the line without its folding.
+/// Splits the input into content lines. Each comes as its original bytes, which add up to the input, and unfolded.
 pub(crate) fn lines(mut input: &[u8]) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
     let mut is_card = None;
     std::iter::from_fn(move || {
@@ -309,7 +309,7 @@ pub(crate) fn lines(mut input: &[u8]) -> impl Iterator<Item = (&[u8], Cow<'_, [u
             return None;
         }
         let mut line = Cow::Borrowed(take_line(&mut rest));
-        // In a calendar, soft line breaks would hide lines from us that clients see.
+        // Quoted-printable soft line breaks are honoured only in cards. In a calendar they would hide lines from us that clients see.
         let is_card = *is_card.get_or_insert_with(|| line.trim_ascii().eq_ignore_ascii_case(b"BEGIN:VCARD"));
         let (mut last_octet, mut quoted_printable) = (line.last().copied(), (!is_card).then_some(false));
         while !rest.is_empty() {
@@ -343,7 +343,7 @@ fn take_line<'a>(input: &mut &'a [u8]) -> &'a [u8] {
     line
 }
 
-/// In vCard 2.1, such a line continues after `=` without a leading space.
+/// Whether a line is encoded as quoted-printable. In vCard 2.1, such a line continues after `=` without a leading space.
 pub(crate) fn is_quoted_printable(line: &[u8]) -> bool {
     let head = line.split(|octet| *octet == b':').next().unwrap_or_default();
     let mut words = head.split(|octet| matches!(octet, b';' | b'='));

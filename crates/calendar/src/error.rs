@@ -6,28 +6,28 @@ use crate::{MAX_ATTENDEES, MAX_INSTANCES, MAX_OBJECT_SIZE};
 /// Why an object cannot be read or stored. The text is fit for clients.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CalendarError {
-    /// It is not iCalendar or vCard, or a time or rule in it is malformed.
+    /// The input is not iCalendar or vCard, or a time or rule in it is malformed.
     #[error("{0}")]
     Syntax(String),
-    /// It is iCalendar, but not one calendar object resource (RFC 4791 §4.1).
+    /// The input is iCalendar, but not one calendar object resource (RFC 4791 §4.1).
     #[error("{0}")]
     Resource(String),
     /// The name of a component that cannot be stored.
     #[error("this collection cannot hold {0}")]
     Unsupported(String),
-    /// Too many octets, lines or levels.
+    /// The object has too many bytes, lines or nesting levels.
     #[error(
         "the item is too large: the limits are {} MiB, {} lines and parameters, and {} levels",
         MAX_OBJECT_SIZE >> 20, MAX_PARTS, MAX_DEPTH
     )]
     TooLarge,
-    /// More than [`MAX_INSTANCES`] in a year, or the [`Budget`] is spent.
+    /// The object has more than [`MAX_INSTANCES`] instances in a year, or the [`Budget`] is spent.
     #[error(
         "it repeats more than {} times a year, or its rule takes too long to compute",
         MAX_INSTANCES
     )]
     TooManyInstances,
-    /// More than [`MAX_ATTENDEES`].
+    /// An instance has more than [`MAX_ATTENDEES`] attendees.
     #[error("the event has more than {} attendees", MAX_ATTENDEES)]
     TooManyAttendees,
 }
@@ -36,7 +36,7 @@ pub enum CalendarError {
 pub type Result<T, E = CalendarError> = std::result::Result<T, E>;
 
 impl CalendarError {
-    /// The precondition of RFC 4791 §5.3.2.1, or for a card of RFC 6352 §6.3.2.1.
+    /// The name of the DAV precondition that this error violates: one of RFC 4791 §5.3.2.1, or for a card of RFC 6352 §6.3.2.1.
     pub fn precondition(&self, card: bool) -> &'static str {
         match self {
             Self::TooLarge => "max-resource-size",
@@ -68,7 +68,7 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// The steps of so many objects, for [`Self::share`].
+    /// A budget that is large enough for `count` objects, for use with [`Self::share`].
     pub fn of_objects(count: usize) -> Self {
         Self(Self::default().0.saturating_mul(count))
     }

@@ -7,13 +7,13 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::Component;
 use crate::vtimezone::{certain_zone, known_zones, note_first_years};
 
-/// More than there are names of zones, which can be written in any case.
+/// The most time zone names in one export. It is more than the number of zones, because names can be written in any case.
 const MAX_EXPORTED_ZONES: usize = 1_000;
 
 /// One VCALENDAR with the entries of many, and each of their zones once.
 #[derive(Clone, Debug)]
 pub struct Export {
-    /// Its properties, and the zones that are known only by their VTIMEZONE.
+    /// The properties of the exported VCALENDAR, and the time zones that are known only by their VTIMEZONE.
     head: Component,
     /// The first year in which each known zone is used. The VTIMEZONE of one object may not cover the others.
     first_years: BTreeMap<String, i16>,
@@ -78,7 +78,7 @@ impl Export {
         name.clone()
     }
 
-    /// The file.
+    /// Finishes the export, and returns the bytes of the file.
     pub fn finish(mut self) -> Vec<u8> {
         const END: &[u8] = b"END:VCALENDAR\r\n";
         for tzid in self.custom.values() {
@@ -87,7 +87,7 @@ impl Export {
         self.head
             .components
             .extend(known_zones(&self.first_years).take(MAX_EXPORTED_ZONES));
-        // The last line of an imported file need not have an end.
+        // The last line of an imported file need not have a line ending.
         if self.entries.last().is_some_and(|last| *last != b'\n') {
             self.entries.extend(b"\r\n");
         }

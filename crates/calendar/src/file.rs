@@ -26,7 +26,7 @@ use crate::{
     },
 };
 
-/// Lines and parameters of an item that are read, before it is made to fit the limits.
+/// The most lines and parameters of an item that are read, before it is made to fit the limits.
 const MAX_READ_PARTS: usize = 5 * MAX_PARTS;
 
 /// The objects of a file, without their repairs. See [`ItemFile`].
@@ -50,13 +50,13 @@ pub fn is_derived_uid(uid: &str) -> bool {
 
 /// An event, task or card of a file.
 pub struct FileItem {
-    /// Its title in quotes, or else its number; `None` if the whole file is refused.
+    /// The item's name in reports: its title in quotes, or else its number; `None` if the whole file is refused.
     pub label: Option<String>,
     /// The object to store, which is yet to be checked, or why there is none.
     pub object: Result<Component>,
     /// What was changed, guessed or left out.
     pub repairs: Vec<Repair>,
-    /// The UID that version 1.0 has given it, if it has none: the hash of its bytes.
+    /// For an item without a UID: the UID that version 1.0 gave it on import, which is the hash of its bytes.
     pub former_uid: Option<String>,
 }
 
@@ -117,7 +117,7 @@ impl<'a> ItemFile<'a> {
         file
     }
 
-    /// What was guessed or left out, apart from the items.
+    /// Warnings about the file as a whole: what was guessed or left out, apart from the repairs of single items.
     pub fn notes(&self) -> &[String] {
         &self.contents.notes
     }

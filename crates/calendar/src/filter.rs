@@ -40,7 +40,7 @@ impl Collation {
     }
 }
 
-/// Where a text must occur.
+/// Where the search text must occur in a value: the `match-type` of a text match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the values of match-type")]
 pub enum MatchType {
@@ -50,61 +50,61 @@ pub enum MatchType {
     EndsWith,
 }
 
-/// `text-match`.
+/// A test of a text value: the element `text-match`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextMatch {
     /// What is searched for.
     pub text: String,
-    /// How it is compared.
+    /// How the text is compared with a value.
     pub collation: Collation,
-    /// Where it must occur.
+    /// Where the text must occur in a value.
     pub match_type: MatchType,
-    /// `negate-condition`.
+    /// Whether the result is inverted (`negate-condition`).
     pub negate: bool,
 }
 
-/// `param-filter`.
+/// A test of a property's parameter: the element `param-filter`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ParamFilter {
-    /// In upper case.
+    /// The name of the parameter, in upper case.
     pub name: String,
-    /// `is-not-defined`.
+    /// Whether the parameter must be absent (`is-not-defined`).
     pub not_defined: bool,
-    /// The test of its values.
+    /// The test of the parameter's values.
     pub text: Option<TextMatch>,
 }
 
-/// `prop-filter`.
+/// A test of a property: the element `prop-filter`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PropFilter {
-    /// In upper case; for a card also with a group.
+    /// The name of the property, in upper case. For a card it may include a group.
     pub name: String,
-    /// `is-not-defined`.
+    /// Whether the property must be absent (`is-not-defined`).
     pub not_defined: bool,
     /// Whether one of the tests is enough.
     pub any_of: bool,
-    /// The test of its time.
+    /// The range in which the property's time must lie.
     pub range: Option<TimeRange>,
-    /// The tests of its text.
+    /// The tests of the property's text.
     pub texts: Vec<TextMatch>,
-    /// The tests of its parameters.
+    /// The tests of the property's parameters.
     pub params: Vec<ParamFilter>,
 }
 
-/// `comp-filter`; with the name VCARD, the `filter` of CardDAV.
+/// A test of a component: the element `comp-filter`; with the name VCARD, the `filter` of CardDAV.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CompFilter {
-    /// In upper case.
+    /// The name of the component, in upper case.
     pub name: String,
-    /// `is-not-defined`.
+    /// Whether the component must be absent (`is-not-defined`).
     pub not_defined: bool,
     /// Whether one of the tests is enough.
     pub any_of: bool,
-    /// The test of its instances.
+    /// The time range that an instance of the component must overlap.
     pub range: Option<TimeRange>,
-    /// The tests of its properties.
+    /// The tests of the component's properties.
     pub props: Vec<PropFilter>,
-    /// The tests of its subcomponents.
+    /// The tests of the nested components.
     pub comps: Vec<CompFilter>,
 }
 
@@ -127,7 +127,7 @@ struct FilterMatcher<'a> {
     budget: &'a mut Budget,
 }
 
-/// Whether any or all of some tests have passed. No tests pass in either case.
+/// Whether any (with `any_of`) or all of the tests have passed. An empty list of tests passes in either case.
 fn passes(results: &[bool], any_of: bool) -> bool {
     results.iter().all(|result| *result) || (any_of && results.contains(&true))
 }

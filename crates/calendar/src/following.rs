@@ -5,8 +5,8 @@ use crate::{
     recurrence_instant, series::start_of,
 };
 
-/// Removes the instance with this original start and all later ones, and returns them as a series with a new UID.
-/// `None` if the series has no such instance, or none before it: then it is unchanged.
+/// Removes the instance with this original start and all later ones, and returns them as a series with a new UID. `None` if the
+/// series has no such instance, or none before it: then the series is unchanged.
 pub fn split_series(calendar: &mut Component, at: i64, uid: &str) -> Result<Option<Component>> {
     let zones = Zones::of(calendar);
     let Some(master) = calendar.master().cloned() else {
@@ -97,7 +97,7 @@ fn split_rule(
         return Ok(());
     };
 
-    // COUNT includes the excluded instances, and not the added ones.
+    // The rule's COUNT includes instances that EXDATE excludes, and not those that RDATE adds.
     let of_rule = alone(head, &["EXDATE", "RDATE"]);
     if instance(&of_rule, zones, at, &mut Budget::default())?.is_none() {
         return Err(CalendarError::Resource(

@@ -40,21 +40,21 @@ use crate::{CalendarError, Component, Property, When, time::DAY};
 /// The parameter of ATTENDEE that holds the comment of an answer. Google Calendar uses the same.
 pub const COMMENT_PARAMETER: &str = "X-RESPONSE-COMMENT";
 
-/// The parameter that holds DTSTAMP of the last reply: of ATTENDEE for one received, so that a late one is ignored (RFC 5546
-/// §2.1.5), and of ORGANIZER for one sent, so that the next gets a later one.
+/// The parameter that holds DTSTAMP of the last reply: of ATTENDEE for one received, so that an older reply that arrives late is
+/// ignored (RFC 5546 §2.1.5), and of ORGANIZER for one sent, so that the next gets a later stamp.
 const REPLIED_PARAMETER: &str = "X-REPLY-DTSTAMP";
 
 /// SCHEDULE-STATUS of a recipient: the message is in the queue. RFC 6638 §3.2.9
 pub const STATUS_SENT: &str = "1.1";
-/// The address receives no mail.
+/// SCHEDULE-STATUS of a recipient whose address receives no mail.
 pub const STATUS_INVALID_USER: &str = "3.7";
-/// Mail to the address is not permitted.
+/// SCHEDULE-STATUS of a recipient to whom mail is not permitted.
 pub const STATUS_REJECTED: &str = "5.3";
 
 /// Why a change or a message is refused.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ItipError {
-    /// An attendee has changed this.
+    /// An attendee has changed the named part of the event, which only the organizer may change.
     #[error("only the organizer can change {0}")]
     OrganizerOnly(&'static str),
     /// The components name different organizers.
@@ -63,7 +63,7 @@ pub enum ItipError {
     /// A message or an answer does not apply to the event, for this reason.
     #[error("{0}")]
     NotApplicable(&'static str),
-    /// A message changes nothing, because it is known or was replaced.
+    /// A message changes nothing, because it has already been applied, or a newer one has superseded it.
     #[error("it is not newer than the event in the calendar")]
     Outdated,
     /// The object is invalid or exceeds a limit.
@@ -109,12 +109,12 @@ impl Method {
             .unwrap_or(Self::Other)
     }
 
-    /// Whether an attendee sends it to the organizer with an answer in it.
+    /// Whether an attendee sends this method to the organizer to answer an invitation.
     pub const fn is_answer(self) -> bool {
         matches!(self, Self::Reply | Self::Counter)
     }
 
-    /// Its name in upper case.
+    /// The method's name in upper case.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Request => "REQUEST",
@@ -132,22 +132,22 @@ impl Method {
 pub enum Participation {
     /// No answer yet.
     NeedsAction,
-    /// Takes part.
+    /// The attendee takes part.
     Accepted,
-    /// May take part.
+    /// The attendee may take part.
     Tentative,
-    /// Does not take part.
+    /// The attendee does not take part.
     Declined,
-    /// Sends somebody else.
+    /// The attendee sends somebody else.
     Delegated,
-    /// Works on the task.
+    /// The attendee works on the task.
     InProcess,
-    /// Has completed the task.
+    /// The attendee has completed the task.
     Completed,
 }
 
 impl Participation {
-    /// That of an ATTENDEE. Unknown values count as no answer. RFC 5545 §3.2.12
+    /// The participation status of an ATTENDEE. Unknown values count as no answer. RFC 5545 §3.2.12
     pub fn of(attendee: &Property) -> Self {
         use Participation::{Accepted, Completed, Declined, Delegated, InProcess, Tentative};
         let mut known = [Accepted, Tentative, Declined, Delegated, InProcess, Completed].into_iter();
@@ -198,18 +198,18 @@ impl CalendarUser<'_> {
 /// A message to send.
 #[derive(Clone, Debug)]
 pub struct ItipMessage {
-    /// One of the owner's addresses.
+    /// The sender: one of the addresses of the calendar's owner.
     pub from: String,
-    /// Its recipients.
+    /// The addresses of the recipients.
     pub to: Vec<String>,
-    /// Whether they were invited before.
+    /// Whether the recipients were invited before, so that this is an update.
     pub is_update: bool,
     /// The VCALENDAR, with METHOD.
     pub calendar: Component,
 }
 
 impl ItipMessage {
-    /// A message with these entries, without what is only for the owner and this server.
+    /// A message with these entries, without alarms and other data that is private to the owner or this server.
     fn new(method: Method, from: &str, to: Vec<String>, source: &Component, entries: Vec<Component>) -> Self {
         let mut calendar = Component::calendar().with(Property::new("METHOD", method.name()));
         calendar.components.extend(source.children("VTIMEZONE").cloned());
@@ -229,7 +229,7 @@ impl ItipMessage {
 /// The messages that a change causes; `None` is an object that does not exist. SEQUENCE, DTSTAMP and PARTSTAT in `new` are adjusted.
 ///
 /// # Errors
-/// The change is not allowed, or its messages are too large.
+/// Fails if the change is not allowed, or its messages are too large.
 pub fn schedule(
     old: Option<&Component>,
     mut new: Option<&mut Component>,
@@ -252,14 +252,14 @@ pub fn schedule(
     };
     remove_past(&mut messages, old, user.now - DAY);
 
-    // It is never stored. RFC 6638 §7.2
+    // SCHEDULE-FORCE-SEND is never stored. RFC 6638 §7.2
     for entry in new.into_iter().flat_map(Component::entries_mut) {
         people(entry).for_each(|person| person.remove_param("SCHEDULE-FORCE-SEND"));
     }
     Ok(messages)
 }
 
-/// Removes the messages about instances that have ended before a time, both as they were and as they are.
+/// Removes the messages about instances that have ended before `time`, both in the old and in the new version of the event.
 fn remove_past(messages: &mut Vec<ItipMessage>, old: Option<&Component>, time: i64) {
     let before = LazyCell::new(|| ComparedEvent::of(old));
     let was_over = LazyCell::new(|| old.is_none_or(|old| ends_before(old, time)));

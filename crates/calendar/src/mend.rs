@@ -1,4 +1,4 @@
-//! Objects as real programs write them, made regular before they are stored.
+//! Repairs the irregular iCalendar and vCard objects that real programs write, before they are stored.
 //!
 //! What has one sensible meaning gets its regular form. A line that has none is kept as the text of [`UNREADABLE`], where
 //! it has no effect. A regular object keeps its bytes. What is stored is read by [`Component::parse`] alone, so a change
@@ -18,7 +18,7 @@ use crate::{Component, Property, Result, card_versions::upgrade, component::MAX_
 
 /// The property that keeps a line which cannot be read.
 pub const UNREADABLE: &str = "X-ANGARIUM-UNREADABLE";
-/// Repairs of one item that are listed.
+/// The most repairs of one item that are listed.
 const MAX_REPAIRS: usize = 20;
 /// Properties of which a second one would give an entry two meanings.
 const SINGLE: [&str; 6] = ["UID", "DTSTART", "DTEND", "DUE", "DURATION", "RECURRENCE-ID"];
@@ -26,7 +26,7 @@ const SINGLE: [&str; 6] = ["UID", "DTSTART", "DTEND", "DUE", "DURATION", "RECURR
 /// Something that was changed, guessed or left out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repair {
-    /// What, for the owner of the item.
+    /// A description of the repair, for the owner of the item.
     pub text: String,
     /// Whether nothing was lost, and many items of a file are likely to have the same text.
     pub is_routine: bool,
@@ -56,7 +56,7 @@ impl Repairs {
         }
     }
 
-    /// The property that keeps a line without its effect.
+    /// Wraps an unusable line in a property that preserves its text but has no effect.
     pub(crate) fn set_aside(&mut self, line: &str) -> Property {
         self.add(format!("the line “{line:.80}” cannot be read and is ignored"));
         Property::from_text(UNREADABLE, line)
@@ -158,7 +158,7 @@ pub(crate) fn mend_card(card: &mut Component, repairs: &mut Repairs) {
     }
 }
 
-/// Mends the times and rules of a VCALENDAR. Returns whether a time has got a zone.
+/// Mends the times and rules of a VCALENDAR. Returns whether a time was given a time zone.
 pub(crate) fn mend_entries(calendar: &mut Component, repairs: &mut Repairs) -> bool {
     let mut has_changed_zones = false;
     for entry in calendar.entries_mut() {
@@ -204,7 +204,7 @@ pub(crate) fn mend_series(calendar: &mut Component, repairs: &mut Repairs) {
     }
 }
 
-/// Keeps the first property of a name that has a value.
+/// Keeps only the first non-empty property with this name.
 fn keep_first(component: &mut Component, name: &str, repairs: &mut Repairs) {
     if component.all(name).nth(1).is_none() {
         return;

@@ -5,9 +5,9 @@ use mail_parser::decoders::charsets::charset_decoder;
 
 use crate::{CalendarError, Result};
 
-/// Octets in a line that we write, without its end.
+/// The longest line that is written before folding, in bytes, without its line ending.
 const LINE_LENGTH: usize = 75;
-/// Parameter values in one line.
+/// The most parameter values in one line.
 const MAX_PARAMS: usize = 200;
 /// Parameters whose values a comma always separates. In others, such as CN and TZID, clients forget the quotes.
 const LIST_PARAMS: [&str; 4] = ["TYPE", "PID", "DISPLAY", "FEATURE"];
@@ -23,7 +23,7 @@ pub struct Property {
     value: String,
     /// The line as it was read, with its folding and the empty lines after it.
     pub(crate) octets: Option<Box<[u8]>>,
-    /// How many subcomponents precede it.
+    /// How many subcomponents precede this property in its component.
     pub(crate) position: usize,
 }
 
@@ -69,13 +69,13 @@ impl Property {
         Self::new(name, join(texts, ","))
     }
 
-    /// The same with this parameter.
+    /// Returns the property with this parameter set.
     pub fn with_param(mut self, name: &str, value: impl AsRef<str>) -> Self {
         self.add_param(name, value);
         self
     }
 
-    /// The same in a group of vCard, such as `item1`.
+    /// Returns the property in a vCard group, such as `item1`.
     pub fn with_group(mut self, group: &str) -> Self {
         self.group = Some(group.chars().filter(|c| is_name_char(*c)).collect());
         self.octets = None;
@@ -87,7 +87,7 @@ impl Property {
         &self.name
     }
 
-    /// The group of vCard.
+    /// The vCard group of the property, such as `item1`.
     pub fn group(&self) -> Option<&str> {
         self.group.as_deref()
     }
@@ -102,12 +102,12 @@ impl Property {
         unescape(&self.value, None).concat()
     }
 
-    /// The texts between semicolons.
+    /// The fields of a structured value, which semicolons separate.
     pub fn fields(&self) -> Vec<String> {
         unescape(&self.value, Some(';'))
     }
 
-    /// The texts between commas that are not empty.
+    /// The non-empty items of a list value, which commas separate.
     pub fn list(&self) -> Vec<String> {
         let mut texts = unescape(&self.value, Some(','));
         texts.retain(|text| !text.is_empty());
@@ -190,7 +190,7 @@ impl Property {
         }
     }
 
-    /// The steps of a [`Budget`](crate::Budget) that copying or searching it takes.
+    /// The steps of a [`Budget`](crate::Budget) that copying or searching this property takes.
     pub(crate) fn cost(&self) -> usize {
         let params = self.params().map(|(name, value)| 32 + name.len() + value.len());
         1 + (self.name.len() + self.value.len() + params.sum::<usize>()) / 32
@@ -201,7 +201,7 @@ impl Property {
         Self::parse_in(line, Dialect::default())
     }
 
-    /// The same in a dialect. An LF in the line is a line break of its text.
+    /// Reads an unfolded line in the given dialect. An LF in the line is a line break of its text.
     pub(crate) fn parse_in(line: &[u8], dialect: Dialect) -> Result<Self> {
         let malformed = || CalendarError::malformed("not a content line", &String::from_utf8_lossy(line));
         let (head, value) = split_unquoted(line, b':').ok_or_else(malformed)?;
@@ -238,9 +238,9 @@ impl Property {
         Ok(property)
     }
 
-    /// Appends the line. With `utf8`, one that was read as something else is written anew.
+    /// Appends the line. With `utf8`, a line that was read in another encoding is written anew.
     pub(crate) fn write(&self, output: &mut Vec<u8>, utf8: bool) {
-        // The last line of a file need not have an end.
+        // The last line of a file need not have a line ending.
         if output.last().is_some_and(|last| *last != b'\n') {
             output.extend(b"\r\n");
         }
@@ -264,7 +264,8 @@ impl Property {
     }
 }
 
-/// More than the grammar allows: KDE writes `X-messaging/xmpp-All`, others use underscores.
+/// The characters of a property's name. These are more than the grammar allows: KDE writes `X-messaging/xmpp-All`, others use
+/// underscores.
 pub(crate) fn is_name_char(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '-' | '_' | '/' | '.')
 }
@@ -310,7 +311,7 @@ fn parse_params(mut text: &[u8], dialect: Dialect) -> Result<Params> {
         let (name, value) = match param.split_once('=') {
             Some(pair) => pair,
             None if param.is_empty() => continue,
-            // vCard 2.1 leaves the names out.
+            // vCard 2.1 allows parameter values without a name, so the name is inferred from the value.
             None => match param.to_ascii_uppercase().as_str() {
                 "QUOTED-PRINTABLE" | "BASE64" | "8BIT" | "7BIT" => ("ENCODING", param.as_str()),
                 _ => ("TYPE", param.as_str()),
@@ -357,17 +358,17 @@ fn quote(value: &str) -> String {
     }
 }
 
-/// What a line does not say about itself.
+/// What the parser must know about a file, because its lines do not say it: the character set and the escaping rules.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Dialect {
-    /// The character set of text that is not UTF-8 and has no CHARSET, if it is not that of Windows in the West.
+    /// The character set of text that is not UTF-8 and has no CHARSET, if it is not Windows-1252.
     pub(crate) code_page: Option<&'static Encoding>,
-    /// In vCard 2.1, a backslash escapes only a semicolon.
+    /// Whether this is vCard 2.1, in which a backslash escapes only a semicolon.
     pub(crate) is_old_card: bool,
 }
 
 impl Dialect {
-    /// UTF-8 if it is valid as such, else the named character set, else the code page.
+    /// Decodes bytes as UTF-8 if they are valid UTF-8, else in the named character set, else in the code page.
     pub(crate) fn decode(self, octets: &[u8], charset: Option<&str>) -> String {
         // ISO-2022-JP has only 7 bits, and begins with an escape.
         let is_escaped = charset.is_some() && octets.contains(&0x1b);
@@ -413,7 +414,8 @@ fn join(texts: &[impl AsRef<str>], separator: &str) -> String {
     texts.join(separator)
 }
 
-/// A backslash that escapes nothing known stays, as in a path of Windows.
+/// Removes the escapes of a text value, and splits it at `separator`. A backslash that escapes nothing known stays, as in a path of
+/// Windows.
 fn unescape(value: &str, separator: Option<char>) -> Vec<String> {
     let (mut texts, mut text) = (Vec::new(), String::new());
     let mut characters = value.chars().peekable();

@@ -16,11 +16,11 @@ const WEEK: i64 = 7 * DAY;
 
 /// A rule together with its start.
 pub(crate) struct Recurrence {
-    /// With sorted lists, in which what the rule leaves open is taken from the start.
+    /// The rule, with its lists sorted, and with the parts that it leaves open filled in from the start.
     rule: Rrule,
     /// BYDAY, as sorted pairs of the ordinal and the number of the weekday.
     days: Vec<(i16, i8)>,
-    /// The sorted seconds after the beginning of a day, or of a shorter period.
+    /// The times of the instances, as sorted seconds after the beginning of a day or of a shorter period.
     offsets: Vec<i64>,
     start: i64,
     /// The last local time that UNTIL allows.
@@ -28,7 +28,7 @@ pub(crate) struct Recurrence {
 }
 
 impl Recurrence {
-    /// `to_wall_clock` gives the local time of an instant, for an UNTIL in UTC.
+    /// Prepares a rule for expansion. `to_wall_clock` gives the local time of an instant, for an UNTIL in UTC.
     pub(crate) fn new(
         mut rule: Rrule,
         start: &When,
@@ -71,13 +71,13 @@ impl Recurrence {
         })
     }
 
-    /// No day has more instances.
+    /// An upper bound for the number of instances on one day.
     pub(crate) fn most_per_day(&self) -> usize {
         let step = self.unit() * i64::from(self.rule.interval);
         self.offsets.len() * ((DAY + step - 1) / step) as usize
     }
 
-    /// No instance is later. `None` if the rule has no end, or one that takes too long to find.
+    /// An upper bound for the local time of the last instance. `None` if the rule has no end, or one that takes too long to find.
     pub(crate) fn last(&self, budget: &mut Budget) -> Option<i64> {
         if self.rule.count.is_none() {
             return self.rule.until.as_ref().map(|_| self.last);
@@ -174,7 +174,7 @@ impl Recurrence {
         local - (local - self.first_week()).rem_euclid(WEEK)
     }
 
-    /// The first week of a year is the one with 4 January.
+    /// The beginning of week 1 of a year. The first week of a year is the one with 4 January.
     fn week_one(&self, year: i64) -> i64 {
         self.week_beginning(month_beginning(year * 12) + 3 * DAY)
     }
@@ -254,7 +254,7 @@ impl Recurrence {
             && (rule.by_week_no.is_empty() || allows_week())
     }
 
-    /// Each base at each offset, or those of them that BYSETPOS selects.
+    /// The candidate times of a period: each base time plus each offset, or only those that BYSETPOS selects.
     fn candidates(&self, bases: &[i64]) -> impl Iterator<Item = i64> {
         let (positions, width) = (&self.rule.by_set_pos, self.offsets.len());
         let count = bases.len() * width;
@@ -270,7 +270,7 @@ impl Recurrence {
     }
 }
 
-/// Takes what the rule leaves open from its start, and sorts its lists.
+/// Fills in the parts that the rule leaves open from its start, and sorts its lists.
 fn complete(rule: &mut Rrule, start: &When) {
     let time = start.civil();
     if rule.by_day.is_empty() && rule.by_month_day.is_empty() && rule.by_year_day.is_empty() {

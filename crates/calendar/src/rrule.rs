@@ -58,7 +58,7 @@ pub struct Rrule {
     pub count: Option<u32>,
     pub until: Option<When>,
     pub week_start: Weekday,
-    /// Which of these weekdays in the month or year; 0 for all.
+    /// BYDAY: weekdays, each with its ordinal in the month or year. The ordinal 0 means every such weekday.
     pub by_day: Vec<(i16, Weekday)>,
     pub by_second: Vec<i16>,
     pub by_minute: Vec<i16>,
@@ -71,7 +71,7 @@ pub struct Rrule {
 }
 
 impl Rrule {
-    /// Once in every period, without an end.
+    /// A rule that repeats once in every period, without an end.
     pub fn new(frequency: Frequency) -> Self {
         Self {
             frequency,

@@ -11,22 +11,22 @@ const INSTANCE_COST: usize = 10;
 /// The properties that make a component recur.
 pub(crate) const RECURRENCE_PROPERTIES: [&str; 4] = ["RRULE", "RDATE", "EXRULE", "EXDATE"];
 
-/// One occurrence of an event, task or journal entry. A task that has only DUE starts then.
+/// One occurrence of an event, task or journal entry. A task that has only DUE starts at its due time.
 #[derive(Clone, Debug)]
 pub struct Instance<'a> {
-    /// The master or the override that describes it.
+    /// The master or the override that describes this instance.
     pub component: &'a Component,
-    /// The instant of its start.
+    /// The start of the instance, in Unix seconds.
     pub start: i64,
-    /// The instant of its end.
+    /// The end of the instance, in Unix seconds.
     pub end: i64,
-    /// Its start as it would be written.
+    /// The start as it would be written in iCalendar: a date, or a time with its zone.
     pub start_when: When,
-    /// Its end as it would be written.
+    /// The end as it would be written in iCalendar: a date, or a time with its zone.
     pub end_when: When,
-    /// Its original start, in the form of the master's; `None` if the object does not recur.
+    /// The instance's original start, in the form of the master's start; `None` if the object does not recur.
     pub recurrence_id: Option<When>,
-    /// Whether its length is that of a PERIOD in RDATE.
+    /// Whether the instance's duration comes from a PERIOD in RDATE.
     is_period: bool,
 }
 
@@ -71,7 +71,7 @@ impl<'a> InstanceTemplate<'a> {
         )
     }
 
-    /// The same instance, described by the template if the master has generated it.
+    /// Returns the instance with the template as its component, if the master has generated the instance.
     pub(crate) fn apply<'t>(&'t self, mut instance: Instance<'t>) -> Instance<'t> {
         if let Some((master, template)) = &self.0
             && instance.recurrence_id.is_some()
@@ -98,11 +98,11 @@ pub(crate) fn start_of(entry: &Component) -> Option<When> {
         .or_else(|| entry.when("RECURRENCE-ID"))
 }
 
-/// A RECURRENCE-ID, RDATE or EXDATE in the form of the master's start, which clients do not always use.
+/// Converts a RECURRENCE-ID, RDATE or EXDATE to the form of the master's start, which clients do not always use.
 pub(crate) fn align(when: When, start: Option<&When>, zones: &Zones) -> When {
     let Some(start) = start else { return when };
     match (&when, start) {
-        // Midnight in some zone, converted to UTC.
+        // A UTC time that names a whole day is midnight in some zone, so round it to the nearest day.
         (When::Utc(_), When::Date(_)) => start.with_local(when.local() + DAY / 2 - 1),
         (When::Date(date), _) => start.with_civil(date.to_datetime(start.civil().time())),
         (When::Floating(time), _)
@@ -119,11 +119,11 @@ pub(crate) struct SeriesEntry<'a> {
     pub component: &'a Component,
     pub start: When,
     pub length: Length,
-    /// DTEND or DUE.
+    /// The value of DTEND or DUE.
     end: Option<When>,
-    /// RECURRENCE-ID.
+    /// The value of RECURRENCE-ID; `None` for the master.
     pub id: Option<When>,
-    /// The original starts of the generated instances that it describes: for an override, none unless it has
+    /// The original starts of the generated instances that this entry describes: for an override, none unless it has
     /// RANGE=THISANDFUTURE.
     pub ids: TimeRange,
     /// Whether an instance also matches a range that begins at its end, and one that ends at its start. RFC 4791
@@ -187,7 +187,7 @@ type Visit<'v, 'a> = &'v mut dyn FnMut(Instance<'a>, &mut Budget) -> Result<bool
 pub(crate) struct Series<'a, 'z> {
     zones: &'z Zones,
     pub master: Option<SeriesEntry<'a>>,
-    /// By the instant of their RECURRENCE-ID. An override counts even if no rule generates it, or EXDATE names it.
+    /// The overrides, by the instant of their RECURRENCE-ID. An override counts even if no rule generates it, or EXDATE names it.
     pub overrides: BTreeMap<i64, SeriesEntry<'a>>,
     pub rules: Vec<Recurrence>,
     excluding_rules: Vec<Recurrence>,
@@ -306,7 +306,7 @@ impl<'a, 'z> Series<'a, 'z> {
         if entry.id.is_some() && visit(self.own_instance(entry), budget)? {
             return Ok(true);
         }
-        // Days differ in length, and so do shifts by the wall clock.
+        // Search with a margin: a change of daylight saving time alters the length of days, and of shifts measured on the wall clock.
         let shift = self.shift(entry);
         let margin = if entry.id.is_none() && entry.length.days == 0 {
             1

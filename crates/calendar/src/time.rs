@@ -12,10 +12,10 @@ use jiff::{
 use crate::{Component, Property};
 
 pub(crate) const DAY: i64 = 86_400;
-/// The local times of the years 0 to 9999, which iCalendar can write.
+/// The range of local times in the years 0 to 9999, which iCalendar can write.
 pub(crate) const FIRST_TIME: i64 = -62_167_219_200;
 pub(crate) const LAST_TIME: i64 = 253_402_300_799;
-/// Octets in a TZID; each instance has a copy.
+/// The longest TZID, in bytes. It is limited because each instance has a copy.
 const MAX_TZID: usize = 255;
 const EPOCH: DateTime = datetime(1970, 1, 1, 0, 0, 0, 0);
 
@@ -94,12 +94,12 @@ impl When {
         }
     }
 
-    /// Whether it is a whole day.
+    /// Whether this is a date without a time.
     pub fn is_date(&self) -> bool {
         matches!(self, Self::Date(_))
     }
 
-    /// The name of its zone.
+    /// The TZID of the time's zone, if it has one.
     pub fn tzid(&self) -> Option<&str> {
         match self {
             Self::Zoned(_, tzid) => Some(tzid),
@@ -137,7 +137,7 @@ impl fmt::Display for When {
 }
 
 impl Property {
-    /// A date or time, with the parameter VALUE or TZID that it needs.
+    /// A property with a date or time, and with the parameter VALUE or TZID that it needs.
     pub fn from_when(name: &str, when: &When) -> Self {
         let property = Self::new(name, when.to_string());
         match when {
@@ -163,7 +163,7 @@ impl Property {
         values.map(|value| self.read_period(value))
     }
 
-    /// One value of such a list.
+    /// Parses one item of a list of dates, times or periods.
     pub(crate) fn read_period(&self, value: &str) -> Option<(When, Option<PeriodEnd>)> {
         let Some((start, end)) = value.split_once('/') else {
             return Some((self.read_when(value)?, None));
@@ -183,7 +183,7 @@ impl Property {
 }
 
 impl Component {
-    /// The first value of a name, as a date or time.
+    /// The value of the first property with this name, as a date or time.
     pub fn when(&self, name: &str) -> Option<When> {
         self.get(name)?.when()
     }
@@ -198,9 +198,9 @@ pub(crate) enum PeriodEnd {
 /// A DURATION. Its days follow the wall clock, and may have 23 or 25 hours; its seconds are exact.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Length {
-    /// Days, with those of weeks.
+    /// The number of days; a week counts as seven.
     pub days: i64,
-    /// Seconds, with those of hours and minutes; of the same sign as the days.
+    /// The hours, minutes and seconds together, in seconds. It has the same sign as `days`.
     pub seconds: i64,
 }
 
@@ -232,7 +232,7 @@ impl Length {
         Self { days: 0, seconds }
     }
 
-    /// Its seconds if each day has 24 hours.
+    /// The duration in seconds, assuming that each day has 24 hours.
     pub fn total_seconds(&self) -> i64 {
         self.days.saturating_mul(DAY).saturating_add(self.seconds)
     }
@@ -259,9 +259,9 @@ impl fmt::Display for Length {
 /// The instants from `start` to before `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeRange {
-    /// The first instant, or `i64::MIN`.
+    /// The start (inclusive) in Unix seconds, or `i64::MIN` if there is none.
     pub start: i64,
-    /// The first instant after it, or `i64::MAX`.
+    /// The end (exclusive) in Unix seconds, or `i64::MAX` if there is none.
     pub end: i64,
 }
 
@@ -272,17 +272,17 @@ impl TimeRange {
         end: i64::MAX,
     };
 
-    /// Whether it contains an instant.
+    /// Whether the range contains an instant.
     pub fn contains(self, instant: i64) -> bool {
         self.start <= instant && instant < self.end
     }
 
-    /// Whether it overlaps a period, or contains the start of an empty one.
+    /// Whether the range overlaps a period, or contains the start of an empty one.
     pub fn overlaps(self, start: i64, end: i64) -> bool {
         start < self.end && (self.start < end || self.start <= start)
     }
 
-    /// The same with its start and its end moved.
+    /// This range with its start and its end moved by the given seconds.
     pub(crate) fn moved(self, start: i64, end: i64) -> Self {
         Self {
             start: self.start.saturating_add(start),

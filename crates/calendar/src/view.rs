@@ -6,7 +6,7 @@ use crate::busy::listed_periods;
 use crate::series::{InstanceTemplate, RECURRENCE_PROPERTIES, Series};
 use crate::{Budget, Component, Property, Result, TimeRange, When, Zones, instances};
 
-/// What remains of a private entry, besides its recurrence.
+/// The properties of a private entry that others may see, besides its recurrence.
 const PUBLIC_PROPERTIES: [&str; 13] = [
     "UID",
     "DTSTAMP",
@@ -26,7 +26,7 @@ const PUBLIC_PROPERTIES: [&str; 13] = [
 /// The element `comp` of `calendar-data`; with the name VCARD, the content of `address-data`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartialRetrieval {
-    /// In upper case.
+    /// The name of the component, in upper case.
     pub name: String,
     /// The names of the wanted properties, each with `novalue`; `None` for all.
     pub props: Option<Vec<(String, bool)>>,
@@ -35,7 +35,7 @@ pub struct PartialRetrieval {
 }
 
 impl PartialRetrieval {
-    /// Removes what is not wanted.
+    /// Removes the properties and subcomponents that the client has not asked for.
     pub fn apply(&self, component: &mut Component) {
         if let Some(wanted) = &self.props {
             let wanted: BTreeMap<_, _> = wanted.iter().map(|(name, no)| (&**name, *no)).collect();

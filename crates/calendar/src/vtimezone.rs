@@ -14,9 +14,9 @@ use crate::{Budget, Component, Frequency, Length, Property, Rrule, TimeRange, Wh
 
 /// The years for which the rules of a VTIMEZONE are expanded. Those of the last years then repeat.
 const EXPANDED_YEARS: (i16, i16) = (1950, 2070);
-/// In so many years, a date falls on every day of the week.
+/// Within this many years, a date falls on every day of the week.
 const WEEKDAY_CYCLE: i16 = 12;
-/// Names are not case-sensitive, so one object could ask for thousands of zones.
+/// The most VTIMEZONEs that are added to one object. Names are not case-sensitive, so one object could ask for thousands.
 const MAX_ADDED_ZONES: usize = 32;
 
 /// Converts between the times of one VCALENDAR and instants.
@@ -25,7 +25,7 @@ const MAX_ADDED_ZONES: usize = 32;
 /// send. Any other follows its VTIMEZONE. If there is none, its times are floating.
 #[derive(Clone, Debug)]
 pub struct Zones {
-    /// `None` for an unknown TZID, which is then looked up only once.
+    /// The zone of each TZID. `None` for an unknown TZID, which is then looked up only once.
     by_tzid: BTreeMap<String, Option<TimeZone>>,
     floating: TimeZone,
 }
@@ -48,7 +48,7 @@ impl Zones {
         }
     }
 
-    /// The same, with dates and floating times in another zone.
+    /// Returns this converter with dates and floating times in the zone `floating`.
     pub fn with_floating(self, floating: TimeZone) -> Self {
         Self { floating, ..self }
     }
@@ -77,7 +77,7 @@ impl Zones {
         self.fixed_zone(when).unwrap_or_else(|| self.floating.clone())
     }
 
-    /// The instant of a time. One that is skipped or repeated has the offset from before the change (§3.3.5).
+    /// The instant of a time. A local time that a clock change skips or repeats has the offset from before the change (§3.3.5).
     pub fn instant(&self, when: &When) -> i64 {
         let offset = match self.zone(when).to_ambiguous_timestamp(when.civil()).offset() {
             AmbiguousOffset::Unambiguous { offset } => offset,
@@ -86,7 +86,8 @@ impl Zones {
         when.local() - i64::from(offset.seconds())
     }
 
-    /// An instant in the form and zone of another time; in UTC if it is in the second of two equal hours there.
+    /// Converts an instant to the form and zone of `like`. The result is in UTC if it falls into the second pass of an hour that is
+    /// repeated there.
     pub fn at(&self, instant: i64, like: &When) -> When {
         let when = like.with_local(self.local(instant, like));
         match when.tzid().is_some() && self.instant(&when) != instant {
@@ -95,12 +96,12 @@ impl Zones {
         }
     }
 
-    /// The local time of an instant in the zone of another time.
+    /// The local time of an instant in the zone of `like`.
     pub(crate) fn local(&self, instant: i64, like: &When) -> i64 {
         instant.saturating_add(offset_at(&self.zone(like), instant).into())
     }
 
-    /// A range with all local times, in the zone of another time, whose instants are in a range.
+    /// A range of local times, in the zone of `like`, that covers all instants of `range`.
     pub(crate) fn locals(&self, range: TimeRange, like: &When) -> TimeRange {
         let zone = self.zone(like);
         let near =
@@ -109,7 +110,7 @@ impl Zones {
         range.moved(a.min(b), c.max(d))
     }
 
-    /// The instant that is some time after `start`.
+    /// The instant at which a duration ends that begins at `start`.
     pub fn after(&self, start: &When, length: Length) -> i64 {
         let day = start.with_local(start.local().saturating_add(length.days.saturating_mul(DAY)));
         self.instant(&day).saturating_add(length.seconds)
@@ -144,7 +145,7 @@ impl Component {
     }
 }
 
-/// Lowers the first year of the zone that a property uses.
+/// Records in `first_years` the earliest year in which a property uses its time zone.
 pub(crate) fn note_first_years(property: &Property, first_years: &mut BTreeMap<String, i16>) {
     for when in property
         .param("TZID")
@@ -206,7 +207,7 @@ fn read_zone(tzid: &str, component: &Component, budget: &mut Budget) -> Option<T
     changes.dedup_by_key(|change| change.instant);
     let zone = TimeZone::tzif(tzid, &tzif(&changes, "")?).ok()?;
     let rule = YearlyZone::of(&zone, EXPANDED_YEARS.1 - WEEKDAY_CYCLE).posix();
-    // A rule that disagrees with the last change is refused.
+    // jiff refuses a yearly rule that disagrees with the last change. The zone without that rule is used then.
     let repeating = rule.and_then(|rule| TimeZone::tzif(tzid, &tzif(&changes, &rule)?).ok());
     Some(repeating.unwrap_or(zone))
 }
@@ -224,7 +225,7 @@ fn tzif(changes: &[OffsetChange], rule: &str) -> Option<Vec<u8>> {
         indexes.push(u8::try_from(types.iter().position(|other| *other == kind)?).ok()?);
     }
     let mut file = Vec::new();
-    // The block of version 1 comes first, and needs no changes.
+    // A TZif file begins with a block of version 1, which may list no changes.
     for count in [0, changes.len()] {
         file.extend(b"TZif2".iter().chain(&[0; 27]));
         file.extend(
@@ -268,7 +269,7 @@ fn print_offset(offset: i32) -> String {
     }
 }
 
-/// The VTIMEZONE of a zone, right from the beginning of a year on (but not before 1900).
+/// The VTIMEZONE of a zone, correct from the beginning of `from_year` on (but not before 1900).
 pub fn vtimezone(tzid: &str, zone: &TimeZone, from_year: i16) -> Component {
     let first_year = from_year.clamp(1900, REGULAR_YEAR) - 1;
     let mut changes = OffsetChange::between(zone, first_year, REGULAR_YEAR + WEEKDAY_CYCLE);

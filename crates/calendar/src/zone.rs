@@ -11,7 +11,7 @@ use crate::time::{to_civil, to_local};
 /// From this year on, the database has only rules that repeat.
 pub(crate) const REGULAR_YEAR: i16 = 2101;
 
-/// The names of Windows and of IANA.
+/// Pairs of a Windows time zone name and its IANA name.
 pub(crate) fn windows_zones() -> impl Iterator<Item = (&'static str, &'static str)> {
     include_str!("windows_zones.txt")
         .lines()
@@ -71,7 +71,7 @@ pub(crate) struct OffsetChange {
 }
 
 impl OffsetChange {
-    /// Those from the beginning of one year to the beginning of another.
+    /// The offset changes of a zone from the beginning of one year to the beginning of another.
     pub(crate) fn between(zone: &TimeZone, first: i16, end: i16) -> Vec<Self> {
         let (start, end) = (new_year(first), new_year(end));
         let instants = zone
@@ -85,7 +85,7 @@ impl OffsetChange {
         changes.filter(|change| change.from != change.to).collect()
     }
 
-    /// What the clock shows just before it is set.
+    /// The wall-clock time just before the clocks are changed.
     pub(crate) fn civil(&self) -> DateTime {
         to_civil(self.instant + i64::from(self.from))
     }
@@ -107,9 +107,9 @@ pub struct YearlyZone {
 /// Daylight saving time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Daylight {
-    /// Its whole offset from UTC.
+    /// The total offset from UTC during daylight saving time, in seconds.
     pub offset: i32,
-    /// When it begins.
+    /// When daylight saving time begins.
     pub start: Onset,
     /// When standard time begins.
     pub end: Onset,
@@ -118,9 +118,9 @@ pub struct Daylight {
 /// When the clocks are set each year.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Onset {
-    /// 1 to 12.
+    /// The month, from 1 to 12.
     pub month: i8,
-    /// Which of these weekdays in the month: 1 to 4, or 5 for the last.
+    /// Which occurrence of `weekday` in the month: 1 to 4, or 5 for the last.
     pub week: i8,
     /// The day of the week.
     pub weekday: Weekday,
@@ -154,7 +154,7 @@ impl Onset {
 }
 
 impl YearlyZone {
-    /// The rules of a zone in one year. If it changes its offset for good in that year, the new offset.
+    /// The rules of a zone in one year. If it changes its offset for good in that year, the result has only the new offset.
     pub fn of(zone: &TimeZone, year: i16) -> Self {
         let next_year = year.saturating_add(1);
         let (start, end) = match OffsetChange::between(zone, year, next_year)[..] {
@@ -206,7 +206,7 @@ impl YearlyZone {
         }
     }
 
-    /// The rules as the variable TZ has them, if there is daylight saving time.
+    /// The rules in the format of the POSIX variable TZ, if there is daylight saving time.
     pub(crate) fn posix(&self) -> Option<String> {
         let daylight = self
             .daylight
@@ -233,8 +233,8 @@ impl YearlyZone {
         Some(format!("STD{standard}DST{daylight},{start},{end}"))
     }
 
-    /// The IANA name of a zone with these rules: the one that `hint` names if it has them in `year`, else a
-    /// well-known one that has them in the next year too.
+    /// The IANA name of a zone with these rules: the one that `hint` names if it has these rules in `year`, else a well-known one
+    /// that has them in the next year too.
     pub fn name(&self, hint: &str, year: i16) -> Option<String> {
         let own = self.zone()?;
         let agrees = |zone: &TimeZone, years: i16| {

@@ -1,4 +1,5 @@
-//! Makes an imported item fit the limits, by leaving out what matters least. A client is refused instead: it keeps its copy.
+//! Makes an imported item fit the limits, by leaving out what matters least. An oversized item from a client is refused instead,
+//! since the client keeps its own copy.
 
 use crate::{
     Component, MAX_ATTENDEES, MAX_OBJECT_SIZE, Property,
@@ -6,7 +7,7 @@ use crate::{
     mend::{Repairs, rules::is_of_other_calendar},
 };
 
-/// A smaller property is not left out to make room.
+/// Only properties of at least this size are dropped to make an item fit.
 const MIN_DROPPED_BYTES: usize = 8 << 10;
 
 pub(super) fn fit(object: &mut Component, repairs: &mut Repairs) {
@@ -82,7 +83,7 @@ fn drop_largest(object: &mut Component, repairs: &mut Repairs) {
         dropped.push((holder, index, bytes));
     }
 
-    // From the end, so that the other indexes stay right.
+    // Remove from the end, so that the remaining indexes stay valid.
     dropped.sort_unstable();
     for (holder, index, bytes) in dropped.into_iter().rev() {
         if let Some(properties) = holders.get_mut(holder) {
@@ -102,7 +103,7 @@ fn size(property: &Property) -> usize {
     bytes.len()
 }
 
-/// Its lines and parameters.
+/// Counts the lines and parameters of a component.
 fn parts(component: &Component) -> usize {
     let own = component.properties.iter().map(|it| 1 + it.params().count());
     2 + own.chain(component.components.iter().map(parts)).sum::<usize>()

@@ -24,25 +24,25 @@ const PIECES: [&str; 8] = [
 const STAMPS: [&str; 6] = ["DTSTAMP", "CREATED", "LAST-MODIFIED", "REV", "PRODID", "SEQUENCE"];
 /// Properties that belong to an item, and never to a VCALENDAR.
 const OF_ITEMS: [&str; 6] = ["DTSTART", "DUE", "SUMMARY", "FN", "N", "TEL"];
-/// Pieces of one file. Each takes about 400 bytes of memory.
+/// The most components (pieces) that are read from one file. Each takes about 400 bytes of memory.
 pub(super) const MAX_PIECES: usize = 300_000;
-/// Notes about one file.
+/// The most warnings about one file.
 const MAX_NOTES: usize = 20;
 
-/// One of [`PIECES`], not yet parsed.
+/// A component of the file (one of [`PIECES`]) that has been located but not yet parsed.
 #[derive(Default)]
 pub(super) struct Piece {
     pub(super) name: &'static str,
     pub(super) range: Range<usize>,
-    /// How many VCALENDARs have begun before it.
+    /// How many VCALENDARs have begun before this piece.
     pub(super) calendar: usize,
-    /// Whether the file ends in it.
+    /// Whether the file is truncated inside this piece.
     pub(super) is_cut: bool,
-    /// SUMMARY or FN.
+    /// The value of SUMMARY or FN, which names the item in reports.
     pub(super) title: Option<String>,
-    /// The hash of what it says, however that is folded and encoded, and whenever it was exported.
+    /// A hash of the piece's content that ignores folding, encoding and the time of the export.
     pub(super) content: u128,
-    /// Its UID, or the TZID of a zone.
+    /// The piece's UID, or the TZID of a zone.
     id: Option<String>,
     pub(super) is_override: bool,
     /// The hash of DTSTART.
@@ -73,7 +73,7 @@ impl Piece {
         }
     }
 
-    /// Whether two with the same UID are one item at different times, and not two items of a careless program.
+    /// Whether two pieces with the same UID are one item at different times, and not two items of a careless program.
     fn is_version_of(&self, other: &Self) -> bool {
         let has_title = self.title == other.title;
         let has_start = self.start == other.start;
@@ -89,15 +89,15 @@ pub(super) struct Group {
     pub(super) pieces: Vec<Piece>,
     /// During the scan: the index of the piece that has no RECURRENCE-ID.
     master: Option<usize>,
-    /// Whether another item of the file has its UID.
+    /// Whether another item of the file has the same UID as this one.
     pub(super) needs_own_uid: bool,
-    /// Whether the file has it more than once.
+    /// Whether the file has this item more than once.
     pub(super) is_repeated: bool,
     /// In the first group of a UID: the indexes of the other groups with that UID.
     pub(super) later_with_uid: Vec<usize>,
 }
 
-/// What a file has.
+/// The result of scanning a file: its items and time zones.
 #[derive(Default)]
 pub(super) struct Contents {
     pub(super) groups: Vec<Group>,
@@ -106,9 +106,10 @@ pub(super) struct Contents {
     pub(super) notes: Vec<String>,
     /// The first lines of items that have lost their BEGIN.
     pub(super) orphans: Vec<String>,
-    /// Whether it has a VCALENDAR or a piece at all.
+    /// Whether the file has a VCALENDAR or a piece at all.
     pub(super) is_recognised: bool,
-    /// By their VCALENDAR, or `None` for any, and their TZID as it is written and as its `loose_name`.
+    /// The position of each VTIMEZONE. The key is its VCALENDAR, or `None` for any, and its TZID, both as written and as its
+    /// `loose_name`.
     zones: HashMap<(Option<usize>, String), Range<usize>>,
     by_uid: HashMap<(&'static str, String), usize>,
     uids: HashSet<u64>,
@@ -199,9 +200,9 @@ impl Contents {
 struct OpenPiece {
     piece: Piece,
     content: Xxh3,
-    /// Components in it that are open.
+    /// The number of nested components that are open in this piece.
     depth: usize,
-    /// Whether its last line announces a card in the card, as vCard 2.1 has it.
+    /// Whether the piece's last line announces an embedded AGENT card, as vCard 2.1 allows.
     expects_agent: bool,
 }
 
@@ -235,7 +236,7 @@ struct Scanner {
     is_skipping: bool,
 }
 
-/// A piece ends with its END, or else where the next one begins or its VCALENDAR ends.
+/// Finds the pieces of a file. A piece ends with its END, or else where the next one begins or its VCALENDAR ends.
 pub(super) fn scan(text: &FileText<'_>) -> Contents {
     let dialect = Dialect {
         code_page: text.code_page,
@@ -314,7 +315,7 @@ impl Scanner {
                 self.contents.orphans.push(shown());
             }
             Some(it) if it.name() == "BEGIN" => {
-                // Any other name could be that of an item, misspelt.
+                // Skip the lines of known subcomponents only. Any other name could be the misspelt name of an item.
                 self.is_skipping = ["STANDARD", "DAYLIGHT", "VALARM", "X-"]
                     .iter()
                     .any(|name| it.value().starts_with(name));

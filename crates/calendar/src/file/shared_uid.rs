@@ -11,7 +11,7 @@ use crate::{
     mend::{lines::LenientReader, midnight::GeneratedSeries},
 };
 
-/// The series of one UID that are compared with its overrides. A careless program gives one UID to thousands of events.
+/// The most series of one UID that are compared with its overrides. A careless program gives one UID to thousands of events.
 const MAX_SERIES: usize = 32;
 
 impl ItemFile<'_> {

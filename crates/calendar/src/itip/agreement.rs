@@ -1,9 +1,9 @@
-//! Whether a calendar says what a message says.
+//! Checks whether a stored event agrees with a scheduling message.
 
 use super::{Method, comparison::ComparedEvent, organizer, proposals::has_proposal_of};
 use crate::{Component, Property};
 
-/// The person whose message it claims to be: the attendee of a reply, else the organizer.
+/// The claimed author of a message: the attendee of a reply, else the organizer.
 pub fn author(message: &Component) -> Option<&Property> {
     if Method::of(message) == Method::Reply {
         message.main()?.get("ATTENDEE")
@@ -33,7 +33,8 @@ pub fn is_entered(stored: &Component, message: &Component) -> bool {
         })
 }
 
-/// Whether an answer to an invitation holds for the stored event: that has not moved, and has no further instances.
+/// Whether an answer to the invitation in `message` would apply to the stored event: the event has not moved, and has no further
+/// instances.
 pub fn is_answerable(stored: &Component, message: &Component) -> bool {
     let old = ComparedEvent::of(Some(stored));
     let new = ComparedEvent::in_series(Some(message), Some(stored));

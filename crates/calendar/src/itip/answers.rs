@@ -22,17 +22,17 @@ pub(super) const OWN_ANSWER: [&str; 5] = [
 /// An attendee's copy with the answer of a client that had not seen that copy.
 #[non_exhaustive]
 pub struct EarlyAnswer {
-    /// What to store.
+    /// The updated copy of the event, which is to be stored.
     pub calendar: Component,
-    /// Whether the copy had another answer.
+    /// Whether the answer differs from the one in the stored copy.
     pub is_new: bool,
 }
 
-/// Applies the answer and the alarms in `given`, which a client has made from a mail or an older copy, to the stored copy.
-/// `None` if it has no answer, or one for a time that the event no longer has.
+/// Applies the answer and the alarms in `given`, which a client has made from a mail or an older copy, to the stored copy. `None` if
+/// `given` has no answer, or one for a time that the event no longer has.
 ///
 /// # Errors
-/// The result is too large.
+/// Fails if the result is too large.
 pub fn early_answer(
     stored: &Component,
     given: &Component,
@@ -56,7 +56,7 @@ pub fn early_answer(
         }
 
         if !old.has_times_of(&new, key) && entry.version.0 > known.version.0 {
-            // The client has applied an update that was not entered here.
+            // The client has applied an update from the organizer that this server has not stored.
             entries.insert(key, entry.component.clone());
             is_new = true;
         } else if !old.is_rescheduled(&new, key)
@@ -104,7 +104,7 @@ fn copy_own_details(from: &Component, to: &mut Component) {
     }
 }
 
-/// Whether both have the same organizer, who is not the user.
+/// Whether both copies have the same organizer, who is not the user.
 fn is_copy_of_attendee(copy: &Component, other: &Component, user: CalendarUser<'_>) -> bool {
     organizer(copy)
         .is_some_and(|own| !user.is(own) && organizer(other).map(Property::address) == Some(own.address()))
@@ -114,7 +114,7 @@ fn is_copy_of_attendee(copy: &Component, other: &Component, user: CalendarUser<'
 /// any was new. RFC 6638 §4.2
 ///
 /// # Errors
-/// The result is too large.
+/// Fails if the result is too large.
 pub fn share_answers(of_organizer: &Component, copy: &mut Component, user: CalendarUser<'_>) -> Result<bool> {
     if !is_copy_of_attendee(copy, of_organizer, user) {
         return Ok(false);

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{CalendarError, Component, Property, When};
 
-/// Messages that one change may cause: one for each of the owner's addresses in the event, and for each delegate.
+/// The most messages that one change may cause: one for each of the owner's addresses in the event, and for each delegate.
 const MAX_MESSAGES: usize = 10;
 
 pub(super) fn schedule(
@@ -78,7 +78,8 @@ pub(super) fn schedule(
     Ok(messages)
 }
 
-/// Clients raise SEQUENCE and DTSTAMP with every change, after which the organizer's next update would be taken for an old one.
+/// Restores the stored SEQUENCE and DTSTAMP in an attendee's copy. Clients raise them with every change, after which the organizer's
+/// next update would be taken for an old one.
 fn restore_versions(old: &ComparedEvent<'_>, new: &mut Component) {
     let keys = InstanceKeys::of(new, None);
     for entry in new.entries_mut() {
@@ -136,7 +137,7 @@ fn replies(
     for key in new.keys_with(old) {
         let (was, is) = (old.active(key), new.active(key));
         if was.is_none() && old.get(key).is_some() {
-            // The organizer has cancelled it.
+            // The organizer has cancelled this instance, so no reply is sent for it.
             continue;
         }
         let (was, is) = (was.and_then(|it| it.own(user)), is.and_then(|it| it.own(user)));
@@ -171,7 +172,8 @@ fn replies(
         let comment = comment.or_else(|| attendee.param(COMMENT_PARAMETER).map(str::to_owned));
         entry.remove("COMMENT");
         entry.set_text("COMMENT", comment.unwrap_or_default());
-        // The attendee may have set it. A delegate does get it, so that a private meeting stays private.
+        // Remove CLASS from the reply, since the attendee may have set it. A delegate does get CLASS, so that a private meeting stays
+        // private.
         entry.remove("CLASS");
         attendee.remove_param("RSVP");
         user.set_sent_by(&mut attendee);
@@ -203,7 +205,7 @@ fn replies(
         .collect())
 }
 
-/// What the organizer is told of an attendee.
+/// The parts of an attendee's answer that a reply tells the organizer.
 fn state(attendee: &Property) -> (Participation, Option<&str>, Option<&str>, Option<ProposedTime>) {
     let [delegate, comment] = ["DELEGATED-TO", COMMENT_PARAMETER].map(|name| attendee.param(name));
     (
@@ -256,7 +258,7 @@ pub fn join(message: &mut Component, address: &str, user: CalendarUser<'_>) {
 /// Sets the owner's answer for one instance, or for all; `choose` gets the instant of each RECURRENCE-ID.
 ///
 /// # Errors
-/// The owner is not invited to it.
+/// Fails if the owner is not invited to the event or instance.
 pub fn answer(
     calendar: &mut Component,
     instance: Option<i64>,

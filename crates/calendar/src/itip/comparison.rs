@@ -1,4 +1,4 @@
-//! An object's entries by instance, with what scheduling compares in them.
+//! Indexes the entries of a calendar object by instance, with the values that scheduling compares between two versions.
 
 use std::{
     cell::{Cell, OnceCell},
@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{Budget, CalendarError, Component, Length, Property, When, Zones, instance, recurrence_instant};
 
-/// Octets of the copies that one operation may make of an object's entries.
+/// The most bytes that one operation may copy from an object's entries.
 const MAX_COPIED_OCTETS: usize = 4 << 20;
 
-/// A stamp that is further ahead of the clock comes from a client with a wrong one, in seconds.
+/// How many seconds a DTSTAMP may be ahead of the server's clock. A later one comes from a client with a wrong clock.
 const MAX_STAMP_LEAD: i64 = 3600;
 
 /// The instant of RECURRENCE-ID; `None` for the master.
@@ -26,9 +26,9 @@ pub(super) struct ComparedEntry<'a> {
     pub(super) attendees: BTreeMap<String, &'a Property>,
     /// SEQUENCE and DTSTAMP: the greater pair is newer. RFC 5546 §2.1.5
     pub(super) version: (u32, i64),
-    /// What attendees read, without white space, which clients rewrite.
+    /// The texts that attendees read, without white space, which clients rewrite.
     pub(super) text: [String; 3],
-    /// Other values whose change attendees are told.
+    /// Other values of which attendees are notified when they change.
     details: Vec<String>,
     start: Option<i64>,
     length: i64,
@@ -82,7 +82,7 @@ impl<'a> ComparedEntry<'a> {
         self.attendees.get(address).copied().map(Participation::of)
     }
 
-    /// The owner's address and ATTENDEE; of several, one with an answer.
+    /// The calendar owner's address and ATTENDEE property. If the owner is listed several times, a line with an answer is preferred.
     pub(super) fn own(&self, user: CalendarUser<'_>) -> Option<(&str, &'a Property)> {
         let address = self.own.get_or_init(|| {
             let own = self.attendees.iter().filter(|(address, _)| (user.owns)(address));
@@ -101,7 +101,7 @@ pub(super) struct ComparedEvent<'a> {
     /// The instants of EXDATE.
     pub(super) excluded: BTreeSet<i64>,
     pub(super) zones: Zones,
-    /// See [`generating_entries`].
+    /// The cached result of [`generating_entries`].
     generating: OnceCell<Component>,
     occurrences: OnceCell<Option<Occurrences>>,
     budget: Cell<Budget>,
@@ -113,7 +113,7 @@ impl<'a> ComparedEvent<'a> {
         Self::in_series(calendar, None)
     }
 
-    /// The same for a message, whose instances may belong to the series in the stored object.
+    /// Indexes the entries of a message, whose instances may belong to the series in the stored object.
     pub(super) fn in_series(calendar: Option<&'a Component>, stored: Option<&Component>) -> Self {
         let keys = InstanceKeys::of(calendar.unwrap_or(&Component::calendar()), stored);
         let entries = calendar.into_iter().flat_map(Component::entries);
@@ -143,7 +143,7 @@ impl<'a> ComparedEvent<'a> {
         self.entries.get(&key).or(master)
     }
 
-    /// The same, unless it is cancelled.
+    /// The entry that describes an instance, unless the instance is cancelled.
     pub(super) fn active(&self, key: InstanceKey) -> Option<&ComparedEntry<'a>> {
         self.get(key).filter(|entry| !entry.is_cancelled)
     }
@@ -167,8 +167,8 @@ impl<'a> ComparedEvent<'a> {
         Some((if has_own { entry.start } else { key }, entry.length))
     }
 
-    /// Whether an answer to the older version says nothing about this one: it is at another time, or has more instances.
-    /// RFC 6638 §3.2.8
+    /// Whether the event was rescheduled since `old`, so that earlier answers no longer apply: it is at another time, or has more
+    /// instances. RFC 6638 §3.2.8
     pub(super) fn is_rescheduled(&self, old: &Self, key: InstanceKey) -> bool {
         match (key, self.get(key), old.get(key)) {
             _ if self.time(key) != old.time(key) => true,
@@ -264,7 +264,7 @@ fn generating_entries(calendar: &Component) -> Component {
     series
 }
 
-/// Names the instances of an object. It does not borrow the object, whose entries can be changed meanwhile.
+/// Computes the instance keys of an object's entries. It does not borrow the object, whose entries can be changed meanwhile.
 pub(super) struct InstanceKeys {
     zones: Zones,
     /// The master, with only its start.

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{Component, Property, When, Zones};
 
-/// How far an organizer's messages about a meeting have counted.
+/// The revision (SEQUENCE and DTSTAMP) that an organizer's messages about a meeting have reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Revision {
@@ -59,13 +59,13 @@ impl Revision {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct History {
-    /// What the user has sent as the organizer.
+    /// The latest revision that the user has sent as the organizer.
     pub sent: Option<Revision>,
-    /// Whether the user has cancelled the own meeting by deleting it.
+    /// Whether the user has cancelled their own meeting by deleting it.
     pub is_withdrawn: bool,
     /// Whether the attendees still know the user, as their organizer, by a former address.
     pub is_organizer_renamed: bool,
-    /// What the user has received as an attendee, and the address in its ORGANIZER.
+    /// The latest revision that the user has received as an attendee, and the address in its ORGANIZER.
     pub received: Option<(String, Revision)>,
     /// Whether the received messages have cancelled the whole meeting.
     pub is_cancelled: bool,
@@ -92,10 +92,11 @@ impl History {
         }
     }
 
-    /// Dates the messages that [`schedule`](super::schedule) has made for an organizer's change after all that were sent before.
+    /// Gives the messages that [`schedule`](super::schedule) has made for an organizer's change a later DTSTAMP than all earlier
+    /// messages.
     ///
-    /// They are dated earlier if the server's clock was ahead then, or is behind now. A new title or place does not raise SEQUENCE,
-    /// so the attendees would ignore such an update as outdated. RFC 5546 §2.1.5
+    /// Their DTSTAMP would be too early if the server's clock was ahead for an earlier message, or is behind now. A new title or
+    /// place does not raise SEQUENCE, so the attendees would ignore such an update as outdated. RFC 5546 §2.1.5
     pub fn keep_in_order(&self, messages: &mut [ItipMessage], new: Option<&mut Component>) {
         let mut updates = Vec::from_iter(messages.iter_mut().map(|message| &mut message.calendar));
         updates.retain(|calendar| matches!(Method::of(calendar), Method::Request | Method::Cancel));
@@ -108,7 +109,7 @@ impl History {
             return;
         }
 
-        // The same shift for all keeps a request later than the cancellations of the same change.
+        // Shift all stamps by the same amount, so that a request stays later than the cancellations of the same change.
         let shift = sent.stamp - earliest + 1;
         for calendar in updates.into_iter().chain(new) {
             let shifted = Revision::of(calendar).stamp + shift;
@@ -116,7 +117,7 @@ impl History {
         }
     }
 
-    /// Notes the messages that [`schedule`](super::schedule) has made for a change.
+    /// Records in the history the messages that [`schedule`](super::schedule) has made for a change.
     pub fn after_change(
         &mut self,
         old: Option<&Component>,
@@ -133,7 +134,7 @@ impl History {
             return;
         }
 
-        // The attendees had their cancellation before the cancelled meeting was deleted.
+        // A meeting that was cancelled before it was deleted: the attendees have already had their cancellation.
         let is_over = |old: &&Component| old.main().is_some_and(|main| main.is("STATUS", "CANCELLED"));
         let cancelled = own_old.filter(is_over).filter(|_| own_new.is_none());
         for told in messages.iter().map(|it| &it.calendar).chain(cancelled) {
@@ -143,7 +144,7 @@ impl History {
         self.is_organizer_renamed &= own_new.is_none();
     }
 
-    /// Notes an invitation, an update or a cancellation, if `copy` has its version. `copy` is the message itself if the user has
+    /// Records an invitation, an update or a cancellation, if `copy` has its version. `copy` is the message itself if the user has
     /// deleted the meeting.
     pub fn note_received(&mut self, message: &Component, copy: &Component) {
         let is_of_organizer = matches!(Method::of(message), Method::Request | Method::Cancel);
@@ -153,7 +154,7 @@ impl History {
         else {
             return;
         };
-        // The cancellation of a series leaves its version only in a master.
+        // A copy can keep the version of a series' cancellation only in a master entry, which it may lack.
         let cancels_series = Method::of(message) == Method::Cancel && message.master().is_some();
         let has_ended_instances = cancels_series && copy.master().is_none() && is_cancelled(copy);
         if !has_ended_instances && versions(message).is_disjoint(&versions(copy)) {
@@ -166,11 +167,12 @@ impl History {
             None => Revision::of(copy),
         };
         let mut revision = known.including(message);
-        // If the user has overruled, the series goes back to the message's SEQUENCE, however high a forged one was.
+        // The user may have chosen to apply an older message. The series then goes back to that message's SEQUENCE, however high a
+        // forged one was.
         if let Some(master) = message.master() {
             revision.series = sequence(master);
         }
-        // Nor do the numbers of a forgery count once the stored series has lost them.
+        // The version numbers of a forged message also stop counting once the stored series no longer has them.
         let is_stored = copy.get("METHOD").is_none();
         if is_stored && copy.master().is_some() {
             let kept = Revision::of(copy).including(message);
@@ -182,7 +184,7 @@ impl History {
         self.is_cancelled = is_cancelled(copy);
     }
 
-    /// Notes the last reply that an attendee's copy knows of. The copy may be deleted, or replaced by an earlier one.
+    /// Records the last reply that an attendee's copy knows of. The copy may be deleted, or replaced by an earlier one.
     pub fn note_replies(&mut self, copy: &Component) {
         let zones = Zones::of(copy);
         let stamps = copy.entries().filter_map(|entry| {
@@ -209,7 +211,8 @@ impl History {
 
     /// Whether a message is older than an update or a cancellation of the whole series, for a copy that has only single instances.
     pub(super) fn is_behind_series(&self, message: &Component) -> bool {
-        // With 0, all messages so far may have been about instances, and these say nothing about the series.
+        // If the recorded SEQUENCE of the series is 0, all messages so far may have been about instances, and these say nothing about
+        // the series.
         let Some(received) = self.received_from(message).filter(|it| it.series > 0) else {
             return false;
         };
@@ -234,7 +237,8 @@ impl History {
                 continue;
             };
 
-            // A client may also have applied a real update that was not entered here. That one is ahead in both numbers.
+            // A client may also have applied a real update that this server has not seen. Such an update is ahead in both SEQUENCE
+            // and DTSTAMP.
             let (sequence, stamp) = entry.version;
             let is_ahead = sequence >= arriving.version.0 && stamp >= arriving.version.1;
             match received {
@@ -247,14 +251,14 @@ impl History {
                     };
                     entry.version = (sequence.min(limit), stamp.min(received.stamp));
                 }
-                // The organizer's own count is unknown, so DTSTAMP decides.
+                // The organizer's own SEQUENCE is unknown, so DTSTAMP decides.
                 None if counts_saves => entry.version.0 = sequence.min(arriving.version.0),
                 _ => {}
             }
         }
     }
 
-    /// What was received from the organizer of an event. Another organizer with the same UID counts anew.
+    /// The latest revision that was received from the organizer of an event. Another organizer with the same UID counts anew.
     fn received_from(&self, event: &Component) -> Option<Revision> {
         let (address, revision) = self.received.as_ref()?;
         (organizer(event)?.address().as_ref() == Some(address)).then_some(*revision)
@@ -300,7 +304,7 @@ impl History {
         }
     }
 
-    /// An attendee stores a meeting again that was deleted.
+    /// Handles an attendee who stores a meeting again after deleting it.
     fn restore_invitation(&self, new: &mut Component) {
         if self.is_cancelled && self.is_late(new) {
             for entry in new.entries_mut() {

@@ -17,7 +17,7 @@ use crate::{
     CalendarError, Component, MAX_ATTENDEES, MAX_OBJECT_SIZE, Property, When, instances::include_instances,
 };
 
-/// Octets of a reply's comment that are kept.
+/// The most bytes of a reply's comment that are kept.
 const MAX_COMMENT_OCTETS: usize = 500;
 /// Seconds by which the clock of a reply's sender may be ahead.
 const MAX_CLOCK_ERROR: i64 = 3600;
@@ -26,7 +26,7 @@ fn refuse<T>(why: &'static str) -> Result<T> {
     Err(ItipError::NotApplicable(why))
 }
 
-/// On whose word a message is applied.
+/// The authority by which a scheduling message is applied: who vouches for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Authority<'a> {
@@ -38,10 +38,11 @@ pub enum Authority<'a> {
     User,
 }
 
-/// The object after a message from `from`, whom the caller has proven. `stored` is the object with the same UID.
+/// Applies a message and returns the updated object. The caller has authenticated the sender `from`. `stored` is the object with the
+/// same UID.
 ///
 /// # Errors
-/// Why the message changes nothing.
+/// Fails with the reason if the message changes nothing.
 pub fn receive(
     stored: Option<&Component>,
     message: &Component,
@@ -57,10 +58,11 @@ pub fn receive(
     )
 }
 
-/// The object after a message. With the `history` of the meeting, only the organizer's revisions of `stored` count.
+/// Applies a message and returns the updated object. With the `history` of the meeting, only the organizer's revisions of `stored`
+/// count.
 ///
 /// # Errors
-/// Why the message changes nothing.
+/// Fails with the reason if the message changes nothing.
 pub fn receive_with(
     stored: Option<&Component>,
     message: &Component,
@@ -199,7 +201,8 @@ fn set_organizer(calendar: &mut Component, named: &Property) {
 
 type Entries = BTreeMap<InstanceKey, Component>;
 
-/// With a master, all entries of the new object; else the overrides that are newer.
+/// Applies a REQUEST. If it has a master, returns all entries of the new object; otherwise the overrides that are newer than the
+/// stored ones.
 fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<'_>) -> Result<Entries> {
     let is_newer = |key, entry: &ComparedEntry<'_>| {
         let known = old.get(key).or_else(|| old.get(None));
@@ -235,7 +238,8 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
             let keeps_answer = !new.is_rescheduled(old, key);
             let private = old.get(key).map(|it| it.component).filter(|it| it.is_private());
             new.copy(key)?.map(|mut entry| {
-                // The organizer must not reveal it to those with whom the recipient shares the calendar.
+                // Keep the recipient's CLASS: the organizer must not reveal a private event to those with whom the recipient shares
+                // the calendar.
                 if let Some(class) = private.and_then(|it| it.get("CLASS")) {
                     entry.set(class.clone());
                 }
@@ -263,16 +267,16 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
 
 /// Whether a stored override was sent after a master that arrives now. `known_sequence` is that of the stored master.
 ///
-/// SEQUENCE comes first (RFC 5546 §2.1.5), but an instance may count apart from its series. Only a SEQUENCE between those of the
-/// two masters shows one count for both. Otherwise DTSTAMP decides.
+/// SEQUENCE comes first (RFC 5546 §2.1.5), but an instance may have a SEQUENCE counter apart from its series. Only a SEQUENCE between
+/// those of the two masters shows that both share one counter. Otherwise DTSTAMP decides.
 fn is_sent_after(stored: &ComparedEntry<'_>, master: &ComparedEntry<'_>, known_sequence: u32) -> bool {
     let (sequence, stamp) = stored.version;
     let is_between = known_sequence < sequence && sequence < master.version.0;
     !is_between && stamp > master.version.1
 }
 
-/// Whether an override stays although a new version of the series lacks it. Google always leaves them out. Of others, a series
-/// whose SEQUENCE has not risen says nothing about an instance with a higher one. RFC 5546 §2.1.5
+/// Whether an override stays although a new version of the series lacks it. Google always leaves overrides out. From other senders, a
+/// series whose SEQUENCE has not risen says nothing about an instance with a higher one. RFC 5546 §2.1.5
 fn stays(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, key: InstanceKey) -> bool {
     let producer = new.calendar.and_then(|message| message.value("PRODID"));
     let [before, now, of_instance] =
@@ -309,7 +313,7 @@ fn personalize(
     entry
 }
 
-/// Cancelled entries stay: the user sees what has happened, and an older invitation cannot bring them back.
+/// Applies a CANCEL. Cancelled entries stay: the user sees what has happened, and an older invitation cannot bring them back.
 fn cancel(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<'_>) -> Result<Entries> {
     let mut entries = Entries::new();
     let is_invited = old.entries.values().any(|it| it.own(user).is_some());
@@ -318,7 +322,7 @@ fn cancel(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<'
         if id.is_some_and(|id| id.param("RANGE").is_some()) {
             return refuse("it cancels a range of instances");
         }
-        // Without attendees it is for all.
+        // A cancellation that lists no attendees applies to every recipient.
         if !is_invited || (!entry.attendees.is_empty() && entry.own(user).is_none()) {
             return refuse("the recipient is not an attendee");
         }
@@ -346,7 +350,7 @@ fn cancel(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<'
     Ok(entries)
 }
 
-/// Takes the sender's own answer, with its comment and delegate, and nothing else.
+/// Applies a REPLY: takes the sender's own answer, with its comment and delegate, and nothing else.
 fn reply(
     old: &ComparedEvent<'_>,
     new: &ComparedEvent<'_>,
@@ -381,7 +385,7 @@ fn reply(
             why = "the event has no such instance";
             continue;
         };
-        // A stamp from the future would shut out all later replies.
+        // A DTSTAMP in the future would make all later replies look outdated.
         let stamp = if entry.version.1 > now + MAX_CLOCK_ERROR {
             now
         } else {
@@ -430,7 +434,7 @@ fn reply(
     }
 }
 
-/// The organizer's next change is mailed to all attendees, so an attendee may add only one, in all instances together.
+/// The organizer's next change is mailed to all attendees, so an attendee may add only one delegate, in all instances together.
 fn check_delegates(old: &ComparedEvent<'_>, changed: &Entries, from: &str) -> Result<()> {
     let kept = old.entries.iter().filter(|(key, _)| !changed.contains_key(*key));
     let (mut all, mut delegates) = (BTreeSet::new(), BTreeSet::new());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::{Budget, Component, TimeRange, Zones, check_calendar, instances, series::Series, time::DAY};
 
 const YEAR: i64 = 366 * DAY;
-/// Instances are compared for so long after the first. Beyond that, only the year in which the series ends counts.
+/// Instances are compared for this many seconds after the first. Beyond that, only the year in which the series ends counts.
 const HORIZON: i64 = 10 * YEAR;
 
 /// The properties that add instances to the first. EXDATE is compared for each instance.
@@ -19,7 +19,7 @@ pub(super) struct Occurrences {
 }
 
 impl Occurrences {
-    /// `None` if they take too long to compute.
+    /// Expands the instances of a master. `None` if they take too long to compute.
     pub(super) fn of(master: &Component, zones: &Zones) -> Option<Self> {
         let mut bare = Component::new(master.name());
         for name in ["UID", "DTSTART", "DUE"].into_iter().chain(RULES) {

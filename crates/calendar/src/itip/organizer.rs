@@ -17,10 +17,10 @@ use super::{
 };
 use crate::{CalendarError, Component, MAX_ATTENDEES, Property};
 
-/// Octets of all messages of one change. They are stored with it in one command.
+/// The size limit in bytes for all messages of one change together. They are stored with the change in one command.
 const MAX_SENT_OCTETS: usize = 4 << 20;
 
-/// Attendees times instances that are compared for one change.
+/// The limit for the work of one change: attendees times instances that are compared.
 const MAX_COMPARISONS: usize = 1_000_000;
 
 /// The parameters of ATTENDEE that a reply sets.
@@ -117,7 +117,7 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
         };
         let is_revived = not_cancelled(old, key).is_none() && not_cancelled(&series, key).is_some();
         let needs_answers = is_revived || series.is_rescheduled(old, key);
-        // RFC 5546 §2.1.4
+        // Whether the change is significant, so that SEQUENCE must rise. RFC 5546 §2.1.4
         let is_significant = !series.has_times_of(old, key)
             || not_cancelled(old, key).is_some() != not_cancelled(&series, key).is_some()
             || before
@@ -148,8 +148,8 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
     if changed.iter().any(|key| !series.entries.contains_key(key)) {
         changed.insert(None);
     }
-    // Undo brings back a removed attendee together with the answer, which the cancellation has ended in that attendee's copy.
-    // SCHEDULE-STATUS tells such a line from one that a mail program has added for the reply of an uninvited guest.
+    // Undo in a client brings back a removed attendee together with the answer, which the cancellation has ended in that attendee's
+    // copy. SCHEDULE-STATUS tells such a line from one that a mail program has added for the reply of an uninvited guest.
     let invited = BTreeSet::from_iter(old.entries.values().flat_map(|entry| entry.attendees.keys()));
     let has_stale_answer = |attendee: &Property| {
         attendee.param("SCHEDULE-STATUS").is_some()
@@ -205,14 +205,14 @@ pub fn invite_again(calendar: &mut Component) {
     }
 }
 
-/// Who gets what.
+/// Works out which requests and cancellations each attendee must be sent.
 fn notices(
     old: &ComparedEvent<'_>,
     new: &ComparedEvent<'_>,
     changed: &BTreeSet<InstanceKey>,
     user: CalendarUser<'_>,
 ) -> Result<BTreeMap<AttendeeNotice, Vec<String>>> {
-    // What the new version says about an attendee comes last, and counts.
+    // The new version's line for an attendee comes last, so it replaces the old one in the map.
     let entries = old.entries.values().chain(new.entries.values());
     let attendees: BTreeMap<_, _> = entries.flat_map(|entry| &entry.attendees).collect();
     let current = new.entries.values().flat_map(|entry| entry.attendees.keys());
@@ -252,13 +252,13 @@ fn notices(
             }
         }
         if due.contains(&None) {
-            // The series says which instances are left.
+            // No cancellation is needed: the updated series tells the attendee which instances are left.
             cancel.entries.clear();
         } else {
             (request.entries, request.excluded) = (due, Vec::new());
         }
         if cancel.entries.contains(&None) {
-            // It cancels all instances, so those that remain are sent again.
+            // Cancelling the series cancels all instances, so those that remain are sent again.
             cancel.entries = vec![None];
             let remaining = new.entries.keys().copied();
             let attends = |key: &InstanceKey| {
@@ -322,7 +322,7 @@ fn cancelled(
 /// Takes the answers of others from the stored object, for a client that has not seen the latest ones. RFC 6638 §3.2.10
 ///
 /// # Errors
-/// The result is too large.
+/// Fails if the result is too large.
 pub fn merge_answers(stored: &Component, new: &mut Component, user: CalendarUser<'_>) -> Result<()> {
     let (stored, series, mut merged) = (
         ComparedEvent::of(Some(stored)),

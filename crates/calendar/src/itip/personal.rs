@@ -25,7 +25,7 @@ const PERSONAL_IN_JSON: [&str; 7] = [
     "useDefaultAlerts",
 ];
 
-/// Beginnings of the names of extensions that describe one version of the meeting, and would contradict the next.
+/// Name prefixes of extension properties that describe one version of the meeting, and would contradict the next version.
 const OF_ONE_VERSION: [&str; 10] = [
     "X-ALT-DESC",
     "X-ANGARIUM-",
@@ -39,7 +39,7 @@ const OF_ONE_VERSION: [&str; 10] = [
     "X-MS-",
 ];
 
-/// How far the attendee has got with a task.
+/// The properties that record an attendee's progress on a task.
 const PROGRESS: [&str; 3] = ["COMPLETED", "PERCENT-COMPLETE", "STATUS"];
 
 /// Copies the attendee's alarms and properties from an entry of the stored copy to its update. Clients invent their own
@@ -74,7 +74,7 @@ pub(super) fn keep_personal(before: &Component, update: &mut Component, keeps_an
 /// Removes from the entry of an attendee's message how the attendee has filed the meeting, and from where they travel.
 pub(super) fn remove_personal(entry: &mut Component) {
     entry.properties.retain(|line| {
-        // Apple Calendar writes this comment for the organizer.
+        // Keep this comment, because Apple Calendar writes it for the organizer to read.
         line.name() == "X-CALENDARSERVER-PRIVATE-COMMENT"
             || !PERSONAL.iter().any(|it| line.name().starts_with(it))
     });

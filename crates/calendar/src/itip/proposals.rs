@@ -28,16 +28,16 @@ const LATEST: i64 = 221_845_392_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ProposedTime {
-    /// The first second.
+    /// The start, in Unix seconds.
     pub start: i64,
-    /// The first second after the meeting.
+    /// The end (exclusive), in Unix seconds.
     pub end: i64,
     /// Whether whole days are proposed.
     pub is_all_day: bool,
 }
 
 impl ProposedTime {
-    /// From one instant to another.
+    /// A proposed time from `start` to `end`, in Unix seconds.
     pub const fn new(start: i64, end: i64) -> Self {
         Self {
             start,
@@ -122,7 +122,7 @@ impl ProposedTime {
 pub struct Proposal {
     /// When the attendee would like to meet.
     pub time: ProposedTime,
-    /// Whether the organizer has declined it.
+    /// Whether the organizer has declined the proposal.
     pub is_declined: bool,
 }
 
@@ -160,11 +160,11 @@ impl Proposal {
 pub enum ProposalState {
     /// The organizer can move the meeting, or decline.
     Open,
-    /// It is for a whole series, whose rule and exceptions the organizer must change by hand. It can be declined.
+    /// The proposal is for a whole series, whose rule and exceptions the organizer must change by hand. It can be declined.
     ForSeries,
     /// The meeting has the proposed time.
     Accepted,
-    /// The organizer has declined it.
+    /// The organizer has declined the proposal.
     Declined,
 }
 
@@ -210,7 +210,7 @@ fn is_series(entry: &Component) -> bool {
 /// Adds a proposal to the answer that the owner has given to an event or to one instance.
 ///
 /// # Errors
-/// It is for a whole series or a task, the organizer allows none, or the time is not a new one.
+/// Fails if the proposal is for a whole series or a task, the organizer allows none, or the time is not a new one.
 pub fn propose(
     calendar: &mut Component,
     instance: Option<i64>,
@@ -264,7 +264,7 @@ pub fn proposer<'a>(counter: &'a Component, from: Option<&str>) -> Option<&'a Pr
         .find(|it| it.address().as_ref() == Some(&from))
 }
 
-/// A COUNTER as the REPLY of its proposer, whose ATTENDEE has the proposal. `stored` is the organizer's copy.
+/// Converts a COUNTER into the REPLY of its proposer, whose ATTENDEE has the proposal. `stored` is the organizer's copy.
 pub fn counter_as_reply(counter: &Component, from: Option<&str>, stored: Option<&Component>) -> Component {
     let author = proposer(counter, from).and_then(Property::address);
     let known = ComparedEvent::of(stored);
@@ -311,7 +311,7 @@ fn time_in(event: &ComparedEvent<'_>, key: InstanceKey) -> Option<ProposedTime> 
     }
 }
 
-/// A COUNTER beside the instance of the organizer's copy that it is about.
+/// A received COUNTER, together with the instance of the organizer's copy that it is about.
 struct ReceivedProposal {
     key: InstanceKey,
     time: ProposedTime,
@@ -372,7 +372,7 @@ pub fn proposal_state(
 /// Moves the organizer's meeting, or one instance, to the time of a COUNTER. Nothing else is taken from the message.
 ///
 /// # Errors
-/// The owner is not the organizer, the instance does not take place, or the proposal is for a whole series.
+/// Fails if the owner is not the organizer, the instance does not take place, or the proposal is for a whole series.
 pub fn accept_proposal(stored: &mut Component, counter: &Component, user: CalendarUser<'_>) -> Result<()> {
     let ReceivedProposal { key, time, mut entry } = ReceivedProposal::read(stored, counter, user)?;
     if is_series(&entry) {
@@ -390,7 +390,7 @@ pub fn accept_proposal(stored: &mut Component, counter: &Component, user: Calend
 /// Marks the proposal of an attendee as declined in the organizer's copy, and returns the DECLINECOUNTER.
 ///
 /// # Errors
-/// The owner is not the organizer, or the proposer is not invited to an instance that takes place.
+/// Fails if the owner is not the organizer, or the proposer is not invited to an instance that takes place.
 pub fn decline_proposal(
     stored: &mut Component,
     counter: &Component,
@@ -443,7 +443,7 @@ pub fn declines_proposal(message: &Component) -> bool {
 pub fn receive_decline(stored: &Component, message: &Component, user: CalendarUser<'_>) -> Result<Component> {
     let main = message.main().ok_or(ItipError::Outdated)?;
     let key = InstanceKeys::of(message, Some(stored)).key(main);
-    // Only beside the original time is DTSTART sure to be the declined one. The RFC does not ask for any time.
+    // DTSTART is sure to be the declined time only if the message also names the original time. The RFC does not require any time.
     let named = ProposedTime::of_message(message).filter(|_| main.get(ORIGINAL_START).is_some());
 
     let mut entry = ComparedEvent::of(Some(stored))

@@ -12,9 +12,9 @@ use crate::{Instance, When, Zones};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HourCycle {
-    /// 3:05 PM
+    /// A clock with twelve hours: 3:05 PM.
     Twelve,
-    /// 15:05
+    /// A clock with 24 hours: 15:05.
     TwentyFour,
 }
 
@@ -63,7 +63,7 @@ impl MailLocale {
         locale
     }
 
-    /// Replaces the clock of the region.
+    /// Overrides the region's choice of a clock with 12 or 24 hours.
     pub fn with_hour_cycle(self, hour_cycle: HourCycle) -> Self {
         Self { hour_cycle, ..self }
     }
@@ -81,7 +81,7 @@ impl MailLocale {
         self.language.tag
     }
 
-    /// "Monday, 4 January 2027, 10:00 – 11:00 (Europe/Berlin)"
+    /// Formats the time of an instance, such as "Monday, 4 January 2027, 10:00 – 11:00 (Europe/Berlin)".
     fn period(&self, instance: &Instance<'_>, zones: &Zones) -> String {
         let start = &instance.start_when;
         let own_zone = zones.fixed_zone(start);
@@ -148,12 +148,12 @@ impl MailLocale {
 }
 
 impl MailText {
-    /// Reminds of an instance, in English and in the zone of the event.
+    /// The text of a reminder for an instance, in English and in the zone of the event.
     pub fn reminder(instance: &Instance<'_>, zones: &Zones) -> Self {
         Self::reminder_in(&MailLocale::default(), instance, zones)
     }
 
-    /// Reminds of an instance.
+    /// The text of a reminder for an instance, in the language and time zone of `locale`.
     pub fn reminder_in(locale: &MailLocale, instance: &Instance<'_>, zones: &Zones) -> Self {
         let entry = instance.component;
         let words = locale.language;

@@ -5,27 +5,27 @@ use message::address::is_unfit;
 use super::{ItipMessage, Method, Participation, declines_proposal};
 use crate::{Component, Frequency, Length, Property, Rrule, When, Zones};
 
-/// Characters of a title, a place or a name.
+/// The most characters of a title, a place or a name.
 const MAX_LINE: usize = 200;
-/// Characters of a description or a comment.
+/// The most characters of a description or a comment.
 pub(super) const MAX_PARAGRAPH: usize = 10_000;
-/// Instances that are listed.
+/// The most instances that the text of a mail lists.
 const MAX_LISTED: usize = 20;
 
 /// The beginning of a proposal's subject.
 const PROPOSED: &str = "New time proposed";
 
-/// What people read of a message.
+/// The subject and plain text of the mail that carries a scheduling message.
 #[derive(Clone, Debug)]
 pub struct MailText {
-    /// One line.
+    /// The subject, in one line.
     pub subject: String,
-    /// Lines that end with CRLF.
+    /// The plain text, with lines that end in CRLF.
     pub body: String,
 }
 
 impl MailText {
-    /// Says what, when, and in which time zone.
+    /// Writes the text for a message. It says what the event is, when it takes place, and in which time zone.
     pub fn of(message: &ItipMessage) -> Self {
         let (calendar, none) = (&message.calendar, Component::new("VEVENT"));
         let (main, method) = (calendar.main().unwrap_or(&none), Method::of(calendar));
@@ -107,7 +107,7 @@ fn person(property: &Property) -> String {
         .map_or(address.clone(), |name| format!("{name} <{address}>"))
 }
 
-/// "Monday, 4 January 2027, 10:00 to 11:00 (Europe/Berlin, UTC+01:00)"
+/// Formats the time of an entry, such as "Monday, 4 January 2027, 10:00 to 11:00 (Europe/Berlin, UTC+01:00)".
 fn time(entry: &Component, zones: &Zones) -> Option<String> {
     const DAY: &str = "%A, %-d %B %Y";
     let start = entry.when("DTSTART").or_else(|| entry.when("DUE"))?;
@@ -151,7 +151,7 @@ fn time(entry: &Component, zones: &Zones) -> Option<String> {
     Some(format!("{text} ({zone})"))
 }
 
-/// "every 2 weeks, 10 times"
+/// Describes a recurrence rule, such as "every 2 weeks, 10 times".
 fn repetition(rule: &Rrule) -> String {
     let unit = match rule.frequency {
         Frequency::Secondly => "second",

@@ -10,10 +10,10 @@ use crate::{
     property::unquote,
 };
 
-/// Bytes from which a code page is guessed.
+/// The most bytes that are sampled to guess a code page.
 const MAX_SAMPLE: usize = 16 << 10;
 
-/// A file in which ASCII is ASCII, and lines end with LF or CRLF.
+/// A file's content, converted if necessary to an ASCII-compatible encoding and to lines that end with LF or CRLF.
 pub(crate) struct FileText<'a> {
     pub(crate) bytes: Cow<'a, [u8]>,
     /// The guess for the lines that are not UTF-8 and name no CHARSET, if there are any.
@@ -38,7 +38,7 @@ impl<'a> FileText<'a> {
                 .collect();
         }
 
-        // DOS ends a text with Ctrl-Z, and some phones fill the last block.
+        // DOS ends a text with Ctrl-Z, and some phones pad the last block with NUL bytes.
         if let Some(0 | 0x1a) = bytes.last() {
             let end = bytes.iter().rposition(|byte| !matches!(byte, 0 | 0x1a));
             bytes.to_mut().truncate(end.map_or(0, |last| last + 1));
@@ -78,7 +78,8 @@ fn guess_code_page(file: &[u8]) -> Option<&'static Encoding> {
             continue;
         }
 
-        // The names of properties would make it look English. These bytes are never a part of a longer character.
+        // Sample only the non-ASCII parts of a line, because property names would make the text look English. The separators are
+        // never a part of a multi-byte character.
         let parts = line.split(|byte| matches!(byte, b':' | b';' | b'='));
         let foreign = parts.filter(|part| !part.is_ascii());
         sample.extend(foreign.flat_map(|part| part.iter().chain(b" ")).take(MAX_SAMPLE));

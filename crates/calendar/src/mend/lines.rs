@@ -20,25 +20,25 @@ const LONG_TEXTS: [&str; 6] = [
     "LABEL",
     "X-ALT-DESC",
 ];
-/// Line breaks in the parameters of one property, as in a postal address.
+/// The most line breaks in the parameters of one property, as in a postal address.
 const MAX_PARAMETER_BREAKS: usize = 8;
 
 /// A content line, with the lines that belong to it although they are not folded.
 struct Line<'a> {
-    /// `None` if it cannot be stored as it was read.
+    /// The original bytes of the line; `None` if it cannot be stored as it was read.
     original: Option<&'a [u8]>,
     text: Cow<'a, [u8]>,
     open_end: OpenEnd,
 }
 
-/// What a following line that is no property may continue.
+/// The part of a content line that the next physical line may continue, if that line is not a property itself.
 #[derive(Clone, Copy)]
 enum OpenEnd {
     Nothing,
     Text,
     Base64,
     QuotedPrintable,
-    /// The value has not begun, after so many line breaks.
+    /// The parameters are still open: the value has not begun after this many line breaks.
     Parameters(usize),
 }
 
@@ -100,7 +100,7 @@ impl Line<'_> {
     }
 }
 
-/// What could be the name of a line, without its group, and the rest.
+/// Splits a line into its presumed property name, without the group, and the rest.
 fn split_name(line: &[u8]) -> (&[u8], &[u8]) {
     let length = line
         .iter()
@@ -125,7 +125,7 @@ fn is_prose(line: &[u8]) -> bool {
     !is_property && !looks_like_property(line)
 }
 
-/// Whether a BEGIN or END has a name that can be written again. Other properties have one.
+/// Whether a BEGIN or END line names its component in a way that can be written again. True for all other properties.
 fn has_usable_name(property: &Property) -> bool {
     let name = property.value().trim();
     !matches!(property.name(), "BEGIN" | "END") || (!name.is_empty() && name.chars().all(is_name_char))
@@ -134,7 +134,7 @@ fn has_usable_name(property: &Property) -> bool {
 /// Reads the parts of one item.
 pub(crate) struct LenientReader {
     code_page: Option<&'static Encoding>,
-    /// Lines and parameters that it may still read.
+    /// How many more lines and parameters the reader may read.
     room: usize,
     pub(crate) repairs: Repairs,
 }
@@ -219,7 +219,7 @@ impl LenientReader {
 
     fn property(&mut self, line: &Line<'_>, dialect: Dialect) -> Option<Property> {
         let Ok(mut property) = Property::parse_in(&line.text, dialect) else {
-            // Perhaps only a space follows the name.
+            // Perhaps the line is unreadable only because a space follows the property's name. Try again without it.
             let rest = split_name(&line.text).1;
             let closed = [line.text.strip_suffix(rest)?, rest.trim_ascii_start()].concat();
             return Property::parse_in(&closed, dialect)
@@ -227,7 +227,8 @@ impl LenientReader {
                 .filter(|_| looks_like_property(&line.text));
         };
 
-        // Clients are told that it is UTF-8, and only vCard 2.1 has quoted-printable.
+        // Keep the original bytes only for plain UTF-8: clients are told that objects are UTF-8, and only vCard 2.1 has
+        // quoted-printable.
         let is_plain = str::from_utf8(&line.text).is_ok() && !is_quoted_printable(&line.text);
         property.octets = line.original.filter(|_| is_plain).map(Into::into);
         if !is_plain && property.value().contains(char::REPLACEMENT_CHARACTER) {
@@ -252,7 +253,7 @@ impl Tree {
         let mut component = Component::new(line.value().trim());
         (*component.delimiters)[0] = line;
 
-        // These never are in each other, except for the AGENT of a card.
+        // Entries and time zones are never nested in each other. Cards can be: the AGENT of a card is a card.
         let is_outer = |it: &Component| EntryKind::of(it.name()).is_some() || it.name() == "VTIMEZONE";
         let is_sibling = |open: &Component| {
             (is_outer(open) && is_outer(&component))

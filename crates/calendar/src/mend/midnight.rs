@@ -11,7 +11,7 @@ use crate::{
     time::DAY,
 };
 
-/// Writes the start of the instance into each RECURRENCE-ID and EXDATE that names it by midnight. Returns whether one did.
+/// Writes the start of the instance into each RECURRENCE-ID and EXDATE that names it by midnight. Returns whether any was changed.
 ///
 /// A message about single instances has no master, so their series is taken from `stored`.
 pub fn mend_instance_ids(calendar: &mut Component, stored: Option<&Component>) -> bool {
@@ -60,7 +60,7 @@ pub fn mend_instance_ids(calendar: &mut Component, stored: Option<&Component>) -
     is_changed
 }
 
-/// A master without its exceptions, and the zones of its object.
+/// A master without its exceptions, together with the time zones of its object.
 pub(crate) struct GeneratedSeries {
     calendar: Component,
     zones: Zones,
@@ -68,7 +68,7 @@ pub(crate) struct GeneratedSeries {
 }
 
 impl GeneratedSeries {
-    /// `None` if the object has no master that recurs.
+    /// Extracts the series of an object. `None` if the object has no master that recurs.
     pub(crate) fn of(object: &Component) -> Option<Self> {
         let master = object.master()?;
         master.get("RRULE").or_else(|| master.get("RDATE"))?;
@@ -86,7 +86,8 @@ impl GeneratedSeries {
         })
     }
 
-    /// `None` if a rule or date of the master is malformed, or the budget is spent.
+    /// Makes a finder for the starts of the series' instances. `None` if a rule or date of the master is malformed, or the budget is
+    /// spent.
     pub(crate) fn finder(&self, budget: &mut Budget) -> Option<StartFinder<'_>> {
         Some(StartFinder {
             series: Series::new(&self.calendar, &self.zones, budget).ok()?,

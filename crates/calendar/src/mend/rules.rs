@@ -28,7 +28,7 @@ pub(super) fn mend(entry: &mut Component, repairs: &mut Repairs) {
                 ));
                 property.set_value(rule.to_string());
             }
-            // It is valid, so a client is told that it is not supported (RFC 7529 §5).
+            // A rule of another calendar is valid, so it is kept, and a client is told that it is not supported (RFC 7529 §5).
             None if is_of_other_calendar(text) => {}
             None => *property = repairs.set_aside(&property.line()),
         }
@@ -64,7 +64,7 @@ fn read_rule(text: &str) -> Option<Rrule> {
     Rrule::parse(&parts.join(";")).ok()
 }
 
-/// `MON`, `Monday` or `0MO` as `MO`, with its number.
+/// Normalises a weekday of BYDAY: `MON`, `Monday` or `0MO` become `MO`. An ordinal number before the day is kept.
 fn weekday(text: &str) -> Option<String> {
     let (number, name) = text.split_at(text.find(|it: char| it.is_ascii_alphabetic())?);
     if !WEEKDAYS.iter().any(|day| day.starts_with(name)) {

@@ -4,7 +4,7 @@ use super::Repairs;
 use crate::{Component, Length, Property, When, time::DAY, zone_names::parse_offset};
 
 pub(super) fn mend(entry: &mut Component, repairs: &mut Repairs) {
-    // An empty one says no more than none.
+    // An empty time property is treated as absent.
     let is_optional = |name: &str| matches!(name, "DTSTART" | "DTEND" | "DUE" | "DURATION" | "RECURRENCE-ID");
     entry.properties.retain(|it| {
         let is_empty = is_optional(it.name()) && it.value().trim().is_empty();
@@ -18,7 +18,7 @@ pub(super) fn mend(entry: &mut Component, repairs: &mut Repairs) {
     let mut set_aside = Vec::new();
     entry.properties.retain_mut(|property| {
         let is_readable = match property.name() {
-            // The check refuses these with their text.
+            // An unreadable RECURRENCE-ID is left in place, so that the later check refuses it and quotes its text.
             "RECURRENCE-ID" => {
                 mend_time(property, repairs);
                 true
@@ -53,7 +53,7 @@ pub(super) fn mend(entry: &mut Component, repairs: &mut Repairs) {
     }
 }
 
-/// Returns whether it has a time now.
+/// Repairs a date or time property. Returns whether it has a valid time now.
 fn mend_time(property: &mut Property, repairs: &mut Repairs) -> bool {
     if property.when().is_some() {
         return true;
@@ -83,8 +83,8 @@ fn mend_time(property: &mut Property, repairs: &mut Repairs) -> bool {
     true
 }
 
-/// Takes back from the value what belongs to the TZID: `TZID=GMT+01:00:…` lacks its quotes, and `DTSTART:TZID=…` has a
-/// colon for a semicolon.
+/// Moves a TZID that has slipped into the value back into its parameter: `TZID=GMT+01:00:…` lacks its quotes, and `DTSTART:TZID=…`
+/// has a colon for a semicolon.
 fn restore_zone(property: &mut Property) {
     let value = property.value().to_owned();
     let begins_with_date = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count() >= 8;
@@ -106,7 +106,7 @@ fn restore_zone(property: &mut Property) {
     property.set_value(times);
 }
 
-/// A time of ISO 8601: also without seconds, with a fraction or an offset, with a space for `T`, or at 24:00.
+/// Parses an ISO 8601 time leniently: also without seconds, with a fraction or an offset, with a space for `T`, or at 24:00.
 pub(super) fn read_time(text: &str) -> Option<When> {
     let text = text.trim().to_ascii_uppercase();
     if let Some(when) = When::parse(&text, None) {

@@ -12,16 +12,16 @@ use crate::{
 };
 
 const TIMES: [&str; 6] = ["DTSTART", "DTEND", "DUE", "RECURRENCE-ID", "RDATE", "EXDATE"];
-/// Unknown names in one object for which a zone is searched.
+/// The most unknown names in one object for which a zone is searched.
 const MAX_GUESSES: usize = 32;
-/// Definitions in one object that are compared with the zone of their name. Each takes a budget of its own.
+/// The most VTIMEZONE definitions in one object that are compared with the zone of their name. Each takes a budget of its own.
 const MAX_MISSPELT: usize = 2;
 
 fn is_floating(property: &Property) -> bool {
     matches!(property.whens().first(), Some(When::Floating(_)))
 }
 
-/// Gives a start or an end without a zone that of the other. Returns whether it has.
+/// If only the start or only the end has a time zone, gives that zone to the other. Returns whether it has changed the entry.
 pub(super) fn complete_zone(entry: &mut Component, repairs: &mut Repairs) -> bool {
     let end = if entry.name() == "VTODO" { "DUE" } else { "DTEND" };
     let (name, tzid) = match (entry.when("DTSTART"), entry.when(end)) {
@@ -123,7 +123,8 @@ fn repeat_in_zone(calendar: &mut Component, tzid: &str) -> Option<()> {
     Some(())
 }
 
-/// Google takes "Europe/lisbon" for no IANA name, and defines it as another zone. Under a new name that definition counts.
+/// Renames a VTIMEZONE that looks like an IANA zone but has other rules, so that its own definition is used. Google does not
+/// recognise "Europe/lisbon" as an IANA name, and defines it as another zone.
 fn rename_redefined(calendar: &mut Component, repairs: &mut Repairs) {
     let misspelt = calendar
         .components
@@ -227,7 +228,7 @@ pub(crate) fn resolve(calendar: &mut Component, file_zone: Option<&str>, repairs
     !renamed.is_empty()
 }
 
-/// The TZID for a zone. One without a name in the database gets a VTIMEZONE.
+/// The TZID for a zone. A zone without a name in the database gets a VTIMEZONE.
 fn define(calendar: &mut Component, zone: &TimeZone) -> String {
     if let Some(name) = zone.iana_name() {
         return name.to_owned();
@@ -240,7 +241,7 @@ fn define(calendar: &mut Component, zone: &TimeZone) -> String {
     name
 }
 
-/// `Etc/GMT-1` would mislead: it is east of Greenwich.
+/// Names a time zone for the user. `Etc/GMT-1` would mislead: it is east of Greenwich.
 fn describe(zone: &TimeZone) -> String {
     match zone.iana_name().filter(|name| !name.starts_with("Etc/")) {
         Some(name) => name.to_owned(),

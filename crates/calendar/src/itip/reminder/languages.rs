@@ -13,9 +13,9 @@ pub(super) struct Language {
     pub(super) before_time: &'static str,
     /// The patterns of a time before noon and after noon, on a clock with twelve hours.
     pub(super) day_halves: [&'static str; 2],
-    /// From Monday on, separated by spaces.
+    /// The names of the weekdays from Monday on, separated by spaces.
     pub(super) weekdays: &'static str,
-    /// From January on, separated by spaces.
+    /// The names of the months from January on, separated by spaces.
     pub(super) months: &'static str,
     /// The separator between a label and its value.
     pub(super) colon: &'static str,
