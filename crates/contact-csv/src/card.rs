@@ -12,14 +12,14 @@ use crate::{
 
 /// Separates the values in a cell of Google's.
 const GOOGLE_SEPARATOR: &str = ":::";
-/// Values in a cell. The last one has the rest.
+/// The most values in one cell. The last value gets the rest of the cell.
 const MAX_VALUES: usize = 100;
-/// The keys of what Outlook and Google write where nothing was chosen.
+/// The normalised forms (keys) of the default values that Outlook and Google write where nothing was chosen.
 const DEFAULTS: &str =
     "unspecified normal false unknown other keineangabe falsch aus nonspecifie normale faux";
-/// The keys of titles that stand before a name.
+/// The normalised forms (keys) of honorifics that stand before a name.
 const HONORIFICS: &str = "mr mrs ms miss mx dr prof profdr sir rev herr frau m mme mlle monsieur madame";
-/// The keys of Google's labels, with their types in a vCard. Other labels are kept as Apple's X-ABLabel.
+/// Google's labels in normalised form, with their types in a vCard. Other labels are kept as Apple's X-ABLabel.
 const LABELS: [(&str, &str); 14] = [
     ("", ""),
     ("other", ""),
@@ -39,12 +39,12 @@ const LABELS: [(&str, &str); 14] = [
 
 #[derive(Default)]
 pub(crate) struct Contact {
-    /// What is shown for it. It is empty if the row names nobody.
+    /// The contact's display name. It is empty if the row names nobody.
     pub(crate) name: String,
     pub(crate) properties: Vec<Property>,
     /// What was wrong in this row.
     pub(crate) problems: Vec<String>,
-    /// The titles of the columns that went into the note for want of a field.
+    /// The titles of the columns that went into the note because a vCard has no field for them.
     pub(crate) noted_columns: Vec<String>,
 }
 
@@ -88,9 +88,9 @@ struct Reader<'a> {
     cells: Vec<(&'a Column, &'a str)>,
     dates: &'a Dates,
     contact: Contact,
-    /// The person's own notes.
+    /// The text of the row's own note columns.
     note: Vec<&'a str>,
-    /// The lines that are added to them.
+    /// Lines that are appended to the note, for values that fit no field of a vCard.
     kept: Vec<String>,
 }
 
@@ -126,7 +126,7 @@ impl<'a> Reader<'a> {
             Field::Setting | Field::Photo | Field::Name | Field::Unknown => {
                 self.keep_column(&column.title, text)
             }
-            // The others are read together with their neighbours.
+            // The remaining kinds of columns are read together with the other columns of their group.
             _ => {}
         }
     }
@@ -138,7 +138,7 @@ impl<'a> Reader<'a> {
             .filter(|word| !matches!(*word, "" | "mailto"));
         let has_other_words = words.count() > addresses.len();
 
-        // Without brackets, they may belong to an address that was typed with a space.
+        // Without brackets, the other words may belong to an address that was typed with a space.
         if has_other_words && !text.contains(['<', '(']) {
             addresses.clear();
         }
@@ -225,7 +225,7 @@ impl<'a> Reader<'a> {
     }
 
     fn categories<'t>(&mut self, names: impl Iterator<Item = &'t str>) {
-        // Google marks its own groups with a star, and has every contact in this one.
+        // Google marks its own groups with a star, and has every contact in "myContacts", which is left out.
         let names = names.filter(|name| !matches!(*name, "* myContacts" | "* My Contacts"));
         let names = Vec::from_iter(names.map(|name| name.strip_prefix("* ").unwrap_or(name)));
         if !names.is_empty() {
@@ -259,7 +259,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Google has all addresses with one label in the same cells.
+    /// The postal addresses in a group of columns. Google puts all addresses with one label into the same cells.
     fn addresses_of(&self, group: Group) -> Vec<[String; AddressPart::Whole as usize + 1]> {
         let mut addresses: Vec<[String; 8]> = Vec::new();
         for (column, text) in self.cells.iter().filter(|(column, _)| column.group == group) {
@@ -329,7 +329,7 @@ impl<'a> Reader<'a> {
             properties.push(Property::from_text("NOTE", note.join("\n")));
         }
 
-        // Such a row is often a total, a heading or a comment.
+        // A row with nothing but a name is often a total, a heading or a comment.
         if properties.len() == 2 {
             self.contact
                 .problems
@@ -398,7 +398,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The values in a cell, between Google's separator and the others.
+/// Splits a cell into its values, at Google's separator and at `separators`.
 fn values<'t>(text: &'t str, separators: &'t [char]) -> impl Iterator<Item = &'t str> {
     let values = text
         .splitn(MAX_VALUES, GOOGLE_SEPARATOR)
@@ -419,7 +419,7 @@ fn addresses_in(text: &str) -> impl Iterator<Item = &str> {
     addresses.take(MAX_VALUES)
 }
 
-/// Whether a spreadsheet has rounded a number to 1.5E+10, or has worked out +1-555-0100.
+/// Whether a spreadsheet has rounded a number to 1.5E+10, or has evaluated +1-555-0100 as a formula.
 fn is_calculated(number: &str) -> bool {
     let is_decimal =
         |text: &str| !text.is_empty() && text.chars().all(|it| it.is_ascii_digit() || ".,+".contains(it));
@@ -443,7 +443,7 @@ fn is_among(keys: &str, text: &str) -> bool {
     keys.split(' ').any(|key| key == text)
 }
 
-/// The words of these texts on one line.
+/// Joins the words of these texts with single spaces.
 fn spaced<'t>(texts: impl Iterator<Item = &'t str>) -> String {
     Vec::from_iter(texts.flat_map(str::split_whitespace)).join(" ")
 }

@@ -15,45 +15,45 @@ pub(crate) enum Field {
     Family,
     Prefix,
     Suffix,
-    /// "Dr." or "Director".
+    /// An ambiguous "Title" column: an honorific such as "Dr.", or a job title such as "Director".
     Title,
     Job,
     Company,
     Department,
-    /// A property whose value is the cell.
+    /// A column whose cells become the value of this vCard property.
     Text(&'static str),
     Note,
     Birthday,
     Anniversary,
-    /// Thunderbird has three columns for a birthday.
+    /// The year of a birthday. Thunderbird has three columns for a birthday.
     BirthYear,
     BirthMonth,
     BirthDay,
-    /// Google's, which ` ::: ` separates.
+    /// Google's labels (groups) of a contact, separated by ` ::: `.
     Labels,
-    /// Separated by semicolons or commas.
+    /// Categories, separated by semicolons or commas.
     Categories,
     Photo,
     Email,
-    /// Outlook's "Jo Doe (jo@example.org)".
+    /// Outlook's display form of an email address: "Jo Doe (jo@example.org)".
     EmailDisplay,
-    /// With its types in a vCard.
+    /// A phone number, with its TYPE values in a vCard.
     Phone(&'static str),
     Url,
     Address(AddressPart),
-    /// One of Google's dates, relations and custom fields, which has its name in a label.
+    /// One of Google's dates, relations and custom fields. A label column gives its name.
     Event,
     Labelled,
-    /// Says what the other columns of its group are for.
+    /// A label such as "Work", which says what the other columns of its group are for.
     Label,
-    /// Outlook fills it in every row, mostly with a default.
+    /// A setting that Outlook fills in every row, mostly with a default.
     Setting,
-    /// Follows from the name.
+    /// A value that is derived from the contact's name.
     Derived,
     Unknown,
 }
 
-/// In the order of a vCard's ADR.
+/// The parts of a postal address, in the order of a vCard's ADR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AddressPart {
     PostBox,
@@ -71,7 +71,7 @@ pub(crate) enum AddressPart {
 pub(crate) struct Group {
     family: &'static str,
     number: u32,
-    /// `HOME`, `WORK` or nothing.
+    /// The vCard TYPE of the group: `HOME`, `WORK` or empty.
     pub(crate) place: &'static str,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Column {
     pub(crate) group: Group,
 }
 
-/// Fields with the keys of their titles: English, German and French, then Spanish, Italian, Dutch and Japanese.
+/// Each field with its column titles in normalised form: English, German and French, then Spanish, Italian, Dutch and Japanese.
 const TITLES: &[(Field, &str)] = &[
     (
         Field::FullName,
@@ -312,7 +312,8 @@ const TITLES: &[(Field, &str)] = &[
     ),
 ];
 
-/// Types of a vCard with the keys of their words. Of two words that begin alike, the longer comes first.
+/// vCard TYPE values, each with the normalised words that mean it in a column title. Of two words that begin alike, the longer comes
+/// first.
 const PLACES: [(&str, &str); 3] = [
     (
         "HOME",
@@ -347,7 +348,7 @@ impl Column {
             .unwrap_or(1);
 
         let (mut field, place) = match field_of(&words) {
-            // Thunderbird's is one of three columns, but the key is that of "Birthday".
+            // Thunderbird's "Birth Day" is only the day of the month, but normalises to the same key as "Birthday".
             Some(Field::Birthday) if title.eq_ignore_ascii_case("birth day") => (Field::BirthDay, ""),
             Some(field) => (field, ""),
             None => field_with_place(&words).unwrap_or((Field::Unknown, "")),

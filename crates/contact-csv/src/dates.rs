@@ -8,7 +8,7 @@ use crate::{
     header::Header,
 };
 
-/// The keys of the months in English, German and French. Three letters or more of them are enough.
+/// The normalised names of the months in English, German and French. Three letters or more of them are enough.
 const MONTHS: [&str; 12] = [
     "january januar janvier",
     "february februar fevrier",
@@ -23,7 +23,7 @@ const MONTHS: [&str; 12] = [
     "november novembre",
     "december dezember decembre",
 ];
-/// Two digits below this are a year after 2000, as in Excel.
+/// A two-digit year below this value is a year after 2000, as in Excel.
 const CENTURY_PIVOT: i16 = 30;
 const LEAP_YEAR: i16 = 2000;
 
@@ -57,20 +57,20 @@ impl Date {
         })
     }
 
-    /// As a vCard has it.
+    /// Formats the date as the value of a vCard property.
     pub(crate) fn value(self) -> String {
         let year = self.year.map_or("-".to_owned(), |year| year.to_string());
         format!("{year}-{:02}-{:02}", self.month, self.day)
     }
 }
 
-/// What a text can mean.
+/// The possible interpretations of a text as a date.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Reading {
-    /// Outlook's 0/0/00.
+    /// Outlook's placeholder for a missing date, 0/0/00.
     NoDate,
     Clear(Date),
-    /// A date in this order only.
+    /// A date that is valid with only this order of day and month.
     Only(DateOrder, Date),
     Ambiguous {
         day_first: Date,
@@ -83,7 +83,8 @@ pub(crate) enum Reading {
 pub(crate) struct Dates(Option<DateOrder>);
 
 impl Dates {
-    /// Without an order that was `chosen`, it is known if some dates fit only one, and none only the other.
+    /// Determines the order of day and month in a file. Unless the user has `chosen` one, it is known if some dates fit only one
+    /// order, and no date fits only the other.
     pub(crate) fn of(header: &Header, chosen: Option<DateOrder>) -> Self {
         if chosen.is_some() {
             return Self(chosen);
@@ -164,7 +165,7 @@ fn in_either_order(year: Option<&str>, first: &str, second: &str) -> Reading {
     }
 }
 
-/// The number of the month, if only one begins so.
+/// The number of the month whose name begins with `word`, if there is exactly one.
 fn month_named(word: &str) -> Option<String> {
     let word = key(word);
     let mut months = (1..)
@@ -174,7 +175,7 @@ fn month_named(word: &str) -> Option<String> {
     (word.len() >= 3 && months.next().is_none()).then(|| number.to_string())
 }
 
-/// A spreadsheet adds midnight to a date.
+/// Strips the time of day, since a spreadsheet adds midnight to a date.
 fn without_time(text: &str) -> &str {
     let Some((before, _)) = text.split_once(':') else {
         return text;

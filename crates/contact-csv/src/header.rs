@@ -9,11 +9,12 @@ use crate::{
     thunderbird,
 };
 
-/// Tried in this order, unless a first line such as `sep=;` names one.
+/// The cell separators that are tried, in this order, unless a first line such as `sep=;` names one.
 const SEPARATORS: [char; 8] = [',', ';', '\t', '|', ':', '^', '~', ' '];
-/// Rows among which the header is looked for, empty ones excluded.
+/// The most rows among which the header is looked for, empty ones excluded.
 const MAX_ROWS_ABOVE: usize = 30;
-/// Titles of other tables that name people: saved passwords, and Outlook's calendar in three languages.
+/// Column titles that show that a table is not an address book, although it names people: saved passwords, and Outlook's calendar in
+/// three languages.
 const FOREIGN_TITLES: [&str; 4] = ["password", "starttime", "beginntum", "heurededebut"];
 
 pub(crate) struct Header<'a> {
@@ -24,7 +25,7 @@ pub(crate) struct Header<'a> {
 }
 
 impl<'a> Header<'a> {
-    /// The row with the most known titles, under the separator that gives the most.
+    /// Finds the header: the row with the most known column titles, with the separator that gives the most.
     pub(crate) fn find(text: &'a str) -> Option<Self> {
         let (separators, text) = match declared_separator(text) {
             Some((separator, rest)) => (vec![separator], rest),
@@ -33,7 +34,7 @@ impl<'a> Header<'a> {
 
         let mut best: Option<Self> = None;
         for separator in separators {
-            // Any sentence could be taken for titles between spaces.
+            // Space is the last resort as a separator, because any sentence could be taken for column titles.
             if separator == ' ' && best.is_some() {
                 break;
             }
@@ -144,7 +145,7 @@ impl<'a> Header<'a> {
         let has_address = self.has(Field::Address(AddressPart::Street));
         let has_details = has_address || self.has(Field::Birthday);
 
-        // "Email: jo@example.org" is a line of a form.
+        // A row with an address, such as "Email: jo@example.org", is a line of a filled form and not a header.
         let has_values = self.row.cells.iter().any(|(_, title)| title.contains('@'));
         let has_both_names = self.has(Field::Given) && self.has(Field::Family);
         !has_values && (self.has_mail_or_phone() || has_both_names || (self.has_name() && has_details))
@@ -157,7 +158,7 @@ impl<'a> Header<'a> {
             return false;
         }
 
-        // One word further down can be in any text.
+        // A single known title counts only if no rows are above it: further down, one word can be in any text.
         let is_mostly_known = self.known() * 2 >= self.columns.len();
         let stands_out = self.known() > 1 || self.above.is_empty();
         (self.has_name() && self.has_mail_or_phone()) || (is_mostly_known && stands_out)
@@ -167,7 +168,7 @@ impl<'a> Header<'a> {
         self.columns.get(&index)
     }
 
-    /// The cells, empty ones included.
+    /// The number of cells in the header, empty ones included.
     pub(crate) fn width(&self) -> usize {
         self.row.width
     }

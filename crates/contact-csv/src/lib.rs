@@ -27,13 +27,13 @@ use self::{
     text::quoted,
 };
 
-/// Bytes of a file. The 25,000 contacts that Google allows take about 5 MB.
+/// The largest file, in bytes. The 25,000 contacts that Google allows take about 5 MB.
 pub const MAX_FILE: usize = 64 << 20;
-/// Rows of a file that are not empty.
+/// The most non-empty rows in a file.
 pub const MAX_ROWS: usize = 200_000;
-/// Bytes of the cards of a file, and of what is reported about them.
+/// The size limit in bytes for the cards of a file, together with the notes about them.
 const MAX_OUTPUT: usize = 256 << 20;
-/// Bytes in which the header is looked for.
+/// How many bytes at the beginning of a file are searched for the header.
 const MAX_HEAD: usize = 64 << 10;
 
 /// The contacts of a file.
@@ -50,9 +50,9 @@ pub struct Converted {
 /// Which comes first in a date such as 01/02/1990.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DateOrder {
-    /// 1 February.
+    /// The day comes first: 01/02 is 1 February.
     DayFirst,
-    /// January 2.
+    /// The month comes first: 01/02 is January 2.
     MonthFirst,
 }
 
@@ -71,7 +71,7 @@ pub fn is_contacts(head: &[u8]) -> bool {
 /// Converts a file. Without `dates`, the order of day and month must follow from the file.
 ///
 /// # Errors
-/// When it has no header with known columns, or exceeds [`MAX_FILE`] or [`MAX_ROWS`].
+/// Fails if the file has no header with known columns, or exceeds [`MAX_FILE`] or [`MAX_ROWS`].
 pub fn convert(file: &[u8], dates: Option<DateOrder>) -> Result<Converted, CsvError> {
     if file.len() > MAX_FILE {
         return Err(above_limit(&format!("{} MiB", MAX_FILE >> 20)));
@@ -117,11 +117,11 @@ struct Cards<'a> {
     dates: Dates,
     converted: Converted,
     reported_bytes: usize,
-    /// The first row that had these cells.
+    /// The number of the first row with the same cells, by their hash. It finds duplicate rows.
     rows_by_content: HashMap<blake3::Hash, usize>,
     /// How many rows had these texts, in any columns.
     rows_by_texts: HashMap<blake3::Hash, usize>,
-    /// For each title without a field, the rows that have a value there.
+    /// For each column title that maps to no vCard field, the number of rows that have a value there.
     noted_columns: BTreeMap<String, usize>,
 }
 
@@ -158,8 +158,9 @@ impl Cards<'_> {
         self.converted.cards.extend(card.to_bytes());
     }
 
-    /// A hash of the texts of a row, however the file is saved and its dates are read. A row that was changed gets another
-    /// one: an import skips a UID that it knows, and would lose the change. Another hash would double imported contacts.
+    /// The UID of a row's card: a hash of its texts, however the file is saved and its dates are read. A changed row gets another
+    /// UID, because an import skips a UID that it knows and would lose the change. Do not change the hash: contacts that are imported
+    /// again would be duplicated.
     fn uid(&mut self, row: &Row) -> String {
         let mut texts = Vec::from_iter(row.cells.iter().map(|(_, text)| text.as_str()));
         texts.sort_unstable();

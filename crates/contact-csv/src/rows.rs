@@ -5,17 +5,17 @@
 
 use crate::text::shortened;
 
-/// Cells of a row that are not empty. Outlook has 92 columns.
+/// The most non-empty cells in a row. Outlook has 92 columns.
 pub(crate) const MAX_COLUMNS: usize = 1000;
 
 /// A row that is not empty.
 #[derive(Default)]
 pub(crate) struct Row {
-    /// As a spreadsheet counts, from 1.
+    /// The number of the row as a spreadsheet counts, from 1.
     pub(crate) number: usize,
-    /// Those that are not empty, with their columns.
+    /// The non-empty cells, each with the index of its column.
     pub(crate) cells: Vec<(usize, String)>,
-    /// The cells, empty ones included.
+    /// The number of cells, empty ones included.
     pub(crate) width: usize,
     /// Whether a cell begins with a quote that does not enclose it.
     pub(crate) has_stray_quote: bool,
@@ -31,7 +31,7 @@ impl Row {
         hasher.finalize()
     }
 
-    /// Its beginning, for a report.
+    /// The beginning of the row, to quote in a report.
     pub(crate) fn excerpt(&self) -> String {
         let texts = Vec::from_iter(self.cells.iter().take(5).map(|(_, text)| text.as_str()));
         shortened(&texts.join(", "))
@@ -46,7 +46,7 @@ pub(crate) struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    /// The lines of `text` end with LF.
+    /// Begins to split `text` into rows. Its lines must end with LF.
     pub(crate) fn new(text: &'a str, separator: char) -> Self {
         Self {
             rest: text,
@@ -139,7 +139,7 @@ impl Iterator for Rows<'_> {
 
 /// A cell without its padding, and without what marks it as text for a spreadsheet.
 fn plain(cell: &str) -> &str {
-    // Phones put marks of direction around a number that is copied.
+    // Phones put invisible Unicode direction marks around a number that is copied.
     let is_invisible = |it| matches!(it, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}');
     let cell = cell.trim_matches(|it: char| it.is_whitespace() || it.is_control() || is_invisible(it));
     let cell = between(cell, "=\"", "\"").unwrap_or(cell);

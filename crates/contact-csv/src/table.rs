@@ -15,7 +15,7 @@ pub fn decode(file: &[u8]) -> (String, Option<String>) {
 /// A row that is not empty.
 #[derive(Debug)]
 pub struct TableRow {
-    /// Its number in the spreadsheet, from 1.
+    /// The number of the row in the spreadsheet, from 1.
     pub number: usize,
     /// The cells that are not empty, each with its column from 0.
     pub cells: Vec<(usize, String)>,
@@ -43,7 +43,7 @@ pub fn read(file: &str, is_wanted_title: impl Fn(&str) -> bool) -> Option<(Table
         Some((titles, rows))
     });
 
-    // Of equals, the last one wins.
+    // If several separators give equally many titles, the first separator wins: `max_by_key` takes the last of the reversed list.
     let (titles, rows) = tables.rev().max_by_key(|(titles, _)| titles.cells.len())?;
     Some((titles, rows.collect()))
 }

@@ -2,13 +2,13 @@
 
 use search::decode::charset;
 
-/// Characters of a value that a report repeats.
+/// The most characters of a value that a report quotes.
 const MAX_CITED: usize = 60;
 
 pub(crate) struct Decoded {
-    /// Its lines end with LF.
+    /// The decoded text, with lines that end in LF.
     pub(crate) text: String,
-    /// Says so if the character set was guessed.
+    /// A note for the report, if the character set was guessed.
     pub(crate) note: Option<String>,
 }
 
@@ -16,7 +16,7 @@ pub(crate) fn decode(file: &[u8]) -> Decoded {
     let label = unicode_label(file);
     let is_guessed = label.is_none() && str::from_utf8(file).is_err();
 
-    // Only Excel's "CSV (Macintosh)" ends lines with CR. Text that is labelled UTF-8 but is not gets its set guessed.
+    // Only Excel's "CSV (Macintosh)" ends lines with CR. Text that is labelled UTF-8 but is not has its character set guessed.
     let is_macintosh = is_guessed && file.contains(&b'\r') && !file.contains(&b'\n');
     let label = label.unwrap_or(if is_macintosh { "macintosh" } else { "utf-8" });
     let text = charset(label.as_bytes(), file).unwrap_or_default();
@@ -41,7 +41,7 @@ pub(crate) fn decode(file: &[u8]) -> Decoded {
     Decoded { text, note }
 }
 
-/// UTF-16 and UTF-32 show in their byte order mark, or in the zeros beside separators and line ends.
+/// Detects UTF-16 and UTF-32 by their byte order mark, or by the zeros beside separators and line ends.
 fn unicode_label(file: &[u8]) -> Option<&'static str> {
     match file {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Some("utf-32"),

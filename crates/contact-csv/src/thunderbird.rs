@@ -11,10 +11,10 @@ const TITLES: &str = "First Name,Last Name,Display Name,Nickname,Primary Email,S
     Birth Year,Birth Month,Birth Day,Custom 1,Custom 2,Custom 3,Custom 4,Notes";
 const SCREEN_NAME: usize = 6;
 
-/// The columns of a header, if it is Thunderbird's. In every language that ends with four numbered fields and the notes.
+/// The columns of a header, if it is Thunderbird's. In every language this header ends with four numbered fields and the notes.
 pub(crate) fn columns(row: &Row) -> Option<Vec<(usize, Column)>> {
     let mut english = Vec::from_iter(TITLES.split(','));
-    // Some versions lack it.
+    // Some versions of Thunderbird lack the column "Screen Name".
     if row.cells.len() + 1 == english.len() {
         english.remove(SCREEN_NAME);
     }
