@@ -2,11 +2,11 @@
 
 use crate::Malformed;
 
-/// Each list may need a resource to be read.
+/// The most condition lists in an `If` header. Each may need a resource to be read.
 const MAX_LISTS: usize = 128;
 const SYNTAX: Malformed = Malformed("the If field is invalid");
 
-/// The field. It holds if one of its lists does.
+/// The parsed `If` header. It is satisfied if one of its lists is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct IfHeader(pub Vec<IfList>);
 
@@ -29,7 +29,7 @@ impl IfHeader {
     /// Reads the value of the field.
     ///
     /// # Errors
-    /// When it does not follow the grammar, or has too many lists.
+    /// Fails if the value does not follow the grammar, or has too many lists.
     pub fn parse(value: &str) -> Result<Self, Malformed> {
         let (mut rest, mut resource, mut lists) = (value.trim_start(), None, Vec::new());
         loop {
@@ -51,7 +51,7 @@ impl IfHeader {
         }
     }
 
-    /// The tokens that it submits: all that appear in it. RFC 4918 §10.4.1
+    /// The lock tokens that the header submits: all that appear in it. RFC 4918 §10.4.1
     pub fn tokens(&self) -> impl Iterator<Item = &str> {
         let states = self.0.iter().flat_map(|list| &list.states);
         states.filter_map(|(state, _)| match state {
@@ -62,7 +62,7 @@ impl IfHeader {
 }
 
 impl IfList {
-    /// Whether it holds for a resource with this entity tag, in quotes, and these lock or sync tokens.
+    /// Whether the conditions hold for a resource with this entity tag, in quotes, and these lock or sync tokens.
     #[must_use]
     pub fn holds(&self, entity_tag: Option<&str>, tokens: &[String]) -> bool {
         self.states.iter().all(|(state, is_wanted)| match state {
@@ -71,7 +71,7 @@ impl IfList {
         })
     }
 
-    /// Whether it says something about the entity tag.
+    /// Whether the list has a condition on the entity tag.
     #[must_use]
     pub fn has_entity_tag(&self) -> bool {
         let is_tag = |(state, _): &(IfState, bool)| matches!(state, IfState::EntityTag(_));

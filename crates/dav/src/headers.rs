@@ -9,18 +9,18 @@ use crate::Malformed;
 /// How far below its resource a request applies. RFC 4918 §10.2
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
-    /// Only to the resource.
+    /// The request applies only to the resource.
     Zero,
-    /// Also to its members.
+    /// The request also applies to the resource's direct members.
     One,
-    /// To everything below it.
+    /// The request applies to everything below the resource.
     Infinity,
 }
 
-/// `Depth`.
+/// Parses the header `Depth`.
 ///
 /// # Errors
-/// When it has another value.
+/// Fails if the value is not `0`, `1` or `infinity`.
 pub fn depth(value: Option<&str>, default: Depth) -> Result<Depth, Malformed> {
     match value {
         None => Ok(default),
@@ -31,10 +31,10 @@ pub fn depth(value: Option<&str>, default: Depth) -> Result<Depth, Malformed> {
     }
 }
 
-/// `Overwrite` (RFC 4918 §10.6) and `Schedule-Reply` (RFC 6638 §8.1), which are true by default.
+/// Parses the headers `Overwrite` (RFC 4918 §10.6) and `Schedule-Reply` (RFC 6638 §8.1), which are true by default.
 ///
 /// # Errors
-/// When it is neither `T` nor `F`.
+/// Fails if the value is neither `T` nor `F`.
 pub fn flag(value: Option<&str>) -> Result<bool, Malformed> {
     match value {
         None | Some("T" | "t") => Ok(true),
@@ -61,15 +61,15 @@ pub fn lists_tag(list: &str, tag: &str, accepts_weak: bool) -> bool {
 /// The part of a resource that a request asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ByteRange {
-    /// All of it.
+    /// The whole resource.
     Whole,
-    /// These octets.
+    /// This range of bytes.
     Part(Range<u64>),
-    /// Octets after its end.
+    /// The range begins after the end of the resource.
     Unsatisfiable,
 }
 
-/// `Range`. Several ranges and invalid ones are ignored, as RFC 9110 §14.2 allows.
+/// Parses the header `Range`. Several ranges and invalid ones are ignored, as RFC 9110 §14.2 allows.
 #[must_use]
 pub fn range(value: Option<&str>, size: u64) -> ByteRange {
     let Some((first, last)) = value.and_then(|it| it.strip_prefix("bytes=")?.split_once('-')) else {
@@ -94,7 +94,7 @@ pub fn parse_date(value: Option<&str>) -> Option<i64> {
     time.ok().map(Timestamp::as_second)
 }
 
-/// Seconds since 1970 as in `Last-Modified`. RFC 9110 §5.6.7
+/// Formats seconds since 1970 as an HTTP date, as in `Last-Modified`. RFC 9110 §5.6.7
 #[must_use]
 pub fn date(seconds: i64) -> String {
     let time = Timestamp::from_second(seconds).unwrap_or_default();

@@ -6,17 +6,17 @@ use crate::xml::{Xml, element, href};
 /// The status of a resource or property in a multistatus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DavStatus {
-    /// 200
+    /// 200 OK.
     Ok,
-    /// 403
+    /// 403 Forbidden.
     Forbidden,
-    /// 404
+    /// 404 Not Found.
     NotFound,
     /// 409: the value does not suit the property.
     Conflict,
     /// 424: not done because something else has failed.
     FailedDependency,
-    /// 507
+    /// 507 Insufficient Storage.
     InsufficientStorage,
 }
 

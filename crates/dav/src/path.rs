@@ -6,7 +6,7 @@ use crate::Malformed;
 
 /// The longest name, in octets.
 pub const MAX_SEGMENT: usize = 1024;
-/// The 64 levels of files, below `/dav/files/ADDRESS`.
+/// The most segments in a path: 64 levels of files, below `/dav/files/ADDRESS`.
 const MAX_SEGMENTS: usize = 67;
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
@@ -16,7 +16,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~')
     .remove(b'@');
 
-/// A name as a segment.
+/// Percent-encodes a name as one segment of a URL's path.
 #[must_use]
 pub fn encode(name: &str) -> String {
     utf8_percent_encode(name, ESCAPED).to_string()
@@ -44,7 +44,7 @@ pub fn split(url: &str) -> (Option<&str>, &str) {
 /// The decoded names in a path or URL. A name may contain `/`, a tab or a line break, since clients derive names from UIDs.
 ///
 /// # Errors
-/// When a name is `.` or `..`, too long, not UTF-8 or has other control characters.
+/// Fails if a name is `.` or `..`, too long, not UTF-8 or has other control characters.
 pub fn segments(url: &str) -> Result<Vec<String>, Malformed> {
     let mut names = Vec::new();
     for segment in split(url).1.split('/').filter(|segment| !segment.is_empty()) {

@@ -5,7 +5,7 @@ use crate::{
     xml::{Xml, element},
 };
 
-/// Its namespace.
+/// The XML namespace of WebDAV Push.
 pub const PUSH: &str = "https://bitfire.at/webdav-push";
 
 /// The body of the POST that subscribes to a collection.
@@ -15,9 +15,9 @@ pub struct PushRegistration {
     pub resource: String,
     /// The client's public key, in base64url.
     pub public_key: String,
-    /// Its authentication secret, in base64url.
+    /// The client's authentication secret, in base64url.
     pub secret: String,
-    /// When it wants the subscription to end, in seconds since 1970.
+    /// When the client wants the subscription to end, in seconds since 1970.
     pub expires: Option<i64>,
 }
 
@@ -25,7 +25,7 @@ impl PushRegistration {
     /// Interprets a `push-register`. Without a trigger it is for changes of the content.
     ///
     /// # Errors
-    /// The precondition that has failed.
+    /// Fails with the name of the violated precondition.
     pub fn parse(root: &Xml) -> Result<Self, &'static str> {
         let text = |parent: &Xml, name| Some(parent.child(PUSH, name)?.text().trim().to_owned());
         let triggers: Vec<_> = root.all(PUSH, "trigger").flat_map(Xml::children).collect();

@@ -10,7 +10,7 @@ use crate::{
     xml::{CALDAV, CARDDAV, DAV, Xml},
 };
 
-/// Elements in a filter, a search or an expansion of properties: each is work for every resource.
+/// The most elements in a filter, a search or an expansion of properties: each is work for every resource.
 const MAX_CRITERIA: usize = 100;
 
 /// Why a report cannot be made.
@@ -31,9 +31,9 @@ impl From<Malformed> for BadReport {
 /// A request for a report.
 #[derive(Debug, Clone)]
 pub struct ReportRequest {
-    /// Which resources it is about.
+    /// The kind of report, which selects the resources.
     pub kind: DavReport,
-    /// Their properties.
+    /// The properties that the client wants of each resource.
     pub wanted: WantedProperties,
     /// The form of `calendar-data` or `address-data`.
     pub data: DataForm,
@@ -58,7 +58,7 @@ pub enum DavReport {
     PrincipalSearch {
         /// The conditions.
         terms: Vec<(Vec<Xml>, String)>,
-        /// Whether one of them is enough.
+        /// Whether one matching term is enough; otherwise all must match.
         any_of: bool,
     },
     /// `principal-search-property-set`. RFC 3744 §9.5
@@ -70,22 +70,22 @@ pub enum DavReport {
 /// A property, and the properties of the resources that it refers to.
 #[derive(Debug, Clone)]
 pub struct PropertyExpansion {
-    /// Its name.
+    /// The name of the property, as an empty element.
     pub property: Xml,
-    /// If there are none, its URLs stay as they are.
+    /// The properties to return for each resource that this property refers to. If there are none, its URLs are not expanded.
     pub nested: Vec<Self>,
 }
 
 /// What is changed in an event or card before it is sent. RFC 4791 §9.6, RFC 6352 §10.4
 #[derive(Debug, Clone, Default)]
 pub struct DataForm {
-    /// Only these components and properties.
+    /// Send only these components and properties.
     pub selection: Option<PartialRetrieval>,
-    /// Each instance in this range as a component of its own.
+    /// Send each instance in this range as a component of its own.
     pub expand: Option<TimeRange>,
-    /// Only the changed instances in this range.
+    /// Send only the changed instances in this range.
     pub limit_recurrences: Option<TimeRange>,
-    /// Only the busy periods in this range.
+    /// Send only the busy periods in this range.
     pub limit_free_busy: Option<TimeRange>,
     /// Whether the client asks for vCard 4.0. The default is 3.0.
     pub takes_version_4: bool,
@@ -104,7 +104,7 @@ impl ReportRequest {
     /// Interprets the root of the body.
     ///
     /// # Errors
-    /// When the report is unknown or invalid.
+    /// Fails if the report is unknown or invalid.
     pub fn parse(root: &Xml) -> Result<Self, BadReport> {
         let limit = root.children().find(|it| it.name == "limit");
         let limit = limit.and_then(|limit| limit.children().find(|it| it.name == "nresults"));

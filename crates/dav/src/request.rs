@@ -5,26 +5,26 @@ use crate::{
     xml::{DAV, Xml},
 };
 
-/// Properties in one request. The answer has each of them for each resource.
+/// The most properties in one request. The answer has each of them for each resource.
 const MAX_PROPERTIES: usize = 200;
 const TOO_MANY: Malformed = Malformed("the request names too many properties");
 
 /// The properties that a PROPFIND or REPORT asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WantedProperties {
-    /// The dead properties, those of RFC 4918, and these.
+    /// `allprop`: the dead (client-defined) properties, the properties of RFC 4918, and those listed here.
     All(Vec<Xml>),
-    /// The names of all.
+    /// `propname`: only the names of all properties.
     Names,
-    /// These.
+    /// `prop`: only the listed properties.
     Only(Vec<Xml>),
 }
 
 impl WantedProperties {
-    /// Of the body of a PROPFIND, which may be absent. RFC 4918 §9.1
+    /// Parses the body of a PROPFIND, which may be absent. RFC 4918 §9.1
     ///
     /// # Errors
-    /// When it is no `propfind`, or asks for nothing or too much.
+    /// Fails if the body is not a `propfind`, or asks for nothing or too much.
     pub fn of_propfind(body: Option<&Xml>) -> Result<Self, Malformed> {
         let Some(root) = body else {
             return Ok(Self::All(Vec::new()));
@@ -35,10 +35,10 @@ impl WantedProperties {
         ))
     }
 
-    /// What the children of an element ask for, if anything.
+    /// The properties that the children of `parent` ask for, if any.
     ///
     /// # Errors
-    /// When it names too many properties.
+    /// Fails if the element names too many properties.
     pub fn within(parent: &Xml) -> Result<Option<Self>, Malformed> {
         let names = |list: Option<&Xml>| {
             let mut names: Vec<Xml> = Vec::new();
@@ -46,7 +46,7 @@ impl WantedProperties {
                 if names.len() == MAX_PROPERTIES {
                     return Err(TOO_MANY);
                 }
-                // A large value would otherwise be in the answer many times.
+                // Drop repeated names, or a large value could be in the answer many times.
                 if !names.iter().any(|it| it.is(&name.namespace, &name.name)) {
                     names.push(name.emptied());
                 }
@@ -68,14 +68,14 @@ impl WantedProperties {
 pub struct PropertyUpdate {
     /// The property, with its new value.
     pub property: Xml,
-    /// Whether it is removed.
+    /// Whether the property is removed instead of set.
     pub is_removal: bool,
 }
 
 /// The updates in a `propertyupdate`, `mkcol` or `mkcalendar`, in their order.
 ///
 /// # Errors
-/// When there are too many.
+/// Fails if there are too many updates.
 pub fn updates(root: &Xml) -> Result<Vec<PropertyUpdate>, Malformed> {
     let mut updates = Vec::new();
     for action in root
@@ -106,7 +106,7 @@ impl LockInfo {
     /// Interprets the root of the body.
     ///
     /// # Errors
-    /// When it does not ask for a write lock.
+    /// Fails if the body does not ask for a write lock.
     pub fn parse(root: &Xml) -> Result<Self, Malformed> {
         let has = |outer, inner| {
             root.child(DAV, outer)
@@ -132,14 +132,14 @@ impl LockInfo {
 pub struct AccessEntry {
     /// The URL of the principal.
     pub principal: String,
-    /// What it may do.
+    /// The privileges that the principal is granted.
     pub privileges: Vec<Xml>,
 }
 
 /// The entries of an `acl` that are neither protected nor inherited. An entry can only grant, and only to a principal with a URL.
 ///
 /// # Errors
-/// The precondition that has failed. RFC 3744 §8.1.1
+/// Fails with the name of the violated precondition. RFC 3744 §8.1.1
 pub fn access_entries(root: &Xml) -> Result<Vec<AccessEntry>, &'static str> {
     let is_fixed = |ace: &Xml| {
         ace.child(DAV, "protected")

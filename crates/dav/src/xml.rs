@@ -29,13 +29,13 @@ const PREFIXES: [(&str, &str); 5] = [
 /// An element.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Xml {
-    /// The URI of its namespace; empty if it has none.
+    /// The URI of the element's namespace; empty if it has none.
     pub namespace: Cow<'static, str>,
     /// The local name.
     pub name: Cow<'static, str>,
     /// Names and values. An attribute in a namespace has a prefix, and follows the declaration of that prefix.
     pub attributes: Vec<(String, String)>,
-    /// What is between its tags.
+    /// The child elements and text between the element's tags.
     pub content: Vec<XmlNode>,
 }
 
@@ -72,7 +72,7 @@ impl Xml {
         }
     }
 
-    /// Its namespace and name as `{namespace}name`.
+    /// The element's namespace and name as `{namespace}name`.
     #[must_use]
     pub fn expanded_name(&self) -> String {
         format!("{{{}}}{}", self.namespace, self.name)
@@ -115,13 +115,13 @@ impl Xml {
         self
     }
 
-    /// Whether it has this name.
+    /// Whether the element has this namespace and name.
     #[must_use]
     pub fn is(&self, namespace: &str, name: &str) -> bool {
         self.name == name && self.namespace == namespace
     }
 
-    /// The elements directly in it.
+    /// The direct child elements.
     pub fn children(&self) -> impl Iterator<Item = &Self> {
         self.content.iter().filter_map(|content| match content {
             XmlNode::Child(child) => Some(child),
@@ -140,7 +140,7 @@ impl Xml {
         self.children().find(|child| child.is(namespace, name))
     }
 
-    /// The text directly in it.
+    /// The text directly inside the element, without that of its children.
     #[must_use]
     pub fn text(&self) -> String {
         let texts = self.content.iter().map(|content| match content {
@@ -230,7 +230,7 @@ impl Xml {
         out.push('>');
     }
 
-    /// Returns whether the name has a prefix.
+    /// Writes the element's name, and returns whether it has a namespace prefix.
     fn write_name(&self, out: &mut String) -> bool {
         let known = PREFIXES.iter().find(|(known, _)| *known == self.namespace);
         if let Some((_, prefix)) = known {
@@ -241,8 +241,8 @@ impl Xml {
     }
 }
 
-/// A carriage return becomes a reference, or the reader would drop it (XML 1.0 §2.11). A character that XML cannot contain is
-/// replaced, because one such event would make a client refuse the whole calendar.
+/// Escapes text for XML. A carriage return becomes a reference, or the reader would drop it (XML 1.0 §2.11). A character that XML
+/// cannot contain is replaced, because one such event would make a client refuse the whole calendar.
 fn escape(text: &str, is_attribute: bool, out: &mut String) {
     const REPLACEMENT: &str = "\u{fffd}";
     let (octets, mut written) = (text.as_bytes(), 0);

@@ -12,7 +12,7 @@ use crate::{
     xml::{CALDAV, CARDDAV, Xml},
 };
 
-/// Of a text to search for, in octets.
+/// The longest search text, in bytes.
 const MAX_TEXT: usize = 1024;
 const INVALID: BadReport = BadReport::Precondition(CALDAV, "valid-filter");
 
@@ -111,7 +111,7 @@ fn time_range(filter: &Xml) -> Result<Option<TimeRange>, BadReport> {
     given.map(|it| range(it).ok_or(INVALID)).transpose()
 }
 
-/// Times must be in UTC. Some clients leave out the `Z`.
+/// Parses a time range. Times must be in UTC. Some clients leave out the `Z`.
 fn range(element: &Xml) -> Option<TimeRange> {
     let instant = |name, open| match element.attribute(name) {
         None => Some(open),

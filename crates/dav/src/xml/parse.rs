@@ -15,10 +15,10 @@ use crate::Malformed;
 /// The largest body of a request, in octets.
 pub const MAX_SIZE: usize = 1 << 20;
 const MAX_DEPTH: usize = 32;
-/// Of a name and of a namespace, which each element has a copy of.
+/// The longest name or namespace, in bytes. It is limited because each element has a copy of both.
 const MAX_NAME: usize = 256;
 const MAX_ATTRIBUTES: usize = 32;
-/// A document may have one element or attribute for so many octets of its size limit. This bounds the memory of the tree.
+/// A document may have one element or attribute for each this many bytes of its size limit. This bounds the memory of the tree.
 const OCTETS_PER_NODE: usize = 32;
 
 const XML: &str = "http://www.w3.org/XML/1998/namespace";
@@ -26,18 +26,18 @@ const SYNTAX: Malformed = Malformed("the XML is not well-formed");
 const BAD_NAMESPACE: Malformed = Malformed("a namespace is invalid, reserved or too long");
 
 impl Xml {
-    /// The root of a document of at most [`MAX_SIZE`] octets.
+    /// Parses a document of at most [`MAX_SIZE`] bytes, and returns its root.
     ///
     /// # Errors
-    /// When it is not well-formed, has a DOCTYPE or exceeds a limit.
+    /// Fails if the document is not well-formed, has a DOCTYPE or exceeds a limit.
     pub fn parse(xml: &[u8]) -> Result<Self, Malformed> {
         Self::parse_up_to(xml, MAX_SIZE)
     }
 
-    /// The same with another limit.
+    /// Like [`Self::parse`], but with another size limit.
     ///
     /// # Errors
-    /// As [`Self::parse`].
+    /// Fails in the same cases as [`Self::parse`].
     pub fn parse_up_to(xml: &[u8], max_size: usize) -> Result<Self, Malformed> {
         if xml.len() > max_size {
             return Err(Malformed("the XML is too large"));
@@ -45,7 +45,7 @@ impl Xml {
         let xml = str::from_utf8(xml).map_err(|_| Malformed("the XML is not in UTF-8"))?;
         let mut reader = NsReader::from_str(xml);
         reader.config_mut().expand_empty_elements = true;
-        // What is written declares a namespace for each element and attribute.
+        // Raise the parser's limit for namespaces: the XML that this crate writes may declare one for each element and attribute.
         reader
             .resolver_mut()
             .set_max_namespace_bindings(MAX_DEPTH * (MAX_ATTRIBUTES + 2));
@@ -142,7 +142,7 @@ fn is_namespace(uri: &str) -> bool {
     uri.len() <= MAX_NAME && !uri.contains(is_unfit) && uri != "http://www.w3.org/2000/xmlns/"
 }
 
-/// Names are written back to the client, and quick-xml does not check them. XML 1.0 §2.3
+/// Checks that a name is valid in XML. Names are written back to the client, and quick-xml does not check them. XML 1.0 §2.3
 fn checked(name: &str) -> Result<&str, Malformed> {
     let is_first = |c: char| c.is_ascii_alphabetic() || c == '_' || (c >= '\u{c0}' && c.is_alphabetic());
     let is_later = |c: char| is_first(c) || c.is_ascii_digit() || c == '-' || c == '.';
