@@ -4,15 +4,15 @@ use crate::canonical::Field;
 use crate::signature::{Signature, SignatureKind};
 use crate::verifier::SignedHeader;
 
-/// Sets of a chain. RFC 8617 §4.2.1
+/// The most ARC sets in a chain. RFC 8617 §4.2.1
 pub(crate) const MAX_SETS: usize = 50;
 
 /// The fields of a set, in the order in which they are sealed.
 pub(crate) const SET: [&str; 3] = ["arc-authentication-results", "arc-message-signature", "arc-seal"];
 
 impl SignedHeader<'_> {
-    /// The signatures that must all be valid for the chain to pass: the newest of the message, and every seal. Empty without
-    /// a chain; `None` if it is incomplete or says itself that it has failed.
+    /// The signatures that must all be valid for the chain to pass: the newest ARC-Message-Signature, and every seal. Empty without a
+    /// chain; `None` if the chain is incomplete or says itself that it has failed.
     pub fn arc_signatures(&self) -> Option<Vec<Signature<'_>>> {
         let sets = self.arc_sets()?;
         let newest = sets
@@ -30,12 +30,12 @@ impl SignedHeader<'_> {
         Some(signatures)
     }
 
-    /// The fields of all sets up to that of a seal.
+    /// The header fields of all ARC sets up to the set of `seal`.
     pub(crate) fn sealed_fields(&self, seal: &Signature<'_>) -> Option<Vec<&Field<'_>>> {
         Some(self.arc_sets()?.get(..instance(seal.field)?)?.concat())
     }
 
-    /// The oldest first; `None` unless each number from 1 on has exactly one field of each name.
+    /// The ARC sets, the oldest first; `None` unless each instance number from 1 on has exactly one field of each name.
     pub(crate) fn arc_sets(&self) -> Option<Vec<[&Field<'_>; 3]>> {
         let count = self.named("arc-seal").len().min(MAX_SETS);
         let [results, signatures, seals] = SET.map(|name| {

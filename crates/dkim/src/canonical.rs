@@ -15,7 +15,7 @@ pub(crate) enum Canonical {
 
 /// A header field of a received message.
 pub(crate) struct Field<'a> {
-    /// In lower case.
+    /// The name of the field, in lower case.
     pub(crate) name: Vec<u8>,
     /// The name as it is written, with its colon.
     label: &'a [u8],
@@ -29,7 +29,7 @@ impl<'a> Field<'a> {
         Some(Self { name, label, value })
     }
 
-    /// Appends the canonical form that it has with this value.
+    /// Appends the canonical form that the field has with this value.
     pub(crate) fn append(&self, form: Canonical, value: &[u8], out: &mut Vec<u8>) {
         match form {
             Canonical::Relaxed => append_field(&self.name, value, out),
@@ -58,9 +58,9 @@ pub(crate) struct BodyHasher {
     is_relaxed: bool,
     hash: Context,
     buffer: Vec<u8>,
-    /// Line ends that count only if text follows.
+    /// Pending line ends, which are hashed only if more text follows.
     line_ends: u64,
-    /// Whether blanks came that count only if text follows in this line.
+    /// Whether white space is pending, which is hashed only if more text follows in this line.
     has_blanks: bool,
     /// Whether the last octet was a CR, which may begin a line end.
     has_cr: bool,

@@ -17,13 +17,13 @@ use self::imported::ShortKey;
 /// How a message is signed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Algorithm {
-    /// With 2048 bits: what every verifier knows.
+    /// RSA with 2048 bits, which every verifier supports.
     Rsa,
     /// Smaller and faster, but unknown to many verifiers: sign with an RSA key, too. RFC 8463
     Ed25519,
 }
 
-/// As in the tag `a`. RFC 6376 §3.5
+/// Writes the algorithm as in the signature's tag `a`. RFC 6376 §3.5
 impl fmt::Display for Algorithm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -85,7 +85,7 @@ impl SigningKey {
         }))
     }
 
-    /// How it signs.
+    /// The signature algorithm of the key.
     pub const fn algorithm(&self) -> Algorithm {
         match self.0 {
             KeyPair::Rsa { .. } | KeyPair::ShortRsa(_) => Algorithm::Rsa,
@@ -93,7 +93,7 @@ impl SigningKey {
         }
     }
 
-    /// Its bits, if it is an RSA key with less than the 2048 that RFC 8301 recommends.
+    /// The key's size in bits, if it is an RSA key with less than the 2048 that RFC 8301 recommends.
     pub fn short_bits(&self) -> Option<u32> {
         match &self.0 {
             KeyPair::ShortRsa(key) => Some(key.bits),
@@ -112,7 +112,7 @@ impl SigningKey {
         format!("v=DKIM1; k={kind}; p={}", Base64::encode_string(key))
     }
 
-    /// Signs `data`, of which Ed25519 signs the hash. RFC 8463 §3
+    /// Signs `data`. Ed25519 signs the SHA-256 hash of `data`. RFC 8463 §3
     pub(crate) fn sign(&self, data: &[u8]) -> Result<Vec<u8>, KeyError> {
         match &self.0 {
             KeyPair::Rsa { pair, .. } => {

@@ -10,10 +10,10 @@ use crate::signer::SignedContent;
 use crate::{KeyError, MessageSigner, SignatureIdentity, SignedHeader};
 
 impl MessageSigner {
-    /// Ends the message. Returns the three fields of an ARC set, to be written before it.
+    /// Ends the message. Returns the three fields of an ARC set, to be written before the message.
     ///
-    /// The set vouches for the topmost Authentication-Results, which must be the caller's own and end with the result for `arc`.
-    /// It is empty without such a field, and if the chain takes no further set.
+    /// The set vouches for the topmost Authentication-Results, which must be the caller's own and end with the result for `arc`. The
+    /// result is empty without such a field, and if the chain takes no further set.
     pub fn seal(self, identity: &SignatureIdentity<'_>, at: Timestamp) -> Result<String, KeyError> {
         let header = SignedHeader::without_body(&self.header);
         let Some(results) = header.named("authentication-results").first() else {
@@ -45,14 +45,15 @@ impl MessageSigner {
 /// The place of a new set in a chain.
 struct NextSet<'h> {
     instance: usize,
-    /// What the chain was found to be when the message arrived.
+    /// The result of verifying the chain when the message arrived, for the tag `cv`.
     status: &'h str,
-    /// The fields of earlier sets that its seal covers.
+    /// The fields of earlier sets that the new seal covers.
     sealed: Vec<&'h Field<'h>>,
 }
 
 impl<'h> NextSet<'h> {
-    /// `None` if the chain is full, was ended by an earlier seal, or is no longer the one that was verified.
+    /// The next set for the chain in `header`. `None` if the chain is full, was ended by an earlier seal, or is no longer the one
+    /// that was verified.
     fn after(header: &'h SignedHeader<'_>, results: &'h str) -> Option<Self> {
         let (_, last_result) = results.rsplit_once(';')?;
         let status = last_result.trim().strip_prefix("arc=")?;

@@ -9,7 +9,7 @@ use crate::canonical::{Canonical, Field};
 use crate::{Algorithm, rsa};
 use SignatureFault::{Mismatch, Unusable};
 
-/// Tags of a signature or a key. RFC 6376 defines 14.
+/// The most tags in a signature or a key record. RFC 6376 defines 14.
 const MAX_TAGS: usize = 32;
 
 pub(crate) const MALFORMED: SignatureFault = Unusable("malformed signature");
@@ -18,9 +18,9 @@ const MALFORMED_KEY: SignatureFault = Unusable("malformed key");
 /// Why a signature is not valid, in a few words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignatureFault {
-    /// It does not fit the message.
+    /// The signature does not match the message.
     Mismatch(&'static str),
-    /// It or its key is malformed or not acceptable.
+    /// The signature or its key is malformed or not acceptable.
     Unusable(&'static str),
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn require(condition: bool, fault: SignatureFault) -> Result<(), Sign
     condition.then_some(()).ok_or(fault)
 }
 
-/// Names with values. RFC 6376 §3.2
+/// A DKIM tag list: `name=value` pairs. RFC 6376 §3.2
 #[derive(Default)]
 pub(crate) struct Tags<'a>(Vec<(&'a str, &'a str)>);
 
@@ -51,7 +51,7 @@ impl<'a> Tags<'a> {
         self.0.iter().find(|tag| tag.0 == name).map(|tag| tag.1)
     }
 
-    /// Whether a list has this item; `None` if there is no list.
+    /// Whether the list in the tag `name` contains `item`; `None` if there is no such tag.
     fn lists(&self, name: &str, item: &str) -> Option<bool> {
         let mut items = self.get(name)?.split(':');
         Some(items.any(|listed| listed.trim_ascii().eq_ignore_ascii_case(item)))
@@ -63,7 +63,7 @@ impl<'a> Tags<'a> {
     }
 }
 
-/// The field that a signature is in.
+/// The kind of header field that a signature is in.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SignatureKind {
     Dkim,
@@ -75,7 +75,7 @@ pub(crate) enum SignatureKind {
 pub struct Signature<'a> {
     pub(crate) kind: SignatureKind,
     pub(crate) field: &'a Field<'a>,
-    /// Empty if the field is malformed.
+    /// The tags of the signature; empty if the field is malformed.
     pub(crate) tags: Tags<'a>,
 }
 
@@ -85,23 +85,23 @@ impl<'a> Signature<'a> {
         Self { kind, field, tags }
     }
 
-    /// The domain that it names. This is any text of the sender.
+    /// The signing domain (tag `d`). It is unvalidated text from the sender.
     pub fn domain(&self) -> &'a str {
         self.tags.get("d").unwrap_or_default()
     }
 
-    /// Names its key, below `_domainkey`. This is any text of the sender.
+    /// The selector (tag `s`), which names the key below `_domainkey`. It is unvalidated text from the sender.
     pub fn selector(&self) -> &'a str {
         self.tags.get("s").unwrap_or_default()
     }
 
-    /// Whether it lists a header field among those that it covers.
+    /// Whether the signature lists this header field among the signed fields.
     pub fn covers(&self, field: &str) -> bool {
         let mut names = self.tags.get("h").unwrap_or_default().split(':');
         names.any(|name| name.trim_ascii().eq_ignore_ascii_case(field))
     }
 
-    /// SHA-1 is refused. RFC 8301 §3.1
+    /// The algorithm that the signature names. SHA-1 is refused. RFC 8301 §3.1
     fn algorithm(&self) -> Result<Algorithm, SignatureFault> {
         match self.tags.get("a").ok_or(MALFORMED)? {
             "rsa-sha256" => Ok(Algorithm::Rsa),
@@ -138,7 +138,7 @@ impl<'a> Signature<'a> {
         }
     }
 
-    /// RFC 6376 §6.1.1, RFC 8617 §4.1
+    /// Validates the tags of a signature, before any key is looked up. RFC 6376 §6.1.1, RFC 8617 §4.1
     pub(crate) fn check_tags(&self, now: Timestamp) -> Result<(), SignatureFault> {
         let tags = &self.tags;
         self.algorithm()?;
@@ -197,7 +197,7 @@ impl<'a> Signature<'a> {
         let (key, value) = (self.key(record)?, self.tags.base64("b").ok_or(MALFORMED)?);
         let verified = match self.algorithm()? {
             Algorithm::Rsa => {
-                // Both forms are published.
+                // DNS records have the key either as a SubjectPublicKeyInfo or as a bare RSAPublicKey.
                 let key = rsa::public_key_in(&key).unwrap_or(&key);
                 UnparsedPublicKey::new(&RSA_PKCS1_1024_8192_SHA256_FOR_LEGACY_USE_ONLY, key)
                     .verify(data, &value)

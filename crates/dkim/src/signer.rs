@@ -8,7 +8,7 @@ use message::time::Timestamp;
 use crate::canonical::{BodyHasher, append_field};
 use crate::{KeyError, SigningKey};
 
-/// The fields that are signed, and against which additions. RFC 6376 §5.4.1, RFC 8058 §4
+/// The header fields that are signed, each with whether it is oversigned against added copies. RFC 6376 §5.4.1, RFC 8058 §4
 const SIGNED: [(&str, Additions); 27] = [
     ("From", Additions::Refused),
     ("Reply-To", Additions::Refused),
@@ -43,21 +43,21 @@ const SIGNED: [(&str, Additions); 27] = [
 /// occurs. RFC 6376 §5.4.2
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Additions {
-    /// Also if the message has no such field: a reader would believe the added one.
+    /// An added field breaks the signature even if the message had no such field: a reader would believe the added one.
     Refused,
-    /// Only if the message has such a field. Mailing lists may add a first one.
+    /// An added field breaks the signature only if the message had such a field. Mailing lists may add a first one.
     RefusedIfPresent,
-    /// The signature remains valid.
+    /// An added field does not break the signature.
     Allowed,
 }
 
-/// Characters of a list of names or of base64 that are not divided. They fill a line.
+/// The length of the pieces into which a list of names or base64 is cut for folding. One piece fills a line.
 const PIECE: usize = 68;
 
 /// Whose signature a message gets.
 #[derive(Debug, Clone, Copy)]
 pub struct SignatureIdentity<'a> {
-    /// The domain that signs. DMARC requires that of From.
+    /// The domain that signs. DMARC requires it to align with the domain in From.
     pub domain: &'a DomainName,
     /// Names the record with the public key, below `_domainkey`.
     pub selector: &'a DomainName,
@@ -70,12 +70,12 @@ pub struct SignatureIdentity<'a> {
 /// The header is kept in memory until it has ended: limit it with a [`HeaderGauge`](message::HeaderGauge).
 pub struct MessageSigner {
     pub(crate) header: Vec<u8>,
-    /// `None` until the header has ended.
+    /// The hasher of the body; `None` until the header has ended.
     pub(crate) body: Option<BodyHasher>,
 }
 
 impl MessageSigner {
-    /// Before the first octet of a message.
+    /// A signer that has not read any of the message yet.
     #[expect(clippy::new_without_default, reason = "a signer without a message has no use")]
     pub const fn new() -> Self {
         Self {
@@ -97,7 +97,7 @@ impl MessageSigner {
         }
     }
 
-    /// The same after more header fields before the message, without reading its body again.
+    /// A copy of this signer with more header fields prepended to the message. The body need not be read again.
     #[must_use]
     pub fn with_fields(&self, fields: &[u8]) -> Self {
         Self {
@@ -146,7 +146,8 @@ impl SignedContent {
 }
 
 impl SignatureIdentity<'_> {
-    /// The tags that every kind of signature begins with, among two of its own.
+    /// The tags that every kind of signature begins with. The caller supplies the first and the third, which differ between the
+    /// kinds.
     pub(crate) fn tags(&self, first: &str, third: &str, at: Timestamp) -> Vec<String> {
         vec![
             first.to_owned(),
@@ -179,7 +180,7 @@ impl SignatureIdentity<'_> {
     }
 }
 
-/// Fields with only one of the signatures that [`MessageSigner::finish`] has made: that of RSA, which every verifier knows, or
+/// Reduces the signature fields that [`MessageSigner::finish`] has made to one: the RSA signature, which every verifier knows, or
 /// else the first.
 pub fn with_one_signature(fields: &[u8]) -> Vec<u8> {
     let is_signature = |field: &&[u8]| field.starts_with(b"DKIM-Signature:");
@@ -209,7 +210,7 @@ fn signed_fields(header: &[u8], further: &[&str]) -> (Vec<String>, Vec<u8>) {
     let further = further.iter().map(|name| (*name, Additions::Allowed));
     for (name, additions) in SIGNED.into_iter().chain(further) {
         let mut count = 0;
-        // Of several fields the last is the first that a verifier takes. RFC 6376 §5.4.2
+        // A verifier takes repeated fields from the bottom up, so they are signed in that order. RFC 6376 §5.4.2
         for (known, value) in fields.iter().rev() {
             if known.eq_ignore_ascii_case(name.as_bytes()) {
                 append_field(known, value, &mut canonical);
@@ -229,7 +230,7 @@ fn signed_fields(header: &[u8], further: &[&str]) -> (Vec<String>, Vec<u8>) {
             piece.push(':');
         }
     }
-    // The last colon ends the tag.
+    // Replace the colon after the last name with the semicolon that ends the tag.
     piece.pop();
     piece.push(';');
     pieces.push(piece);

@@ -7,7 +7,7 @@ use message::time::Timestamp;
 use crate::canonical::{BodyHasher, Canonical, Field};
 use crate::signature::{MALFORMED, Signature, SignatureFault, SignatureKind, require};
 
-/// DKIM signatures that are looked at, from the top. Each takes a DNS lookup.
+/// The most DKIM signatures that are verified, from the top of the header. Each takes a DNS lookup.
 const MAX_SIGNATURES: usize = 10;
 
 /// Reads a message in chunks of any size, with CRLF and without dot-stuffing.
@@ -16,12 +16,12 @@ const MAX_SIGNATURES: usize = 10;
 #[derive(Default)]
 pub struct MessageVerifier {
     header: Vec<u8>,
-    /// One for each canonicalisation that a signature uses; `None` until the header has ended.
+    /// A body hasher for each canonicalisation that a signature uses; `None` until the header has ended.
     bodies: Option<Vec<(Canonical, BodyHasher)>>,
 }
 
 impl MessageVerifier {
-    /// Before the first octet of a message.
+    /// A verifier that has not read any of the message yet.
     pub fn new() -> Self {
         Self::default()
     }
@@ -80,12 +80,12 @@ pub struct ReceivedMessage {
 struct HashedBody {
     form: Canonical,
     hash: Digest,
-    /// Bytes of that form.
+    /// The length of the canonical body, in bytes.
     length: u64,
 }
 
 impl ReceivedMessage {
-    /// Finds its fields.
+    /// Splits the header into its fields.
     pub fn header(&self) -> SignedHeader<'_> {
         SignedHeader {
             bodies: &self.bodies,
@@ -96,7 +96,7 @@ impl ReceivedMessage {
 
 /// The fields of a [`ReceivedMessage`].
 pub struct SignedHeader<'a> {
-    /// By name, then from the top: a long list of signed names must not take quadratic time.
+    /// The fields, sorted by name and then by position: a long list of signed names must not take quadratic time.
     fields: Vec<Field<'a>>,
     bodies: &'a [HashedBody],
 }
@@ -135,7 +135,8 @@ impl SignedHeader<'_> {
             .collect()
     }
 
-    /// Checks all that needs no key. Returns the rest of the verification: a function of the TXT record with the key.
+    /// Runs all checks of a signature that need no key. Returns a function that completes the verification, given the TXT record with
+    /// the key.
     pub fn check(
         &self,
         signature: &Signature<'_>,

@@ -26,19 +26,20 @@ const ED25519_PREFIX: [u8; 16] = [
 /// Why a file has no key that can sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum KeyFileError {
-    /// It needs a passphrase.
+    /// The key is encrypted with a passphrase.
     #[error("the key has a passphrase; remove it with: openssl pkey -in FILE")]
     Encrypted,
-    /// It is the other half.
+    /// The file has the public key, not the private key.
     #[error("this is the public key; give the private one")]
     Public,
-    /// It is anything else.
+    /// The file has no key in a known format.
     #[error("expected a private key of RSA (1024 to 8192 bits) or Ed25519, in PEM")]
     Unknown,
 }
 
 impl SigningKey {
-    /// The stored form of a key in PEM, with PKCS #1 or PKCS #8, or in base64 alone, as OpenDKIM and rspamd also have it.
+    /// Converts a key file to the stored form. The file has PEM with PKCS #1 or PKCS #8, or bare base64, as OpenDKIM and rspamd also
+    /// use.
     pub fn import(file: &str) -> Result<Vec<u8>, KeyFileError> {
         if file.contains("ENCRYPTED") {
             return Err(KeyFileError::Encrypted);
@@ -71,7 +72,7 @@ impl SigningKey {
     }
 }
 
-/// An RSA key that aws-lc does not take. Verifiers must accept it. RFC 8301 §3.2
+/// An RSA key of less than 2048 bits, which aws-lc refuses. Verifiers must accept it. RFC 8301 §3.2
 pub(super) struct ShortKey {
     key: PrivateKey,
     pub(super) bits: u32,
@@ -98,7 +99,7 @@ impl ShortKey {
         })
     }
 
-    /// The library blinds it, so that its time tells nothing about the key.
+    /// Signs `data`. The library uses RSA blinding, so that timing reveals nothing about the key.
     pub(super) fn sign(&self, data: &[u8]) -> Result<Vec<u8>, KeyError> {
         let digest_info = [&SHA256_PREFIX, digest(&SHA256, data).as_ref()].concat();
         let signed = self.key.sign(Pkcs1v15Sign::new_unprefixed(), &digest_info);
