@@ -1,4 +1,4 @@
-//! An amount that is used up.
+//! A budget that limits the work or memory spent on a document.
 
 use std::cell::Cell;
 
@@ -13,7 +13,7 @@ impl Budget {
         self.0.get()
     }
 
-    /// Whether there was enough. If not, nothing is left.
+    /// Subtracts `amount`, and returns whether the budget had that much. If not, the budget drops to zero.
     pub(crate) fn spend(&self, amount: usize) -> bool {
         let left = self.0.get();
         self.0.set(left.saturating_sub(amount));

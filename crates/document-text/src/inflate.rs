@@ -10,12 +10,13 @@ use miniz_oxide::inflate::{
 
 use crate::budget::Budget;
 
-/// Bytes of one stream, which are in memory.
+/// The most bytes that one stream is inflated to, since the result is held in memory.
 pub(crate) const MAX_INFLATED: usize = 8 << 20;
-/// An empty block has ten bits and no output, but its tables take microseconds to build.
+/// The work that is charged for each DEFLATE block. An empty block has ten bits and no output, but its tables take microseconds to
+/// build.
 const BLOCK_WORK: usize = 512;
 
-/// What can be inflated, up to the first damage. The input may go on after the stream.
+/// Inflates a stream as far as possible, up to the first damage. The input may go on after the stream.
 pub(crate) fn inflate(mut input: &[u8], work: &Budget) -> Vec<u8> {
     let flags = TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF | TINFL_FLAG_STOP_ON_BLOCK_BOUNDARY;
     let limit = MAX_INFLATED.min(work.left());

@@ -12,14 +12,14 @@ mod pdf;
 
 use self::{budget::Budget, output::Output};
 
-/// Bytes of all files that one [`Extractor`] reads.
+/// The most bytes of all files that one [`Extractor`] reads.
 pub const MAX_INPUT: usize = 16 << 20;
-/// Bytes of text that it returns.
+/// The most bytes of text that one [`Extractor`] returns.
 const MAX_TEXT: usize = 1 << 20;
-/// Bytes that it inflates or interprets. Other work is paid in the same unit.
+/// The most bytes that one [`Extractor`] inflates or interprets. Other work is charged in the same unit.
 const MAX_WORK: usize = 32 << 20;
 
-/// A small file must not cost as much as a large one. So the files get this much work together, and so much more for each byte.
+/// A small file must not cost as much as a large one. So the work budget starts with this amount, and grows with each byte of input.
 const BASIC_WORK: usize = 256 << 10;
 const WORK_PER_BYTE: usize = 200;
 

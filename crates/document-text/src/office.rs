@@ -17,14 +17,15 @@ use crate::{
     output::Output,
 };
 
-/// Begins the header of each entry.
+/// The magic bytes that begin the header of each ZIP entry.
 pub(crate) const SIGNATURE: &[u8] = b"PK\x03\x04";
 const HEADER_LENGTH: usize = 30;
 const MAX_ENTRIES: usize = 4096;
-/// Open elements, whose names the reader keeps.
+/// The deepest nesting of XML elements. It is limited because the reader keeps the names of open elements.
 const MAX_DEPTH: usize = 256;
 
-/// How the names of the entries with text begin. Their order is that of reading: cells with numbers may not fit any more.
+/// The name prefixes of the ZIP entries that have text, in the order in which they are read. Cells with numbers may no longer fit
+/// into the limit for text.
 const PARTS: [(&str, Format); 13] = [
     ("content", Format::OpenDocument),
     ("styles", Format::OpenDocument),
@@ -50,13 +51,13 @@ enum Format {
 /// What an element means for the text.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
-    /// Its content is text, which may continue the word before.
+    /// The element's content is text, which may continue the word before.
     Run,
-    /// Its content is text that stands alone.
+    /// The element's content is text that stands alone.
     Paragraph,
-    /// Words end at it.
+    /// The element ends a word.
     Separator,
-    /// Nothing in it is read.
+    /// The element's content is skipped.
     Hidden,
     Other,
 }
@@ -69,7 +70,7 @@ impl Format {
             (Self::OpenXml, "p" | "si" | "c" | "comment" | "tab" | "br" | "cr" | "noBreakHyphen") => {
                 Role::Separator
             }
-            // The pronunciation of a cell, and the copy of a text box for older programs.
+            // Skip the pronunciation of a cell, and the copy of a text box for older programs.
             (Self::OpenXml, "rPh" | "Fallback") => Role::Hidden,
             (Self::OpenDocument, "p" | "h") => Role::Paragraph,
             (Self::OpenDocument, "s" | "tab" | "line-break" | "note" | "annotation") => Role::Separator,
@@ -84,12 +85,12 @@ struct Entry<'f> {
     rank: usize,
     format: Format,
     is_deflated: bool,
-    /// A deflated one has the rest of the file: its size may only follow it.
+    /// The entry's data. For a deflated entry this is the rest of the file, because its size may be stored only after the data.
     data: &'f [u8],
 }
 
 impl<'f> Entry<'f> {
-    /// The entry whose header is at the beginning. APPNOTE §4.3.7
+    /// Parses the ZIP entry whose header is at the beginning of `bytes`. APPNOTE §4.3.7
     fn at(bytes: &'f [u8]) -> Option<Self> {
         let number = |at: usize| Some(usize::from(u16::from_le_bytes(*bytes.get(at..)?.first_chunk()?)));
         let (name, rest) = bytes.get(HEADER_LENGTH..)?.split_at_checked(number(26)?)?;
@@ -172,7 +173,7 @@ fn read_xml(xml: &str, format: Format, output: &mut Output) {
 
 fn role_of(tag: &BytesStart<'_>, format: Format) -> Role {
     let name = tag.local_name();
-    // The value of such a cell is only the number of a shared string.
+    // The value of a cell of the type "s" is only an index into the shared strings, so it is not text.
     let is_shared_string = || matches!(tag.try_get_attribute("t"), Ok(Some(kind)) if kind.value == "s");
     if name.as_ref() == "c" && is_shared_string() {
         return Role::Hidden;

@@ -13,7 +13,7 @@ use memchr::memmem;
 use self::{content::Interpreter, file::File};
 use crate::{budget::Budget, output::Output};
 
-/// Readers accept other bytes before the header.
+/// Whether a file has the PDF header near its beginning. PDF readers accept other bytes before the header.
 pub(crate) fn has_header(file: &[u8]) -> bool {
     memmem::find(file.get(..1024).unwrap_or(file), b"%PDF-").is_some()
 }

@@ -13,20 +13,21 @@ use super::{
 };
 use crate::{inflate::MAX_INFLATED, output::Output};
 
-/// Forms within forms.
+/// The deepest nesting of form XObjects.
 const MAX_FORM_DEPTH: usize = 8;
-/// States that `q` saves.
+/// The most graphics states that the operator `q` may save.
 const MAX_SAVED: usize = 256;
-/// No operator for text has more operands.
+/// The most operands that are kept. No text operator has more.
 const MAX_OPERANDS: usize = 6;
-/// In sizes of the font. Some programs use more spacing than this between characters to make the gap between words.
+/// The largest character spacing within a word, as a fraction of the font size. Some programs use a larger spacing to make the gap
+/// between words.
 const MAX_LETTER_SPACING: f32 = 0.08;
-/// What placing a glyph costs.
+/// The work that is charged for placing one glyph.
 const GLYPH_WORK: usize = 8;
-/// What a font costs in the budget of values, without its entries.
+/// How many values a font counts as in the memory budget, without its entries.
 const FONT_VALUES: usize = 16;
 
-/// What `q` saves.
+/// The graphics state, which the operator `q` saves.
 #[derive(Clone)]
 struct State<'f> {
     to_page: Matrix,
@@ -49,7 +50,7 @@ impl State<'_> {
         leading: 0.0,
     };
 
-    /// A distance along the line, in the space of text.
+    /// Converts a distance along the line into a vector in text space.
     fn step(&self, distance: f32) -> [f32; 2] {
         match &self.font {
             Some(font) if font.is_vertical => [0.0, -distance],
@@ -61,14 +62,15 @@ impl State<'_> {
 pub(super) struct Interpreter<'f, 'o> {
     file: &'f File<'f>,
     layout: Layout<'o>,
-    /// By the address of their dictionary, which need not be an object with a number.
+    /// The parsed fonts, by the memory address of their dictionary, which need not be an object with a number.
     fonts: HashMap<*const Value, Rc<Font<'f>>>,
-    /// The forms that are being read.
+    /// The stack of form XObjects that are being read.
     forms: Vec<*const Value>,
     state: State<'f>,
     line_start: Matrix,
     position: Matrix,
-    /// What the next glyphs stand for together, such as a ligature. The first of them takes it. §14.9.4
+    /// The replacement text (ActualText) for the next glyphs together, such as a ligature. It is output for the first of them.
+    /// §14.9.4
     actual_text: Option<String>,
 }
 
@@ -99,7 +101,7 @@ impl<'f, 'o> Interpreter<'f, 'o> {
                 .map(|item| file.resolve(item))
         };
 
-        // An operator may have its operands in the stream before.
+        // Join the page's content streams, because an operator may have its operands in the previous stream.
         let mut content = Vec::new();
         for stream in listed("Contents") {
             if content.len() < MAX_INFLATED {
@@ -112,7 +114,7 @@ impl<'f, 'o> Interpreter<'f, 'o> {
         self.run(&content, resources);
         self.layout.end_area();
 
-        // Such as the filled fields of a form.
+        // Annotations have text too, such as the filled fields of a form.
         for annotation in listed("Annots") {
             self.state = State::INITIAL;
             self.run_form(file.get(file.get(annotation, "AP"), "N"), resources);
@@ -236,7 +238,7 @@ impl<'f, 'o> Interpreter<'f, 'o> {
         self.position = Matrix::translation(x, y).then(self.position);
     }
 
-    /// A string, or strings with corrections of the position between them.
+    /// Outputs the operand of a text operator: a string, or an array of strings with corrections of the position between them.
     fn show(&mut self, shown: &Value) {
         let Some(font) = self.state.font.clone() else {
             return;
@@ -287,7 +289,7 @@ fn matrix(numbers: &[Value]) -> Matrix {
     Matrix(numbers.each_ref().map(|number| number.number().unwrap_or(0.0)))
 }
 
-/// The data of an image has no length. It ends with `EI` between white space. §8.9.7
+/// Skips the data of an inline image, which has no stated length. It ends with `EI` between white space. §8.9.7
 fn after_inline_image(data: &[u8]) -> &[u8] {
     let is_gap = |at: usize| data.get(at).is_none_or(|byte| is_space(*byte) || *byte == b'>');
     let end = memmem::find_iter(data, b"EI").find(|at| is_gap(at.saturating_sub(1)) && is_gap(at + 2));

@@ -29,7 +29,7 @@ const ACCENTS: [(&str, char, char); 14] = [
     ("ogonek", '˛', '\u{328}'),
 ];
 
-/// What codes mean that a font does not explain.
+/// The encoding that applies to the character codes that a font does not map itself.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum BaseEncoding {
     Standard,
@@ -39,12 +39,12 @@ pub(super) enum BaseEncoding {
     Utf16,
     /// A character set of East Asia, with one or two bytes for a character.
     Mixed(&'static Encoding),
-    /// They are only the numbers of glyphs.
+    /// The codes are only glyph numbers, so their characters are unknown.
     Unknown,
 }
 
 impl BaseEncoding {
-    /// By the name of a predefined CMap, such as `90ms-RKSJ-H`.
+    /// The encoding of a predefined CMap with this name, such as `90ms-RKSJ-H`.
     pub(super) fn of_cmap(name: &[u8]) -> Self {
         match str::from_utf8(name).unwrap_or_default() {
             name if name.contains("UCS2") || name.contains("UTF16") => Self::Utf16,
@@ -117,7 +117,8 @@ pub(super) fn combining_accent(character: char) -> Option<char> {
     accent.map(|(.., combining)| *combining)
 }
 
-/// A string that is not shown with a font: in UTF-16 or UTF-8 with a byte order mark, or else much like Windows-1252. §7.9.2.2
+/// Decodes a text string, one that is not shown with a font. It is in UTF-16 or UTF-8 with a byte order mark, or else much like
+/// Windows-1252. §7.9.2.2
 pub(super) fn text_string(bytes: &[u8]) -> String {
     WINDOWS_1252.decode(bytes).0.into_owned()
 }

@@ -13,12 +13,12 @@ use crate::{
     inflate::{MAX_INFLATED, inflate},
 };
 
-/// Values of objects and entries of fonts that are in memory, with less than 100 bytes each besides their strings.
+/// The most object values and font entries that are kept in memory. They take less than 100 bytes each, besides their strings.
 const MAX_VALUES: usize = 1_000_000;
-/// What looking at an object or a stream costs, however small it is.
+/// The work that is charged for looking at an object or a stream, however small it is.
 pub(super) const OBJECT_WORK: usize = 64;
 const MAX_FILTERS: usize = 4;
-/// Levels of the tree of pages.
+/// The most levels of the page tree that are searched for inherited resources.
 const MAX_ANCESTORS: usize = 16;
 
 pub(super) struct File<'f> {
@@ -63,7 +63,7 @@ impl<'f> File<'f> {
     }
 
     fn add(&mut self, number: u32, value: Value, values: usize) {
-        // The elements of a tagged file are most of its objects, and have no text of the pages.
+        // Skip the structure elements of a tagged PDF: they are most of its objects, and have no text of the pages.
         let is_tag = !value.entry("S").is_null() && !value.entry("P").is_null();
         if !is_tag && self.values.spend(values) {
             self.objects.insert(number, value);
@@ -111,7 +111,7 @@ impl<'f> File<'f> {
         {
             let mut parser = Parser::new(rest);
             let token = parser.next();
-            // All offsets may point to one large object.
+            // Charge for each object that is parsed: all offsets may point to one large object.
             if !self.work.spend(OBJECT_WORK + rest.len() - parser.rest.len()) {
                 return;
             }
@@ -121,7 +121,7 @@ impl<'f> File<'f> {
         }
     }
 
-    /// In the order of their numbers, which is usually that of reading.
+    /// The page objects in the order of their object numbers, which is usually the reading order.
     pub(super) fn pages(&self) -> impl Iterator<Item = &Value> {
         let objects = self.objects.values();
         objects.filter(|object| self.get(object, "Type").name() == b"Page")
@@ -148,7 +148,8 @@ impl<'f> File<'f> {
         resources.find(|found| !found.is_null()).unwrap_or(&NULL)
     }
 
-    /// The decoded data of a stream; empty if a filter is unknown or the budget is used up. Reading it once is paid for.
+    /// The decoded data of a stream; empty if a filter is unknown or the budget is used up. The budget is charged for reading the
+    /// data once.
     pub(super) fn data(&self, stream: &Value) -> Cow<'f, [u8]> {
         let Value::Stream(_, range) = stream else {
             return Cow::default();
@@ -157,7 +158,7 @@ impl<'f> File<'f> {
 
         for filter in self.get(stream, "Filter").items().iter().take(MAX_FILTERS) {
             data = Cow::Owned(match (self.resolve(filter).name(), &*data) {
-                // After the header of zlib, which an encrypted stream does not have.
+                // Inflate the data after the zlib header. An encrypted stream has no such header.
                 (b"FlateDecode", [method, _, deflated @ ..]) if method & 0x8f == 8 => {
                     inflate(deflated, self.work)
                 }
@@ -187,7 +188,7 @@ fn object_number(before: &[u8]) -> Option<u32> {
     str::from_utf8(digits).ok()?.parse().ok()
 }
 
-/// §7.4.3
+/// Decodes the filter ASCII85Decode. §7.4.3
 fn decode_ascii85(text: &[u8]) -> Vec<u8> {
     let value = |digits: [u8; 5]| {
         let add = |value: u32, digit: u8| value.wrapping_mul(85).wrapping_add(u32::from(digit - b'!'));

@@ -11,14 +11,14 @@ use super::{
     syntax::{Parser, Token, Value},
 };
 
-/// For fonts that need not tell their widths, such as Helvetica.
+/// The glyph width that is assumed for fonts that need not list their widths, such as Helvetica.
 const USUAL_WIDTH: f32 = 500.0;
-/// Units of UTF-16 that one code stands for.
+/// The most UTF-16 units that one character code may stand for.
 const MAX_UNITS: usize = 16;
-/// What looking up the name of a glyph costs.
+/// The work that is charged for looking up the name of a glyph.
 const GLYPH_NAME_WORK: usize = 256;
 
-/// Something for ranges of codes. They are never expanded, so a large one costs no more than a small one.
+/// A map from ranges of character codes to values. Ranges are never expanded, so a large one costs no more than a small one.
 struct Ranges<T>(BTreeMap<u16, (u16, T)>);
 
 impl<T> Default for Ranges<T> {
@@ -34,7 +34,7 @@ impl<T> Ranges<T> {
         }
     }
 
-    /// With the distance of the code from the first of its range.
+    /// The value for the range that contains `code`, with the offset of `code` in that range.
     fn get(&self, code: u16) -> Option<(u16, &T)> {
         let (first, (last, value)) = self.0.range(..=code).next_back()?;
         (code <= *last).then_some((code - first, value))
@@ -51,7 +51,7 @@ pub(super) struct Font<'f> {
     /// A width for each code of a range, or one for all.
     widths: Ranges<&'f [Value]>,
     default_width: f32,
-    /// The unit of widths, in sizes of the font.
+    /// The unit of widths, as a fraction of the font size.
     unit: f32,
 }
 
@@ -92,12 +92,12 @@ impl<'f> Font<'f> {
         }
     }
 
-    /// How far a code advances, in sizes of the font.
+    /// How far the glyph of a code advances, as a fraction of the font size.
     pub(super) fn width(&self, file: &File<'_>, code: u16) -> f32 {
         if self.is_vertical {
             return 1.0;
         }
-        // The widths of such a font are listed by glyph, and only Adobe's tables tell the glyph of a code.
+        // Estimate the width: a CJK font lists its widths by glyph, and only Adobe's tables tell the glyph of a code.
         if matches!(self.base, BaseEncoding::Mixed(_) | BaseEncoding::Utf16) {
             return if code < 0x100 { 0.5 } else { 1.0 };
         }
@@ -121,7 +121,7 @@ impl<'f> Font<'f> {
             _ => BaseEncoding::Standard,
         };
 
-        // From the most reliable source to the least; the first that has a code counts.
+        // Read the mappings from codes to text, from the most reliable to the least. The first that has a code wins.
         self.read_unicode_map(file, file.get(dictionary, "ToUnicode"));
         self.read_differences(file, file.get(encoding, "Differences").items());
         if encoding.is_null() && self.texts.0.is_empty() {
@@ -144,7 +144,7 @@ impl<'f> Font<'f> {
         }
     }
 
-    /// Entries of the forms `first [width …]` and `first last width`. §9.7.4.3
+    /// Reads a CID font's widths: entries of the forms `first [width …]` and `first last width`. §9.7.4.3
     fn read_widths(&mut self, file: &'f File<'_>, entries: &'f [Value]) {
         let mut entries = entries.iter().map(|entry| file.resolve(entry));
         while file.work.spend(OBJECT_WORK)
@@ -166,7 +166,7 @@ impl<'f> Font<'f> {
         }
     }
 
-    /// A code, and then names for it and the following ones.
+    /// Reads the array `Differences` of an encoding: a code, and then glyph names for this code and the following ones.
     fn read_differences(&mut self, file: &File<'_>, differences: &[Value]) {
         let mut code = 0;
         for entry in differences
@@ -182,7 +182,7 @@ impl<'f> Font<'f> {
         }
     }
 
-    /// The lines `dup 12 /fi put` of a Type 1 font. TeX relies on them.
+    /// Reads the lines `dup 12 /fi put` of a Type 1 font. TeX relies on them.
     fn read_builtin_encoding(&mut self, file: &File<'_>, program: &[u8]) {
         let clear = memmem::find(program, b"eexec").and_then(|end| program.get(..end));
         let mut code = None;
@@ -208,7 +208,7 @@ impl<'f> Font<'f> {
         }
     }
 
-    /// A ToUnicode CMap. §9.10.3
+    /// Reads a ToUnicode CMap. §9.10.3
     fn read_unicode_map(&mut self, file: &File<'_>, stream: &Value) {
         let data = file.data(stream);
         let mut section: &[u8] = b"";

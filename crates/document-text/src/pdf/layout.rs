@@ -3,14 +3,15 @@
 use super::encoding::combining_accent;
 use crate::output::Output;
 
-/// In sizes of the font: the smallest gap between words, how far a glyph of the same word may lie back, and how far aside.
+/// Thresholds as fractions of the font size: the smallest gap between words, how far a glyph of the same word may overlap the
+/// previous one, and how far it may be off the baseline.
 const WORD_GAP: f32 = 0.12;
 const OVERLAP: f32 = 1.0;
 const LINE_GAP: f32 = 0.5;
-/// Bytes of right-to-left text that are turned around together.
+/// The most bytes of right-to-left text that are reversed together.
 const MAX_REVERSED: usize = 1024;
 
-/// `[a b c d e f]`. §8.3.4
+/// A transformation matrix `[a b c d e f]`. §8.3.4
 #[derive(Clone, Copy)]
 pub(super) struct Matrix(pub(super) [f32; 6]);
 
@@ -21,7 +22,7 @@ impl Matrix {
         Self([1.0, 0.0, 0.0, 1.0, x, y])
     }
 
-    /// First this, then the other.
+    /// The transformation that applies this matrix first, and then `other`.
     pub(super) fn then(self, other: Self) -> Self {
         let [a, b, c, d, e, f] = self.0;
         let [a, b] = other.direction([a, b]);
@@ -47,12 +48,12 @@ impl Matrix {
 pub(super) struct Place {
     pub(super) start: [f32; 2],
     pub(super) end: [f32; 2],
-    /// Points along the line, and is as long as the font is large.
+    /// A vector that points along the line of text. Its length is the font size.
     pub(super) forward: [f32; 2],
 }
 
 impl Place {
-    /// How far a point is ahead of another, and how far aside, in sizes of the font.
+    /// How far `to` is ahead of `from` along the line, and how far off the line, in units of the font size.
     fn distance(&self, from: [f32; 2], to: [f32; 2]) -> (f32, f32) {
         let [x, y] = self.forward;
         let dx = to[0] - from[0];
@@ -65,7 +66,7 @@ impl Place {
 pub(super) struct Layout<'o> {
     output: &'o mut Output,
     previous: Option<Place>,
-    /// Arabic and Hebrew glyphs come from left to right. Each is put before those that have come.
+    /// Pending Arabic or Hebrew text. Its glyphs are drawn from left to right, so each new one is put before the earlier ones.
     reversed: String,
 }
 
@@ -96,7 +97,7 @@ impl<'o> Layout<'o> {
             && place.distance(place.end, previous.start).0.abs() < WORD_GAP
             && is_right_to_left(text)
         {
-            // Some programs do place such glyphs in the order of reading.
+            // Some programs do place right-to-left glyphs in the order of reading.
             self.flush();
         } else if !(-OVERLAP..=WORD_GAP).contains(&gap) {
             self.push(" ");
@@ -111,7 +112,7 @@ impl<'o> Layout<'o> {
         self.previous = None;
     }
 
-    /// A word that is hyphenated between small letters goes on in the next line.
+    /// Ends a line of text. A word that is hyphenated between lower-case letters continues in the next line.
     fn end_line(&mut self, next: &str) {
         self.flush();
         let before = self.output.as_str().strip_suffix(['-', '\u{ad}', '\u{2010}']);
@@ -151,7 +152,7 @@ impl<'o> Layout<'o> {
     }
 
     fn flush(&mut self) {
-        // A space that came last separates the text from what follows.
+        // A space that was drawn last is at the front of the reversed text. It separates this text from what follows.
         self.output.push(&self.reversed);
         if self.reversed.starts_with(' ') {
             self.output.separate();

@@ -2,28 +2,28 @@
 
 use std::ops::Range;
 
-/// Arrays and dictionaries within each other.
+/// The deepest nesting of arrays and dictionaries.
 const MAX_DEPTH: usize = 24;
-/// Values that are kept of one array or dictionary, with all that is in it.
+/// The most values that are kept of one array or dictionary, nested ones included.
 const MAX_NESTED_VALUES: usize = 100_000;
-/// Bytes that are kept of a name, so that comparing two takes constant time. Annex C
+/// The most bytes that are kept of a name, so that comparing two takes constant time. Annex C
 const MAX_NAME: usize = 127;
 
 #[derive(Debug, Default)]
 pub(super) enum Value {
-    /// Also booleans, which no text depends on.
+    /// The null object. Booleans are parsed as null too, since no text depends on them.
     #[default]
     Null,
     Number(f32),
-    /// Not negative, and written without a point.
+    /// An integer that is not negative, and is written without a point.
     Whole(u32),
     Name(Vec<u8>),
     String(Vec<u8>),
     Array(Vec<Value>),
-    /// Sorted by key.
+    /// The entries of a dictionary, sorted by key.
     Dictionary(Vec<(Vec<u8>, Value)>),
     Reference(u32),
-    /// Its dictionary, and where its data is in the file.
+    /// A stream: its dictionary, and the position of its data in the file.
     Stream(Box<Value>, Range<usize>),
 }
 
@@ -55,7 +55,7 @@ impl Value {
         }
     }
 
-    /// Empty if it is no name.
+    /// The bytes of a name object; empty for other kinds of values.
     pub(super) fn name(&self) -> &[u8] {
         match self {
             Self::Name(name) => name,
@@ -92,7 +92,7 @@ pub(super) enum Token<'b> {
 /// Reads tokens. It never goes back, except over one keyword.
 pub(super) struct Parser<'b> {
     pub(super) rest: &'b [u8],
-    /// How many values the last token has.
+    /// How many values the last token contains, nested ones included.
     pub(super) values: usize,
 }
 
@@ -187,7 +187,7 @@ impl<'b> Parser<'b> {
         values
     }
 
-    /// §7.3.4.2
+    /// Reads a string in parentheses. §7.3.4.2
     fn literal_string(&mut self) -> Vec<u8> {
         let mut bytes = Vec::new();
         let mut depth = 0_usize;
@@ -207,7 +207,7 @@ impl<'b> Parser<'b> {
         bytes
     }
 
-    /// What follows a backslash. A line break stands for nothing.
+    /// Decodes the escape after a backslash. An escaped line break stands for nothing.
     fn escaped(&mut self) -> Option<u8> {
         match *self.rest.split_off_first()? {
             b'n' => Some(b'\n'),
@@ -237,7 +237,7 @@ fn word_token(word: &[u8]) -> Token<'_> {
     }
 }
 
-/// Other characters than digits and a point are skipped, such as a second minus.
+/// Parses a number. Other characters than digits and a point are skipped, such as a second minus.
 fn number(word: &[u8]) -> Value {
     let mut digits = 0.0_f64;
     let mut divisor = None;
@@ -282,7 +282,7 @@ fn unescape_name(written: &[u8]) -> Vec<u8> {
     name
 }
 
-/// Other characters than digits are skipped, and a missing last digit is 0. §7.3.4.3
+/// Decodes a hexadecimal string. Other characters than digits are skipped, and a missing last digit is 0. §7.3.4.3
 pub(super) fn decode_hex(text: &[u8]) -> Vec<u8> {
     let mut digits = text.iter().filter_map(|byte| char::from(*byte).to_digit(16));
     std::iter::from_fn(|| Some((digits.next()? << 4 | digits.next().unwrap_or(0)) as u8)).collect()
