@@ -11,7 +11,7 @@ use crate::{
     json::JsonObject,
 };
 
-/// The ids that the server has given to the creation ids of a request. Copies share them. RFC 8620 §5.3
+/// The ids that the server has given to the creation ids of a request. Clones share one map. RFC 8620 §5.3
 #[derive(Clone, Debug, Default)]
 pub struct CreatedIds(Arc<Mutex<BTreeMap<String, String>>>);
 
@@ -21,7 +21,7 @@ impl CreatedIds {
         self.lock().insert(creation_id.to_owned(), id.to_owned());
     }
 
-    /// The id for `#` and a creation id. Any other text stays as it is.
+    /// Resolves a reference of the form `#creationId` to the id of the created object. Any other text is returned unchanged.
     pub fn resolve(&self, id: &str) -> String {
         let created = id.strip_prefix('#').and_then(|it| self.lock().get(it).cloned());
         created.unwrap_or_else(|| id.to_owned())
@@ -39,7 +39,7 @@ impl CreatedIds {
 /// The arguments that a method has not taken yet. Null is the same as absent.
 #[derive(Clone, Debug)]
 pub struct MethodArguments {
-    /// By name.
+    /// The remaining arguments, by name.
     pub members: JsonObject,
     pub(crate) created: CreatedIds,
 }

@@ -21,7 +21,7 @@ pub fn part_blob_id(parent: &str, body: Range<u64>, encoding: &Encoding) -> Stri
 /// A part of a blob: its place and its encoding.
 pub type BlobPart = (Range<u64>, Encoding);
 
-/// Splits an id into that of a stored blob and its parts, of which each is inside of the one before.
+/// Splits an id into that of a stored blob and its parts, each of which is nested in the previous one.
 pub fn split_blob_id(id: &str) -> Option<(&str, Vec<BlobPart>)> {
     let part = |text: &str| {
         let (encoding, range) = match text.split_at_checked(1)? {

@@ -12,7 +12,7 @@ pub type Result<T, E = JmapError> = std::result::Result<T, E>;
 /// An error that the client is told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JmapError {
-    /// Its type, such as `notFound`.
+    /// The type of the error, such as `notFound`.
     pub kind: &'static str,
     /// An explanation for people.
     pub description: Option<String>,
@@ -29,14 +29,14 @@ impl JmapError {
         }
     }
 
-    /// The same with a description.
+    /// Returns the error with a description.
     #[must_use]
     pub fn because(mut self, description: impl Into<String>) -> Self {
         self.description = Some(description.into());
         self
     }
 
-    /// The same with a member that its type defines.
+    /// Returns the error with a further JSON member that its type defines.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: impl Into<Value>) -> Self {
         self.members.push((name, value.into()));
@@ -69,7 +69,7 @@ impl JmapError {
         Self::new("requestTooLarge").because(why)
     }
 
-    /// As it is in a response.
+    /// The error as JSON for a response.
     pub fn to_json(&self) -> Value {
         let description = self
             .description

@@ -11,23 +11,23 @@ use crate::{
     limits::{MAX_OBJECTS_IN_GET, MAX_QUERY_LIMIT, MAX_RESPONSE_SIZE},
 };
 
-/// Properties in a `/get`. Some types have any number, such as the header fields of an Email.
+/// The most properties in a `/get`. Some types have any number, such as the header fields of an Email.
 const MAX_PROPERTIES: usize = 256;
 
 /// A call of `/get`.
 #[derive(Clone, Debug)]
 pub struct GetCall {
-    /// The objects, each once; `None` for all.
+    /// The ids of the requested objects, without duplicates; `None` for all.
     pub ids: Option<Vec<String>>,
-    /// The properties, each once, with `id`.
+    /// The requested properties, without duplicates. `id` is always among them.
     pub properties: Vec<String>,
 }
 
 impl GetCall {
-    /// As a default property: all that an object has, for types whose objects can have any.
+    /// A default property that stands for all properties of an object, for types whose objects can have arbitrary ones.
     pub const ALL: &str = "*";
 
-    /// Takes its arguments. `is_other` tells which properties there are besides those that are returned by default.
+    /// Parses the arguments of the call. `is_other` tells which properties there are besides those that are returned by default.
     pub fn parse(
         args: &mut MethodArguments,
         defaults: &[&str],
@@ -111,7 +111,7 @@ impl GetCall {
     }
 }
 
-/// `json!` would copy the list.
+/// Builds the result of a `/get`. It avoids `json!`, which would copy the list.
 fn result(state: &str, list: Vec<Value>, not_found: &[&str]) -> Value {
     Value::from_iter([
         ("state", state.into()),
@@ -137,20 +137,20 @@ pub struct ChangesCall {
 /// What has changed between two states.
 #[derive(Clone, Debug, Default)]
 pub struct ChangedIds {
-    /// The second state.
+    /// The state that the client has after applying these changes.
     pub new_state: String,
-    /// Whether that is not the present one.
+    /// Whether more changes follow after `new_state`.
     pub has_more: bool,
-    /// The objects that only the second state has.
+    /// The ids of the objects that were created since the client's state.
     pub created: Vec<String>,
-    /// Those that both have.
+    /// The ids of the objects that were changed since the client's state.
     pub updated: Vec<String>,
-    /// Those that only the first has.
+    /// The ids of the objects that were destroyed since the client's state.
     pub destroyed: Vec<String>,
 }
 
 impl ChangesCall {
-    /// Takes its arguments.
+    /// Parses the arguments of a `/changes` call.
     pub fn parse(args: &mut MethodArguments) -> Result<Self> {
         let max_changes = args.take("maxChanges")?.unwrap_or(MAX_QUERY_LIMIT);
         if max_changes == 0 {
@@ -162,7 +162,7 @@ impl ChangesCall {
         })
     }
 
-    /// The response.
+    /// Builds the response to the `/changes` call.
     pub fn respond(&self, changes: ChangedIds) -> Value {
         json!({
             "oldState": self.since_state,

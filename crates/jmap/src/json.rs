@@ -9,9 +9,9 @@ use serde_json::Value;
 /// An object of JSON.
 pub type JsonObject = serde_json::Map<String, Value>;
 
-/// Levels of arrays and objects in a request.
+/// The deepest nesting of arrays and objects in a request.
 const MAX_DEPTH: usize = 64;
-/// Values in a request. In memory, each takes forty times the two octets that it may have in the text.
+/// The most JSON values in a request. A value that takes two bytes in the text takes forty times as much in memory.
 const MAX_VALUES: usize = 200_000;
 /// What [`json_size`] counts for each value, besides its text.
 pub(crate) const VALUE_SIZE: usize = 32;
@@ -19,7 +19,7 @@ pub(crate) const VALUE_SIZE: usize = 32;
 /// Parses a text that a client has sent.
 ///
 /// # Errors
-/// When it is not I-JSON, or exceeds a limit.
+/// Fails if the text is not I-JSON, or exceeds a limit.
 pub fn parse_json(text: &[u8]) -> serde_json::Result<Value> {
     let (mut parser, values) = (serde_json::Deserializer::from_slice(text), &Cell::new(0));
     let value = BoundedValue { depth: 0, values }.deserialize(&mut parser)?;
@@ -73,7 +73,8 @@ impl<'de> Visitor<'de> for BoundedValue<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Value, A::Error> {
         let mut object = JsonObject::new();
         while let Some(name) = members.next_key::<String>()? {
-            // When a value is converted, serde_json parses the string under such a name as JSON, without these limits.
+            // Refuse serde_json's private member names: when such a value is converted, its string is parsed as JSON without these
+            // limits.
             let is_reserved = name.starts_with("$serde_json::");
             if is_reserved || object.insert(name, members.next_value_seed(self)?).is_some() {
                 return Err(Error::custom("a name is reserved or occurs twice"));
@@ -111,7 +112,7 @@ pub fn utc_date(at: Timestamp) -> String {
     at.rfc3339()
 }
 
-/// Parses a `UTCDate`. One before 1970 becomes the beginning of that year.
+/// Parses a `UTCDate`. A date before 1970 becomes the beginning of that year.
 pub fn parse_utc_date(text: &str) -> Option<Timestamp> {
     let (year, rest) = text.split_at_checked(4).filter(|_| text.ends_with('Z'))?;
     if year.bytes().all(|digit| digit.is_ascii_digit()) && year < "1970" {

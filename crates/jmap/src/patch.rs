@@ -8,7 +8,7 @@ use crate::{
     json::{JsonObject, segments},
 };
 
-/// Segments of a path. Paths could otherwise nest values more deeply with every update.
+/// The most segments of a path. Paths could otherwise nest values more deeply with every update.
 const MAX_SEGMENTS: usize = 16;
 
 /// New values by their JSON pointers, which lack the first slash.
@@ -22,7 +22,7 @@ impl PatchObject {
         self.0.iter().map(move |(pointer, value)| (path(pointer), value))
     }
 
-    /// The properties that it changes.
+    /// The names of the top-level properties that the patch changes.
     pub fn properties(&self) -> Vec<String> {
         unique(self.0.keys().filter_map(|pointer| segments(pointer).next()))
     }

@@ -9,7 +9,7 @@ use crate::{
     limits::{COLLATIONS, MAX_QUERY_LIMIT},
 };
 
-/// Levels of a filter, and its operators and conditions together.
+/// The limits for a filter: its nesting depth, and the number of its operators and conditions together.
 const MAX_FILTER_DEPTH: usize = 16;
 const MAX_FILTER_NODES: usize = 256;
 const MAX_COMPARATORS: usize = 16;
@@ -17,13 +17,13 @@ const MAX_COMPARATORS: usize = 16;
 /// A filter whose conditions are of the type `C`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QueryFilter<C = JsonObject> {
-    /// All of these match. Without any, it is the filter of a query that has none.
+    /// All of these filters must match. An empty list stands for a query without a filter.
     And(Vec<Self>),
-    /// One of these matches.
+    /// At least one of these filters must match.
     Or(Vec<Self>),
-    /// None of these matches.
+    /// None of these filters may match.
     Not(Vec<Self>),
-    /// What the data type defines.
+    /// A single condition, whose meaning the data type defines.
     Condition(C),
 }
 
@@ -80,7 +80,7 @@ impl<C> QueryFilter<C> {
         filters.collect::<Result<_, E>>().map(operator)
     }
 
-    /// Whether it matches the object for which `test` answers.
+    /// Evaluates the filter for one object. `test` tells whether that object meets a single condition.
     pub fn matches(&self, test: &mut impl FnMut(&C) -> bool) -> bool {
         match self {
             Self::And(filters) => filters.iter().all(|filter| filter.matches(test)),
@@ -91,12 +91,12 @@ impl<C> QueryFilter<C> {
     }
 }
 
-/// One criterion of an order.
+/// One sort criterion of a `/query`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Comparator {
-    /// What is compared.
+    /// The name of the property to sort by.
     pub property: String,
-    /// Whether the least comes first.
+    /// Whether the order is ascending.
     pub is_ascending: bool,
     /// One of [`COLLATIONS`].
     pub collation: Option<String>,
@@ -129,9 +129,9 @@ fn comparators(args: &mut MethodArguments) -> Result<Vec<Comparator>> {
 /// A call of `/query`.
 #[derive(Clone, Debug)]
 pub struct QueryCall {
-    /// Which objects.
+    /// The filter that selects the objects.
     pub filter: QueryFilter,
-    /// Their order.
+    /// The sort order of the results.
     pub sort: Vec<Comparator>,
     /// The index of the first id to return; from the end if negative.
     pub position: i64,
@@ -147,7 +147,7 @@ pub struct QueryCall {
 }
 
 impl QueryCall {
-    /// Takes its arguments.
+    /// Parses the arguments of a `/query` call.
     pub fn parse(args: &mut MethodArguments) -> Result<Self> {
         let limit = args.take("limit")?.unwrap_or(usize::MAX);
         Ok(Self {
@@ -169,7 +169,7 @@ impl QueryCall {
         self.respond_by_index(state, can_calculate_changes, ids.len(), &index_of, &id_at)
     }
 
-    /// The same for a list that is too long to make all its ids.
+    /// Like [`Self::respond`], for a result list that is too long to build all its ids. Ids are looked up by their index.
     pub fn respond_by_index(
         &self,
         state: &str,
@@ -202,9 +202,9 @@ impl QueryCall {
 /// A call of `/queryChanges`.
 #[derive(Clone, Debug)]
 pub struct QueryChangesCall {
-    /// As in the query.
+    /// The filter of the original `/query`.
     pub filter: QueryFilter,
-    /// As in the query.
+    /// The sort order of the original `/query`.
     pub sort: Vec<Comparator>,
     /// The state that the client has.
     pub since_query_state: String,
@@ -217,7 +217,7 @@ pub struct QueryChangesCall {
 }
 
 impl QueryChangesCall {
-    /// Takes its arguments.
+    /// Parses the arguments of a `/queryChanges` call.
     pub fn parse(args: &mut MethodArguments) -> Result<Self> {
         Ok(Self {
             filter: QueryFilter::parse(args)?,

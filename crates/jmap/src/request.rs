@@ -12,24 +12,25 @@ use crate::{
     limits::{MAX_CALLS_IN_REQUEST, MAX_RESPONSE_SIZE},
 };
 
-/// What all references of a request may visit and copy, by [`json_size`]. Otherwise each call could double a result.
+/// The size limit for all data that the result references of a request visit and copy, measured by [`json_size`]. Otherwise each call
+/// could double a result.
 const MAX_REFERENCED_SIZE: usize = 8 << 20;
 
 /// Why a whole request is refused. RFC 8620 §3.6.1
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestError {
-    /// It is not I-JSON.
+    /// The body is not I-JSON.
     NotJson(String),
-    /// It is not a request.
+    /// The body is JSON, but not a JMAP request.
     NotRequest(String),
     /// The server lacks this capability.
     UnknownCapability(String),
-    /// It exceeds the limit that has this name in the session.
+    /// The request exceeds the limit that has this name in the session.
     Limit(&'static str),
 }
 
 impl RequestError {
-    /// Its problem details, for a response with this status. RFC 9457
+    /// The error as a problem details object, for a response with this status. RFC 9457
     pub fn to_json(&self, status: u16) -> Value {
         let (kind, detail, limit) = match self {
             Self::NotJson(why) => ("notJSON", why.clone(), None),
@@ -78,10 +79,10 @@ impl JmapRequest {
 /// A response while the calls of its request are run.
 #[derive(Debug)]
 pub struct JmapResponse {
-    /// What has been created.
+    /// The ids of the objects that the calls have created so far.
     pub created: CreatedIds,
     has_created_ids: bool,
-    /// The name, the arguments and the call id of each.
+    /// The name, the arguments and the call id of each result so far.
     results: Vec<(String, Value, String)>,
     size: usize,
     referenced: ReferencedSize,
@@ -99,7 +100,7 @@ struct ResultReference {
 struct ReferencedSize(usize);
 
 impl JmapResponse {
-    /// Without results.
+    /// An empty response to `request`, before any call has run.
     pub fn new(request: &JmapRequest) -> Self {
         let (created, given) = (CreatedIds::default(), request.created_ids.iter().flatten());
         given.for_each(|(creation_id, id)| created.insert(creation_id, id));
@@ -196,7 +197,7 @@ impl ReferencedSize {
     }
 
     fn copy(&mut self, value: &Value) -> Result<Value> {
-        // A request that has used up its share does not even measure.
+        // Fail at once if the request has used up its limit for references, without measuring the value.
         self.add(0)?;
         self.add(json_size(value)).map(|()| value.clone())
     }

@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use search::{fold, without_accents};
 
-/// Octets of a preview, with its markup. The RFC sets this limit, and none for the subject.
+/// The longest search snippet in bytes, with its markup. The RFC sets this limit, and none for the subject.
 const MAX_PREVIEW_OCTETS: usize = 255;
 const MAX_SUBJECT_OCTETS: usize = 4096;
-/// Octets before the first match in a preview.
+/// How many bytes of context a snippet shows before the first match.
 const CONTEXT_OCTETS: usize = 40;
 
 /// The words and quoted phrases of a text, all of which a message must contain.
@@ -17,7 +17,7 @@ pub fn search_words(mut text: &str) -> Vec<String> {
         text = text.trim_start();
         let (word, rest) = phrase(text).unwrap_or_else(|| {
             let word = text.split(char::is_whitespace).next().unwrap_or_default();
-            // A quote that is not closed yet, while the user types.
+            // The quote is not closed, as happens while the user is still typing, so it is ignored.
             (
                 word.trim_start_matches('"').to_owned(),
                 text.split_at(word.len()).1,
@@ -50,7 +50,7 @@ pub fn marked_subject(subject: &str, words: &[String]) -> Option<String> {
     marked(subject, words, usize::MAX, MAX_SUBJECT_OCTETS)
 }
 
-/// The same for the part of a text around the first of the words.
+/// The part of a text around the first of the search words, as HTML with the words marked; `None` if it has none.
 pub fn marked_preview(text: &str, words: &[String]) -> Option<String> {
     marked(text, words, CONTEXT_OCTETS, MAX_PREVIEW_OCTETS)
 }

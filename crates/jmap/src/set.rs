@@ -43,7 +43,7 @@ impl SetOutcomes {
 }
 
 impl SetCall {
-    /// Takes its arguments, and compares `ifInState` with the present state.
+    /// Parses the arguments of a `/set` call, and compares `ifInState` with the present state.
     pub fn parse(args: &mut MethodArguments, state: &str) -> Result<Self> {
         let call = Self {
             update: objects(args, "update")?,
@@ -54,12 +54,12 @@ impl SetCall {
         within_limit(call.create.len() + call.update.len() + call.destroy.len()).map(|()| call)
     }
 
-    /// The same for a method that has only `create`.
+    /// Parses the arguments of a method that only has `create`, such as `/copy`.
     pub fn parse_copy(args: &mut MethodArguments, state: &str) -> Result<Self> {
         Self::parse_import(args, "create", state)
     }
 
-    /// The same for a method that has the new objects in an argument of another name.
+    /// Parses the arguments of a method that has its new objects in the argument `name`, such as `Email/import`.
     pub fn parse_import(args: &mut MethodArguments, name: &str, state: &str) -> Result<Self> {
         let create = objects(args, name)?;
         if !create.iter().all(|(creation_id, _)| is_id(creation_id)) {
@@ -80,7 +80,7 @@ impl SetCall {
         })
     }
 
-    /// Takes the new objects with their creation ids. One with a property that refers to another comes after that.
+    /// Takes the new objects with their creation ids. An object that refers to another new object comes after it.
     pub fn creates(&mut self) -> Vec<(String, JsonObject)> {
         let numbers: BTreeMap<_, _> = self.create.iter().map(|(id, _)| id.as_str()).zip(0..).collect();
         let referred = |value: &Value| numbers.get(value.as_str()?.strip_prefix('#')?).copied();
@@ -114,7 +114,7 @@ impl SetCall {
         self.created.add(creation_id, outcome);
     }
 
-    /// Reports an update by the properties that the server has changed besides, or null.
+    /// Reports the outcome of an update: the further properties that the server has changed on its own, or null.
     pub fn updated(&mut self, id: &str, outcome: Result<Value>) {
         self.updated.add(id, outcome);
     }
@@ -124,7 +124,7 @@ impl SetCall {
         self.destroyed.add(id, outcome.map(|()| Value::Null));
     }
 
-    /// The id for `#` and a creation id. Any other text stays as it is.
+    /// Resolves a reference of the form `#creationId` to the id of the created object. Any other text is returned unchanged.
     #[must_use]
     pub fn resolve(&self, id: &str) -> String {
         self.ids.resolve(id)
@@ -149,7 +149,7 @@ impl SetCall {
         all.iter().any(|outcomes| !outcomes.failed.is_empty())
     }
 
-    /// The response.
+    /// Builds the response from the reported outcomes.
     pub fn respond(self, new_state: &str) -> Value {
         let or_null = |object: JsonObject| (!object.is_empty()).then_some(object).into();
         let mut members = vec![
@@ -171,7 +171,8 @@ impl SetCall {
     }
 }
 
-/// Adds a number to the order after those that it refers to. Each is visited once, which ends cycles and bounds the recursion.
+/// Topological sort: appends the object `number` to `order` after the objects that it refers to. Each is visited once, which ends
+/// cycles and bounds the recursion.
 fn visit(number: usize, references: &mut [Option<Vec<usize>>], order: &mut Vec<usize>) {
     if let Some(referred) = references.get_mut(number).and_then(Option::take) {
         referred
@@ -203,7 +204,7 @@ fn within_limit(objects: usize) -> Result<()> {
 pub struct CopyCall {
     /// The account that has the originals.
     pub from_account: String,
-    /// The state that it must have.
+    /// The state that the source account must have, or the call fails.
     pub if_from_in_state: Option<String>,
     /// The copies. The `id` of each is that of its original.
     pub set: SetCall,
@@ -213,7 +214,7 @@ pub struct CopyCall {
 }
 
 impl CopyCall {
-    /// Takes its arguments. `state` is that of the account that gets the copies.
+    /// Parses the arguments of a `/copy` call. `state` is that of the account that gets the copies.
     pub fn parse(args: &mut MethodArguments, state: &str) -> Result<Self> {
         let (set, destroys) = (
             SetCall::parse_copy(args, state)?,

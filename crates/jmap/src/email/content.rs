@@ -1,4 +1,4 @@
-//! What needs the octets of a part: its text, its preview and its decoded size.
+//! The properties for which the content of a MIME part must be read: its text, its preview and its decoded size.
 //!
 //! The size of a large part in base64 is calculated from its first and last line. A sender can make that wrong, so
 //! downloads and quotas do not use it.
@@ -13,13 +13,14 @@ use search::{PREVIEW_SOURCE_OCTETS, decode, transfer::TransferDecoder};
 
 use crate::JmapError;
 
-/// Octets of a text in which a preview is looked for first.
+/// How many bytes of a text are read in the first attempt to make a preview.
 const SHORT_PREVIEW_SOURCE: u64 = 2 << 10;
-/// Characters of a preview for which no more is read.
+/// Once a preview has this many characters, no more of the text is read.
 const PREVIEW_CHARACTERS: usize = 199;
-/// Encoded octets for one of UTF-8, at most: CRLF in UTF-16 and quoted-printable, and soft line breaks.
+/// The most encoded bytes that one byte of decoded UTF-8 can take. The worst case is CRLF in UTF-16 and quoted-printable, with soft
+/// line breaks.
 const MAX_EXPANSION: u64 = 13;
-/// Encoded octets of a text that are read.
+/// The most encoded bytes of a text part that are read.
 const MAX_ENCODED_TEXT: u64 = 16 << 20;
 /// Octets that are decoded at a time to count them.
 const COUNTED_AT_ONCE: u64 = 256 << 10;
@@ -28,16 +29,16 @@ const SAMPLE: u64 = 4 << 10;
 
 /// A message that is read only as far as necessary.
 pub trait EmailSource {
-    /// Why it cannot be read.
+    /// The error when the message cannot be read.
     type Error: From<JmapError>;
 
-    /// Its parts, in the order in which they begin.
+    /// The MIME parts of the message, in the order in which they begin.
     fn parts(&mut self) -> Result<Vec<MimePart>, Self::Error>;
 
     /// A header that has at least the fields with these names.
     fn fields(&mut self, names: &[&str]) -> Result<Vec<u8>, Self::Error>;
 
-    /// These of its octets.
+    /// Reads a range of the message's bytes.
     fn read(&mut self, range: Range<u64>) -> Result<Vec<u8>, Self::Error>;
 }
 
@@ -98,7 +99,7 @@ pub(super) fn text<S: EmailSource>(
 
 /// The first words of a part, as IMAP shows them.
 pub(super) fn preview<S: EmailSource>(source: &mut S, part: &MimePart) -> Result<String, S::Error> {
-    // With its header, a part is a message.
+    // Read the part together with its header, so that it can be parsed like a message.
     let start = part
         .header_start
         .max(part.body_start.saturating_sub(MAX_HEADER as u64));
@@ -117,7 +118,7 @@ pub(super) fn preview<S: EmailSource>(source: &mut S, part: &MimePart) -> Result
     }
 }
 
-/// Octets of a part without its transfer encoding.
+/// The size of a part in bytes, after decoding its transfer encoding.
 pub(super) fn size<S: EmailSource>(source: &mut S, part: &MimePart) -> Result<u64, S::Error> {
     let Some(mut decoder) = TransferDecoder::new(&part.encoding).filter(|_| !part.encoding.is_identity())
     else {

@@ -17,9 +17,9 @@ use super::{
 };
 use crate::{JmapError, JsonObject, take_property};
 
-/// Octets of the name of a file.
+/// The longest file name, in bytes.
 const MAX_NAME: usize = 300;
-/// Properties of an Email or a part.
+/// The most properties of an Email or a part.
 const MAX_PROPERTIES: usize = 200;
 /// Marks the place of a blob while the message is put together. Fields cannot have it, and in texts it is encoded.
 const BLOB_MARK: u8 = 0;
@@ -27,18 +27,18 @@ const BLOB_MARK: u8 = 0;
 /// What the server adds to an Email that is created.
 #[derive(Debug)]
 pub struct EmailDraft<'d> {
-    /// Message-ID, without brackets, if it has none. It must be unique, because boundaries are made from it.
+    /// The Message-ID, without brackets, for an Email that has none. It must be unique, because boundaries are made from it.
     pub message_id: &'d str,
-    /// Date, if it has none.
+    /// The time for the field Date, if the Email has none.
     pub now: Timestamp,
-    /// Octets that its texts may have together.
+    /// The size limit in bytes for all text parts together.
     pub max_size: usize,
 }
 
 /// A piece of a message.
 #[derive(Debug)]
 pub enum DraftPiece {
-    /// These octets.
+    /// Literal bytes of the message.
     Octets(Vec<u8>),
     /// The blob with this id.
     Blob(String, BlobEncoder),
@@ -47,21 +47,22 @@ pub enum DraftPiece {
 /// Encodes a blob that comes in chunks.
 #[derive(Debug)]
 pub enum BlobEncoder {
-    /// With the octets that do not fill a line yet.
+    /// Encodes as base64. It holds the bytes that do not fill a line yet.
     Base64(Vec<u8>),
-    /// For messages that are copied or have binary parts. They stay as they are, but if the first line ends with a bare LF, all lines get CRLF.
+    /// Passes on an attached message that is copied or has binary parts. Its bytes stay as they are, but if the first line ends with
+    /// a bare LF, all lines get CRLF.
     Message {
-        /// `None` before the first line end.
+        /// Whether the first line ends with CRLF; `None` before the first line end.
         has_crlf: Option<bool>,
-        /// The octet before.
+        /// The last byte of the previous chunk.
         last: u8,
     },
-    /// For other messages.
+    /// Repairs the line ends and long lines of any other attached message.
     Repaired(Box<MessageRepair>),
 }
 
 impl BlobEncoder {
-    /// At the beginning of a message.
+    /// The encoder for an attached message that is copied, in its initial state.
     pub const MESSAGE: Self = Self::Message {
         has_crlf: None,
         last: 0,
@@ -109,12 +110,12 @@ struct PartWriter<'w> {
     salt: &'w str,
     blobs: Vec<DraftPiece>,
     parts: usize,
-    /// Octets that texts may still have.
+    /// How many more bytes the text parts may have.
     room: usize,
 }
 
 impl EmailDraft<'_> {
-    /// The message of an Email, from which the caller has taken `mailboxIds`, `keywords` and `receivedAt`.
+    /// Builds the message for an Email, from which the caller has taken `mailboxIds`, `keywords` and `receivedAt`.
     pub fn write(&self, mut email: JsonObject) -> Result<Vec<DraftPiece>, JmapError> {
         let mut writer = PartWriter {
             values: take_property(&mut email, "bodyValues")?.unwrap_or_default(),
@@ -230,7 +231,7 @@ impl PartWriter<'_> {
         .write(self.salt))
     }
 
-    /// An `EmailBodyPart` with its header. `required` is the only type that it may have.
+    /// Writes an `EmailBodyPart` with its header. `required` is the only type that it may have.
     fn part(
         &mut self,
         mut part: JsonObject,
@@ -246,7 +247,7 @@ impl PartWriter<'_> {
         let children: Vec<JsonObject> = take_property(&mut part, "subParts")?.unwrap_or_default();
         let charset: Option<String> = take_property(&mut part, "charset")?;
         let size: Option<u64> = take_property(&mut part, "size")?;
-        // Browsers give this type to saved web pages. A multipart must not be encoded. RFC 2045 §6.4
+        // Browsers give a multipart type to saved web pages. A multipart must not be encoded. RFC 2045 §6.4
         let given = part.get("type").and_then(Value::as_str);
         if blob_id.is_some() && given.is_some_and(|media| media.starts_with("multipart/")) {
             part.shift_remove("type");

@@ -12,7 +12,7 @@ use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 use super::header::{HeaderForm, HeaderProperty, is_special, quoted, zone};
 use crate::{JmapError, JsonObject};
 
-/// Octets of a line, CRLF excluded. RFC 5322 §2.1.1
+/// The longest line in bytes, CRLF excluded. RFC 5322 §2.1.1
 const MAX_LINE: usize = 998;
 
 #[derive(Deserialize)]
@@ -32,7 +32,7 @@ struct AddressGroup {
 pub(super) struct DraftHeader(Vec<(String, String)>);
 
 impl DraftHeader {
-    /// Fails if one of the properties is no header field. `parse` knows their names.
+    /// Collects the header properties of an object. Fails if one of the properties is no header field. `parse` knows their names.
     pub(super) fn of(
         object: &JsonObject,
         parse: impl Fn(&str) -> Option<HeaderProperty<'_>>,
@@ -96,7 +96,7 @@ impl DraftHeader {
     }
 }
 
-/// A whole field; nothing for an empty list.
+/// Formats a whole header field from its parsed form. An empty list gives no field.
 fn field(name: &str, form: HeaderForm, value: &Value) -> Option<String> {
     let bracketed = |item: &Value| {
         let is_unfit = |it: char| it.is_whitespace() || it.is_control() || matches!(it, '<' | '>');
@@ -116,7 +116,7 @@ fn field(name: &str, form: HeaderForm, value: &Value) -> Option<String> {
     match form {
         HeaderForm::Raw => checked(format!("{name}:{}\r\n", value.as_str()?)),
         HeaderForm::Text => match line(value.as_str()?)? {
-            // It would be taken for an encoded word.
+            // Text with `=?` would be mistaken for an encoded word (RFC 2047), so it is encoded itself.
             text if text.contains("=?") => checked(format!("{name}: {}\r\n", encoded_words(text))),
             text => checked(text_field(name, text)),
         },
@@ -128,7 +128,7 @@ fn field(name: &str, form: HeaderForm, value: &Value) -> Option<String> {
     }
 }
 
-/// The field, if it is exactly one: each further line is folded and not blank, and none is too long.
+/// Returns the text if it is exactly one well-formed header field: each further line is folded and not blank, and none is too long.
 fn checked(field: String) -> Option<String> {
     let mut lines = field.strip_suffix("\r\n")?.split("\r\n").enumerate();
     let is_valid = lines.all(|(index, line)| {
@@ -143,11 +143,12 @@ fn line(text: &str) -> Option<&str> {
 }
 
 impl DraftAddress {
-    /// A draft may have what is not an address yet. It is quoted, so that it cannot become several. RFC 8621 §4.1.2.3
+    /// Formats the address for a header. A draft may have text that is not a valid address yet. That is quoted, so that it cannot be
+    /// read as several addresses. RFC 8621 §4.1.2.3
     fn write(&self) -> Option<String> {
         let name = display_name(line(self.name.as_deref().unwrap_or_default())?);
         let email = line(self.email.as_deref().unwrap_or_default())?;
-        // With the domain in ASCII it reaches servers without SMTPUTF8.
+        // Write the domain in ASCII (punycode), so that the message reaches servers without SMTPUTF8.
         if !email.is_ascii()
             && let Ok(address) = EmailAddress::parse_utf8(email)
             && !address.needs_utf8()
@@ -177,7 +178,7 @@ impl AddressGroup {
     }
 }
 
-/// RFC 3339 as RFC 5322 §3.3, in the same time zone.
+/// Converts an RFC 3339 date to the format of RFC 5322 §3.3, in the same time zone.
 fn date(text: &str) -> Option<String> {
     let date = OffsetDateTime::parse(text, &Rfc3339)
         .ok()

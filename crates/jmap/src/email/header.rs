@@ -9,7 +9,7 @@ use search::decode;
 use serde_json::{Value, json};
 use time::{OffsetDateTime, UtcOffset};
 
-/// Octets of the name of a field.
+/// The longest name of a header field, in bytes.
 const MAX_NAME: usize = 255;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(super) struct HeaderProperty<'p> {
 }
 
 impl<'p> HeaderProperty<'p> {
-    /// Also knows the short names of an Email, such as `subject`.
+    /// Parses a header property of an Email, including the short names such as `subject`.
     pub(super) fn of_email(property: &'p str) -> Option<Self> {
         Self::parse(match property {
             "messageId" => "header:Message-ID:asMessageIds",
@@ -50,7 +50,7 @@ impl<'p> HeaderProperty<'p> {
         })
     }
 
-    /// `None` also for a form that the field must not have.
+    /// Parses a property name of the form `header:…`. `None` if it is malformed, or asks for a form that the field must not have.
     pub(super) fn parse(property: &'p str) -> Option<Self> {
         let rest = property.strip_prefix("header:")?;
         let (rest, is_all) = rest
@@ -72,7 +72,7 @@ impl<'p> HeaderProperty<'p> {
         (is_name && is_allowed).then_some(Self { field, form, is_all })
     }
 
-    /// Its value in a header.
+    /// The value of this property, taken from the given header fields.
     pub(super) fn value(&self, fields: &[(&[u8], &[u8])]) -> Value {
         let named = fields
             .iter()
@@ -191,7 +191,7 @@ fn groups(list: &[ImapAddress]) -> Value {
     }))
 }
 
-/// Some programs forget the brackets around a single id.
+/// Parses a list of message ids. Some programs forget the brackets around a single id.
 pub(super) fn message_ids(value: &str) -> Vec<String> {
     match value.trim() {
         id if id.contains('@') && !id.contains(['<', '>', ' ', '\t', '(']) => vec![id.to_owned()],
@@ -216,7 +216,7 @@ fn in_brackets(value: &str) -> Vec<String> {
     found
 }
 
-/// As RFC 3339, in the time zone of the sender.
+/// Converts a date field to RFC 3339, in the time zone of the sender.
 fn date(value: &[u8]) -> Option<String> {
     let date = decode::date(value)?;
     let offset = UtcOffset::from_whole_seconds((date.local - date.utc).try_into().ok()?).ok()?;

@@ -1,4 +1,4 @@
-//! Messages that clients upload as files: they are repaired as those that come by SMTP.
+//! Messages that clients upload as files: they get the same repairs as messages that come by SMTP.
 
 use message::{
     header_end::{HeaderEnd, Origin},
@@ -8,13 +8,13 @@ use message::{
 
 use super::header::raw_fields;
 
-/// Bytes that have the first field of a message, also behind the separator of an mbox file.
+/// How many bytes at the beginning of an upload are searched for the first header field, which may follow an mbox separator line.
 const BEGINNING: usize = 4096;
 
 /// Repairs the line ends of a message that comes in chunks, and the beginning and end of its header.
 #[derive(Debug)]
 pub struct MessageRepair {
-    /// Whether white space is kept: before the first field of a file it is dropped.
+    /// Whether the message's first field has begun. White space before it is dropped.
     has_begun: bool,
     line_ends: LineEnds,
     header_end: HeaderEnd,
@@ -22,7 +22,7 @@ pub struct MessageRepair {
 }
 
 impl MessageRepair {
-    /// For a message that is stored. Its lines keep their length.
+    /// A repairer for a message that is imported into a mailbox. Its lines keep their length.
     pub fn for_import() -> Self {
         Self {
             has_begun: false,
@@ -32,7 +32,7 @@ impl MessageRepair {
         }
     }
 
-    /// For a message that is attached to a draft. It must not be encoded (RFC 2046 §5.2.1), so long lines are broken.
+    /// A repairer for a message that is attached to a draft. It must not be encoded (RFC 2046 §5.2.1), so long lines are broken.
     pub(super) fn for_attachment() -> Self {
         Self {
             has_begun: true,

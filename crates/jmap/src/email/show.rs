@@ -58,13 +58,13 @@ const OF_WHOLE_BODY: [&str; 5] = [
     "textBody",
 ];
 
-/// Entries of `properties`, and of `bodyProperties`.
+/// The most entries of `properties`, and also of `bodyProperties`.
 const MAX_PROPERTIES: usize = 200;
-/// Octets of the body values of one Email. What exceeds it is truncated.
+/// The size limit in bytes for the body values of one Email. Text beyond it is truncated.
 const MAX_BODY_VALUES: usize = 8 << 20;
-/// Octets of the header fields and descriptions of parts of one Email, which a request can ask for many times.
+/// The size limit in bytes for the header fields and descriptions of parts of one Email, which a request can ask for many times.
 const MAX_DESCRIPTION: usize = 4 << 20;
-/// Parts in which a preview is looked for.
+/// The most MIME parts that are searched for a preview.
 const MAX_PREVIEWED: usize = 4;
 
 /// Returns cleaned HTML, the hosts of its remote images, and whether it was truncated.
@@ -207,7 +207,7 @@ struct ShownEmail<'e, S> {
     source: &'e mut S,
     blob_id: &'e str,
     parts: &'e [MimePart],
-    /// Decoded sizes, as far as they are known.
+    /// The decoded size of each part, if it has been computed already.
     sizes: Vec<Option<u64>>,
     /// What is left of [`MAX_DESCRIPTION`].
     room: usize,
@@ -280,7 +280,7 @@ impl<S: EmailSource> ShownEmail<'_, S> {
         Ok(self.sizes.get(index).copied().flatten())
     }
 
-    /// `headers`, or one field.
+    /// The value of a part's property `headers`, or of a property for one header field.
     fn header_property(&mut self, part: &MimePart, name: &str) -> Result<Value, S::Error> {
         let end = part.body_start.min(part.header_start + MAX_HEADER as u64);
         let header = self.source.read(part.header_start..end)?;
@@ -289,9 +289,10 @@ impl<S: EmailSource> ShownEmail<'_, S> {
         self.counted(value, header.len())
     }
 
-    /// Mail programs show the HTML, so that comes first.
+    /// The preview text of the message. Mail clients show the HTML body, so that is tried first.
     fn preview(&mut self, lists: &BodyLists) -> Result<String, S::Error> {
-        // What both lists have after the HTML, such as the footer of a mailing list, must not come before the plain text.
+        // Parts that both `textBody` and `htmlBody` have after the HTML, such as the footer of a mailing list, must not come before
+        // the plain text.
         let last_html = lists.html.iter().rposition(|index| !lists.text.contains(index));
         let parts = lists
             .html

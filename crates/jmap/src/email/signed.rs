@@ -10,10 +10,10 @@ use super::{
     header::{HeaderProperty, raw_fields},
 };
 
-/// After the id of a blob that is a signature, this names the content inside.
+/// The suffix that turns the blob id of an opaque signature into the id of the signed content inside it.
 pub const SIGNED_CONTENT: &str = "_s";
 
-/// A larger message is neither unwrapped nor checked, because both need all of it in memory.
+/// The largest signed message, in bytes. A larger one is neither unwrapped nor checked, because both need all of it in memory.
 pub(super) const MAX_SIGNED_BYTES: u64 = 64 << 20;
 
 /// The MIME entity inside of an opaque signature, of which at most `limit` bytes are read.
@@ -29,7 +29,7 @@ pub(super) fn unwrap<S: EmailSource>(
     Ok(signed::content(top, &body))
 }
 
-/// The property `smimeSignature`, which is null without one. Certificates must be valid `at` so many seconds since 1970.
+/// The property `smimeSignature`, which is null without one. Certificates must be valid at the time `at`, in seconds since 1970.
 pub fn smime_signature<S: EmailSource>(
     source: &mut S,
     authorities: impl FnOnce() -> Authorities,
@@ -50,7 +50,7 @@ pub fn smime_signature<S: EmailSource>(
     )
 }
 
-/// The content comes from the same reading as the parts that are shown.
+/// The signature and the signed content of a message. The content comes from the same parse as the parts that are shown.
 fn signature_and_content<'p, S: EmailSource>(
     source: &mut S,
     parts: &'p [MimePart],
@@ -62,7 +62,7 @@ fn signature_and_content<'p, S: EmailSource>(
         return Ok(unwrap(source, top, MAX_SIGNED_BYTES)?.map(|content| (top, content)));
     }
 
-    // A third part would be shown, but not be signed.
+    // `multipart/signed` must have exactly two parts: a third would be shown, but not be signed.
     let children = Vec::from_iter(
         children(parts, 0)
             .into_iter()
@@ -77,7 +77,7 @@ fn signature_and_content<'p, S: EmailSource>(
     ) {
         return Ok(None);
     }
-    // Clients offer the signature as a file, and it can carry any bytes.
+    // Refuse a signature part with an unusual file name: clients offer it as an attachment, and it can carry any unsigned bytes.
     if decode::file_name(signature).is_some_and(|name| !name.eq_ignore_ascii_case("smime.p7s")) {
         return Ok(None);
     }
@@ -88,7 +88,7 @@ fn signature_and_content<'p, S: EmailSource>(
     )))
 }
 
-/// A client may have uploaded the message with other line ends than were signed. RFC 8551 §3.1.1
+/// Converts line ends to CRLF. A client may have uploaded the message with other line ends than were signed. RFC 8551 §3.1.1
 fn with_crlf(content: &[u8]) -> Vec<u8> {
     if content.contains(&b'\r') {
         return content.to_vec();
