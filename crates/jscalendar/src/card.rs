@@ -25,7 +25,7 @@ const SINGLES: &[SingleLine] = &[
     ("language", "LANGUAGE", Uri),
 ];
 const RELATIONS: (&str, &str) = ("RELATED", "TYPE");
-/// The names of version 4.0, and those that Apple has introduced for 3.0.
+/// The names of a property in vCard 4.0, and in Apple's extension of vCard 3.0.
 const KIND: [&str; 2] = ["KIND", "X-ADDRESSBOOKSERVER-KIND"];
 const MEMBER: [&str; 2] = ["MEMBER", "X-ADDRESSBOOKSERVER-MEMBER"];
 
@@ -80,8 +80,8 @@ const ENTRIES: &[EntryLine] = &[
     ("personalInfo", "INTEREST", &[Content("value", Text), Constant("kind", "interest")]),
 ];
 
-/// The fields of N or ADR in the order of display: the position of each, and the kinds of components that it takes.
-/// It is read as the first kind. The further fields of RFC 9554 repeat these, and few clients know them.
+/// The fields of N or ADR in the order of display: the position of each, and the kinds of components that it takes. A field is read
+/// as the first kind. The further fields of RFC 9554 repeat these, and few clients know them.
 type ComponentKinds = &'static [(usize, &'static [&'static str])];
 
 #[rustfmt::skip]
@@ -103,7 +103,7 @@ fn syntax_of(card: &Component) -> LineSyntax {
     }
 }
 
-/// The Card. It has no `uid` if the vCard has none.
+/// Converts a vCard to a JSContact Card. The Card has no `uid` if the vCard has none.
 pub fn read_card(card: &Component) -> JsObject {
     jsprop::read(card, read_lines(card))
 }
@@ -123,7 +123,7 @@ fn read_lines(card: &Component) -> JsObject {
     object
 }
 
-/// Changes a vCard so that it is this Card.
+/// Edits a vCard so that it corresponds to the JSContact Card `new`.
 pub fn write_card(card: &mut Component, new: &JsObject) -> Result<()> {
     let (old, syntax) = (&read_card(card), syntax_of(card));
     let version = usize::from(syntax == LineSyntax::Card3);
@@ -137,7 +137,7 @@ pub fn write_card(card: &mut Component, new: &JsObject) -> Result<()> {
     if editor.changes("kind") {
         KIND.into_iter().for_each(|name| editor.component.remove(name));
         editor.write_singles(&[("kind", KIND.get(version).unwrap_or(&""), Token)])?;
-        // Apple's clients know only the lower case.
+        // Apple's clients recognise the value of KIND only in lower case.
         let lines = editor
             .component
             .properties
@@ -159,7 +159,7 @@ pub fn write_card(card: &mut Component, new: &JsObject) -> Result<()> {
     jsprop::write(card, &read_lines(card), new)
 }
 
-/// Apple's clients put `urn:uuid:` before the UID of a member.
+/// Reads a member of a contact group. Apple's clients put `urn:uuid:` before the UID of a member.
 fn member(line: &Property) -> Option<(String, Value)> {
     let uri = MEMBER.contains(&line.name()).then(|| line.text())?;
     let is_prefixed = line.name() != "MEMBER" && line.param("VALUE").is_none();
@@ -188,7 +188,7 @@ fn read_name(card: &Component) -> Option<Value> {
     filled(name)
 }
 
-/// A vCard needs FN, and in version 3.0 also N. FN follows the other lines until a client sets it.
+/// Writes the name of a Card. A vCard needs FN, and in version 3.0 also N. FN follows the other lines until a client sets it.
 fn write_name(editor: &mut LineEditor<'_>) -> Result<()> {
     let (name, is_changed) = (editor.wanted("name")?, editor.changes("name"));
     let old = |member| editor.old.get("name").and_then(|name| name.get(member));
@@ -342,7 +342,7 @@ fn write_date(line: &mut Property, date: Option<&Value>, syntax: LineSyntax) -> 
     let number = |member| date.get(member).map_or(Some(None), |it| it.as_i64().map(Some));
     let dash = if syntax == LineSyntax::Card3 { "-" } else { "" };
     let (year, month, day) = (number("year")?, number("month")?, number("day")?);
-    // 2000 is a leap year.
+    // Check a date without a year against 2000, a leap year, so that 29 February is valid.
     let valid = Date::new(
         year.unwrap_or(2000).try_into().ok()?,
         month.unwrap_or(1).try_into().ok()?,

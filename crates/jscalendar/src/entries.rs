@@ -11,15 +11,15 @@ use crate::{
     json::{JsObject, digest, filled, keys_of, put, set_of},
 };
 
-/// The property, the name of the line, and the fields, beginning with that of the line's value. A new entry gets the
-/// first line whose constants it has.
+/// Maps a JSON property to a content line: the property's name, the line's name, and the fields, of which the first is the line's
+/// value. A new entry uses the first mapping whose constant fields it matches.
 pub(crate) type EntryLine = (&'static str, &'static str, &'static [LineField]);
 
 /// Lines that a component has at most once. Further entries are kept in JSPROP.
 const ONCE: [&str; 5] = ["LOCATION", "BDAY", "ANNIVERSARY", "DEATHDATE", "URL"];
-/// Properties whose entries need not have what the value of their line says.
+/// JSON properties whose entries may lack the member that corresponds to the value of their line.
 const OPTIONAL: [&str; 3] = ["locations", "onlineServices", "participants"];
-/// Apple's line with the label of the others in its group. RFC 9555 §2.11.11
+/// Apple's property that holds the label for the other lines of its vCard group. RFC 9555 §2.11.11
 const LABEL: &str = "X-ABLABEL";
 
 impl LineSyntax {
@@ -31,7 +31,7 @@ impl LineSyntax {
         ONCE.contains(&line) && (line != "URL" || self == Self::Calendar)
     }
 
-    /// The id of a line that names none.
+    /// The JSON id for an entry whose line does not state one.
     pub(crate) fn implied_id(self, line: &Property) -> String {
         match self.has_once(line.name()) {
             true => line.name().to_ascii_lowercase(),
@@ -54,7 +54,7 @@ pub(crate) fn unique_id(named: Option<&str>, implied: impl FnOnce() -> String, e
     }
 }
 
-/// The entries that are to be, checked to be objects with ids.
+/// The entries that the JSON property should have after the edit. Fails unless they are objects with valid ids.
 pub(crate) fn wanted_entries(editor: &LineEditor<'_>, property: &str) -> Result<JsObject> {
     let wanted = editor.wanted(property)?;
     let is_valid = wanted.iter().all(|(id, entry)| is_id(id) && entry.is_object());
@@ -70,7 +70,7 @@ fn read_line(line: &Property, fields: &[LineField]) -> Option<JsObject> {
     contents.iter().any(|it| entry.contains_key(*it)).then_some(entry)
 }
 
-/// Adds the entries of all lines. Returns the id and the row of each by the position of its line.
+/// Adds the entries of all lines. Returns the id and the mapping of each entry, by the position of its line.
 pub(crate) fn read_entries(
     component: &Component,
     table: &[EntryLine],
@@ -159,7 +159,7 @@ impl LineEditor<'_> {
             };
             let mut line = Property::new(row.1, "");
             if self.write_line(&mut line, row, id, (None, entry), &mut labels)? {
-                // An empty line of that name, which is no entry, would hide it from other clients.
+                // Remove an empty line with this name first: it is no entry, and other clients would read it instead of the new line.
                 if names.insert(row.1) && self.syntax.has_once(row.1) {
                     self.component.remove(row.1);
                 }
@@ -176,7 +176,8 @@ impl LineEditor<'_> {
         Ok(())
     }
 
-    /// Writes the members that differ, and notes a new label by its group. Returns whether the line is an entry then.
+    /// Writes the members that differ, and notes a new label by its group. Returns whether the line still represents an entry
+    /// afterwards.
     fn write_line(
         &self,
         line: &mut Property,

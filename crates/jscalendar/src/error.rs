@@ -1,8 +1,8 @@
-//! Why JSON cannot be written.
+//! The error for JSON that cannot be converted to vCard or iCalendar.
 
 use calendar::CalendarError;
 
-/// Why JSON cannot be written. The object may then be partly changed.
+/// Why JSON cannot be converted to vCard or iCalendar. The object may then be partly changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConversionError {
     /// This property is missing, or has a value that is invalid or not supported.

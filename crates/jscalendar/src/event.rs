@@ -40,7 +40,7 @@ const SINGLES: &[SingleLine] = &[
 
 const NAME: LineField = Param("name", "CN", Text);
 const CONTENT_TYPE: LineField = Param("contentType", "FMTTYPE", Text);
-/// In the order of their precedence.
+/// The participant roles of iCalendar and JSCalendar, in the order of their precedence.
 #[rustfmt::skip]
 const ROLES: [(&str, &str); 4] = [
     ("CHAIR", "chair"), ("REQ-PARTICIPANT", "required"), ("OPT-PARTICIPANT", "optional"), ("NON-PARTICIPANT", "informational"),
@@ -107,7 +107,7 @@ fn read_lines(entry: &Component, zones: &EventZones) -> JsObject {
     object
 }
 
-/// Changes a master or an override so that it is this Event.
+/// Changes a master or an override so that it corresponds to the JSCalendar Event `new`.
 pub(crate) fn write_entry(entry: &mut Component, zones: &EventZones, new: &JsObject) -> Result<()> {
     let old = &read_entry(entry, zones);
     // An organizer who does not attend has no ATTENDEE.
@@ -134,7 +134,7 @@ pub(crate) fn write_entry(entry: &mut Component, zones: &EventZones, new: &JsObj
     };
     editor.write_singles(SINGLES)?;
     if editor.changes("description") {
-        // Outlook and others would go on showing the old text.
+        // Remove the formatted copies of the description, or Outlook and others would go on showing the old text.
         ["X-ALT-DESC", "STYLED-DESCRIPTION"]
             .into_iter()
             .for_each(|name| editor.component.remove(name));

@@ -8,7 +8,7 @@ use crate::{
     json::{JsObject, keys_of, set_of},
 };
 
-/// The kind of lines.
+/// The format in which content lines are written: iCalendar, or a version of vCard.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LineSyntax {
     Calendar,
@@ -17,7 +17,7 @@ pub(crate) enum LineSyntax {
     Card4,
 }
 
-/// Words of a line, and what they are in JSON.
+/// Pairs of a word in a content line and its equivalent in JSON.
 pub(crate) type WordPairs = &'static [(&'static str, &'static str)];
 
 /// The type of a value.
@@ -29,7 +29,7 @@ pub(crate) enum ValueFormat {
     /// Any token; in JSON in lower case.
     Token,
     Words(WordPairs),
-    /// An integer up to this one.
+    /// An integer up to this maximum.
     Number(u64),
     Flag,
     /// A time in UTC.
@@ -50,7 +50,7 @@ impl ValueFormat {
         })
     }
 
-    /// The text without escapes; `None` for an invalid value.
+    /// Converts a JSON value to the unescaped text for a line; `None` for an invalid value.
     pub(crate) fn write(self, value: &Value) -> Option<String> {
         let text = value.as_str();
         match self {
@@ -72,14 +72,14 @@ impl ValueFormat {
 type CustomReader = fn(&Property) -> Option<Value>;
 type CustomWriter = fn(&mut Property, Option<&Value>, LineSyntax) -> Option<()>;
 
-/// A member, whose name comes first, and its place in a line.
+/// Maps a JSON member to the value or a parameter of a content line. The first field of each variant is the member's name.
 #[derive(Clone, Copy)]
 pub(crate) enum LineField {
     Content(&'static str, ValueFormat),
     Param(&'static str, &'static str, ValueFormat),
-    /// A set of those values of a parameter that are among the words; without words, of all.
+    /// A JSON set of the values of a parameter. Only the listed words count, or all values if none are listed.
     Params(&'static str, &'static str, WordPairs),
-    /// What the name of the line says.
+    /// A member with a fixed value, which the name of the line implies.
     Constant(&'static str, &'static str),
     Custom(&'static str, CustomReader, CustomWriter),
 }
@@ -108,7 +108,7 @@ impl LineField {
         }
     }
 
-    /// `None` for an invalid value.
+    /// Writes this member's JSON value into the line. `None` if the value is invalid.
     pub(crate) fn write(self, line: &mut Property, value: Option<&Value>, syntax: LineSyntax) -> Option<()> {
         match (self, value) {
             (Self::Content(..), None) => line.set_value(""),
@@ -207,7 +207,7 @@ fn write_resource(line: &mut Property, value: Option<&Value>, syntax: LineSyntax
     Some(())
 }
 
-/// A property that is the value of one line: its name, and that of the line.
+/// A JSON property that corresponds to the value of one line: the property's name, the line's name, and the format.
 pub(crate) type SingleLine = (&'static str, &'static str, ValueFormat);
 
 pub(crate) fn read_singles(component: &Component, table: &[SingleLine], object: &mut JsObject) {
@@ -220,7 +220,7 @@ pub(crate) fn read_singles(component: &Component, table: &[SingleLine], object: 
     }
 }
 
-/// A component with what its lines say and what they are to say.
+/// Edits a component, given the JSON that its lines represent now and the JSON that they should represent.
 pub(crate) struct LineEditor<'a> {
     pub component: &'a mut Component,
     pub old: &'a JsObject,
@@ -233,7 +233,7 @@ impl<'a> LineEditor<'a> {
         self.old.get(property) != self.new.get(property)
     }
 
-    /// The members of a property that is to be an object.
+    /// The members that a JSON property, which must be an object, should have after the edit.
     pub(crate) fn wanted(&self, property: &str) -> Result<JsObject> {
         let wanted = self
             .new

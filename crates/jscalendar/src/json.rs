@@ -5,12 +5,12 @@ use serde_json::{Map, Value};
 /// The members of a JSON object.
 pub type JsObject = Map<String, Value>;
 
-/// Parts of a pointer. Together with the limit of the JSON parser, this bounds the depth of what JSPROP lines build.
+/// The most segments in a JSON pointer. Together with the limit of the JSON parser, this bounds the depth of what JSPROP lines build.
 const MAX_POINTER: usize = 8;
-/// Octets of the path of an object whose members get pointers of their own, which all repeat it.
+/// The longest path, in bytes, of an object whose members get pointers of their own. Each of those pointers repeats the path.
 const MAX_PATH: usize = 300;
 
-/// The types that their place does not imply.
+/// The values of `@type` that must be kept, because the position of the object does not imply them.
 const NAMED_TYPES: [&str; 4] = ["Card", "Event", "Timestamp", "AbsoluteTrigger"];
 
 /// Removes what says nothing: null, and `@type` where it is implied. Patches and vendors' properties stay as they are.
@@ -56,7 +56,7 @@ pub(crate) fn set_of(keys: impl IntoIterator<Item = impl Into<String>>) -> Optio
     filled(keys.into_iter().map(|key| (key.into(), true.into())).collect())
 }
 
-/// The keys of such an object; `None` for another value.
+/// The keys of a JSON set, which is an object with `true` for each key; `None` for any other value.
 pub(crate) fn keys_of(set: Option<&Value>) -> Option<Vec<&str>> {
     let Some(set) = set else {
         return Some(Vec::new());
@@ -106,7 +106,7 @@ pub(crate) fn apply(object: &mut JsObject, patch: &JsObject) -> Option<()> {
     Some(())
 }
 
-/// Adds to `patch` what makes `new` of `old`.
+/// Adds to `patch` the changes that turn `old` into `new`.
 pub(crate) fn difference(path: &[&str], old: &JsObject, new: &JsObject, patch: &mut JsObject) {
     for name in old.keys().filter(|name| !new.contains_key(*name)) {
         patch.insert(pointer(&[path, &[name]].concat()), Value::Null);

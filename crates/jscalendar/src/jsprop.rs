@@ -1,8 +1,7 @@
-//! JSPROP lines (RFC 9555 §3.2.1), for what no other line says.
+//! JSPROP lines (RFC 9555 §3.2.1), which store the JSON data that no other line can express.
 //!
-//! Other clients keep them without understanding them, so they must never hide a change of another line. A JSPROP
-//! therefore only adds. It replaces an array, such as the components of a name, only as long as the lines give the array
-//! whose digest it names.
+//! Other clients keep JSPROP lines without understanding them, so they must never hide a change of another line. A JSPROP therefore
+//! only adds. It replaces an array, such as the components of a name, only as long as the lines give the array whose digest it names.
 
 use calendar::{CalendarError, Component, Property};
 use serde_json::Value;
@@ -13,9 +12,9 @@ use crate::{
 };
 
 const REPLACED: &str = "X-JSREPLACES";
-/// Properties of one object. Each override of a series may have to remove them all.
+/// The most properties of one object. Each override of a series may have to remove them all.
 const MAX_PROPERTIES: usize = 100;
-/// What only the lines may say, because the server acts on it.
+/// JSON properties that a JSPROP line must not set, because the server acts on them. Only regular lines may.
 const RESERVED: [&str; 16] = [
     "@type",
     "duration",
@@ -35,7 +34,7 @@ const RESERVED: [&str; 16] = [
     "utcStart",
 ];
 
-/// Whole alerts are reserved, too, because those in an invitation are removed.
+/// Whether a JSPROP line must not set this pointer. Whole alerts are reserved, too, because the alerts in an invitation are removed.
 fn is_reserved(pointer: &str) -> bool {
     let name = pointer.split('/').next().unwrap_or_default();
     RESERVED.contains(&name) || (name == "alerts" && pointer.matches('/').count() < 2)
@@ -45,7 +44,7 @@ fn fingerprint(value: &Value) -> String {
     format!("{:08x}", digest(&value.to_string()))
 }
 
-/// Adds what the JSPROP lines say to what the others say.
+/// Adds the data of the JSPROP lines to `object`, which was read from the other lines.
 pub(crate) fn read(component: &Component, mut object: JsObject) -> JsObject {
     for line in component.all("JSPROP") {
         let pointer = line.param("JSPTR").map(|it| it.trim_start_matches('/'));
@@ -77,7 +76,7 @@ pub(crate) fn read(component: &Component, mut object: JsObject) -> JsObject {
     object
 }
 
-/// Bounds the work of many lines that name the same array.
+/// Whether a value is an array that is short enough to be fingerprinted. This bounds the work if many lines name the same array.
 fn is_short_array(value: &Value) -> bool {
     let is_short = |part: &Value| {
         part.get("value")
@@ -90,7 +89,7 @@ fn is_short_array(value: &Value) -> bool {
         .is_some_and(|list| list.len() < 32 && list.iter().all(is_short))
 }
 
-/// Makes the JSPROP lines say what `wanted` has beyond `given`, which is what the other lines say.
+/// Writes JSPROP lines for the data that `wanted` has beyond `given`. `given` is the JSON that the other lines express.
 pub(crate) fn write(component: &mut Component, given: &JsObject, wanted: &JsObject) -> Result<()> {
     if wanted.len() > MAX_PROPERTIES {
         return Err(CalendarError::TooLarge.into());

@@ -20,10 +20,10 @@ use crate::{
 
 const RULE: &str = "recurrenceRule";
 const OVERRIDES: &str = "recurrenceOverrides";
-/// What an override cannot change.
+/// The properties that all instances share, and that an override cannot change.
 const SHARED: [&str; 4] = ["@type", "uid", "privacy", "organizerCalendarAddress"];
-/// Overrides times the size of the master, for a change of the series. Also the memory for the pointers of all patches:
-/// a small override must name all that it lacks of a large master.
+/// The work limit for a change of the series, counted as overrides times the size of the master. It also limits the memory for the
+/// pointers of all patches: a small override must name all that it lacks of a large master.
 const MAX_WORK: usize = 4 * MAX_OBJECT_SIZE;
 
 fn clock_of<'a>(entry: &Component, zones: &'a EventZones) -> Option<StartZone<'a>> {
@@ -51,7 +51,7 @@ fn put_recurrence_id(event: &mut JsObject, id: &When, zones: &EventZones) {
     put(event, "recurrenceIdTimeZone", clock.zone.map(Value::from));
 }
 
-/// The Event; `None` if the object is none, or its patches would be too large.
+/// Converts a VCALENDAR to a JSCalendar Event; `None` if it is not an event, or its patches would be too large.
 pub fn read_event(calendar: &Component) -> Option<JsObject> {
     read_series(calendar, &EventZones::of(calendar))
 }
@@ -108,7 +108,7 @@ pub fn read_instance(calendar: &Component, instance: &Instance<'_>) -> JsObject 
 pub struct InstanceReader(EventZones);
 
 impl InstanceReader {
-    /// Searches the whole object for its time zones.
+    /// Makes a reader for the instances of `calendar`. It scans the whole object for its time zones.
     pub fn of(calendar: &Component) -> Self {
         Self(EventZones::of(calendar))
     }
@@ -126,7 +126,7 @@ impl InstanceReader {
     }
 }
 
-/// Changes the instance with an original start so that it is this Event.
+/// Changes the instance with the original start `recurrence_id` so that it corresponds to the Event `new`.
 pub fn write_instance(calendar: &mut Component, recurrence_id: i64, new: &JsObject) -> Result<()> {
     let zones = &EventZones::of(calendar);
     let entry = calendar::override_instance(calendar, zones, recurrence_id)?.ok_or_else(|| invalid("id"))?;
@@ -143,7 +143,7 @@ pub fn write_instance(calendar: &mut Component, recurrence_id: i64, new: &JsObje
     Ok(())
 }
 
-/// Changes a VCALENDAR, which may be empty, so that it is this Event.
+/// Changes a VCALENDAR, which may be empty, so that it corresponds to the Event `new`.
 pub fn write_event(calendar: &mut Component, new: &JsObject) -> Result<()> {
     let zones = &EventZones::of(calendar);
     let old = read_series(calendar, zones).unwrap_or_default();
@@ -208,7 +208,7 @@ struct SeriesChange<'a> {
     zones: &'a EventZones,
     old_clock: &'a StartZone<'a>,
     clock: &'a StartZone<'a>,
-    /// Whether the start has another zone or form, which all that name instances must follow.
+    /// Whether the start has changed its zone or form. All properties that name instances must then follow.
     has_moved: bool,
     old: &'a JsObject,
     new: &'a JsObject,
@@ -338,7 +338,8 @@ impl<'a> SeriesChange<'a> {
             .filter(|()| patch.keys().all(is_allowed))
             .ok_or_else(|| invalid(OVERRIDES))?;
         normalize(&mut wanted);
-        // Other clients can give a single instance its own, which a patch cannot say.
+        // Other clients can give a single instance its own value of a shared property, which a patch cannot express. Keep such
+        // values.
         let mut own = read_entry(entry, self.zones);
         for name in SHARED
             .iter()

@@ -55,7 +55,7 @@ pub(crate) fn read_rule(text: &str, clock: &StartZone<'_>) -> Option<Value> {
     Some(rule.into())
 }
 
-/// `None` for a rule that is invalid or not supported.
+/// Converts a RecurrenceRule to the text of an RRULE. `None` for a rule that is invalid or not supported.
 pub(crate) fn write_rule(rule: &Value, start: &When, zones: &EventZones) -> Option<String> {
     let word = |value: &Value| match value {
         Value::String(word) => word
@@ -81,7 +81,7 @@ pub(crate) fn write_rule(rule: &Value, start: &When, zones: &EventZones) -> Opti
         let part = PARTS.iter().find(|it| it.0 == member)?.1;
         let text = match value {
             Value::String(until) if part == "UNTIL" && !has_count => {
-                // RFC 5545 §3.3.10
+                // UNTIL has the form of the start, but is in UTC if the start has a zone. RFC 5545 §3.3.10
                 let until = start.with_civil(parse_local(until)?);
                 until
                     .tzid()

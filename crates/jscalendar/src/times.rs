@@ -20,7 +20,7 @@ use crate::{
 
 const UTC: &str = "Etc/UTC";
 const DAY: i64 = 86_400;
-/// Custom zones of one object for which a name is searched, which takes about a millisecond.
+/// The most custom zones of one object for which an IANA name is searched. Each search takes about a millisecond.
 const MAX_CUSTOM_ZONES: usize = 8;
 
 /// The zones of a calendar with their IANA names. An unknown TZID has the unknown zone.
@@ -38,12 +38,12 @@ impl EventZones {
         }
     }
 
-    /// The name of a custom zone depends on the year for which it was first needed.
+    /// Clears the cached names of custom zones, because such a name depends on the year for which it was first needed.
     pub(crate) fn forget_names(&self) {
         self.custom.borrow_mut().clear();
     }
 
-    /// JSCalendar has no custom zones: one gets the name of a known zone with the same rules.
+    /// The IANA name of a zone. JSCalendar has no custom zones, so a custom zone gets the name of a known zone with the same rules.
     fn name(&self, zone: &TimeZone, tzid: &str, year: i16) -> Option<String> {
         // A zone that was read from a VTIMEZONE has its TZID as its name.
         if let Some(name) = zone
@@ -71,14 +71,14 @@ impl Deref for EventZones {
 /// Converts between the times of lines and the local times of JSCalendar, which are in the zone of an event's start.
 pub(crate) struct StartZone<'a> {
     zones: &'a EventZones,
-    /// A time in that zone.
+    /// Any time in the zone of the event's start, as a template for other times.
     pub like: When,
-    /// Its IANA name; `None` for floating times.
+    /// The IANA name of the zone; `None` for floating times.
     pub zone: Option<String>,
 }
 
 impl<'a> StartZone<'a> {
-    /// A zone without a name is replaced by UTC.
+    /// Uses the zone of `when`. A zone without an IANA name is replaced by UTC.
     pub(crate) fn new(zones: &'a EventZones, when: &When) -> Self {
         let zone = match when {
             When::Date(_) | When::Floating(_) => None,
@@ -222,7 +222,7 @@ pub(crate) fn write_times(editor: &mut LineEditor<'_>, zones: &EventZones) -> Re
     Ok(())
 }
 
-/// The instants at which an Event begins and ends. One without a zone is in `floating`.
+/// The instants at which an Event begins and ends. An Event without a zone is in `floating`.
 pub fn event_period(event: &JsObject, floating: &TimeZone) -> Result<(i64, i64)> {
     let zones = Zones::of(&Component::calendar()).with_floating(floating.clone());
     let (start, length) = start_and_length(event)?;
