@@ -27,7 +27,7 @@ const OLD_FORMAT: u32 = 1;
 const NEW_FORMAT: u32 = 2;
 /// The folder for the old backups in a directory that has new ones.
 const MOVED: &str = "format-1";
-/// How many findings a verification returns.
+/// The most findings that a verification returns.
 const MAX_FINDINGS: usize = 1000;
 
 /// A directory that has backups of format 1, and perhaps newer ones.
@@ -37,7 +37,7 @@ pub struct OldBackups {
 }
 
 impl OldBackups {
-    /// `None` if the directory has no backups of format 1, or cannot be read.
+    /// Looks for old backups in `dir`. `None` if the directory has no backups of format 1, or cannot be read.
     #[must_use]
     pub fn find(dir: &Path) -> Option<Self> {
         let has_old = |dir: &Path| format_of(dir, TITLE) == Some(OLD_FORMAT);
@@ -47,7 +47,7 @@ impl OldBackups {
     /// Like [`store::backup::list`], with the backups of both formats.
     ///
     /// # Errors
-    /// When a file cannot be read.
+    /// Fails if a file cannot be read.
     pub fn list(&self) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
         self.list_at(Timestamp::from_millis(u64::MAX))
     }
@@ -55,7 +55,7 @@ impl OldBackups {
     /// Like [`store::backup::list_at`], with the backups of both formats.
     ///
     /// # Errors
-    /// When a file cannot be read.
+    /// Fails if a file cannot be read.
     pub fn list_at(&self, now: Timestamp) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
         let mut intact = Vec::new();
         let mut damaged = Vec::new();
@@ -81,21 +81,21 @@ impl OldBackups {
     /// The backup with this name, or the newest one. `None` if it has the current format.
     ///
     /// # Errors
-    /// When there is no such backup.
+    /// Fails if there is no such backup.
     pub fn choose(&self, name: Option<&str>) -> Result<Option<Manifest>, BackupError> {
         let mut newest_first = self.list()?.0.into_iter().rev();
         let Some(found) = newest_first.find(|backup| name.is_none_or(|name| backup.name() == name)) else {
             let why = format!("there is no intact backup {}", name.unwrap_or_default());
             return Err(unusable(&self.dir, why));
         };
-        // The format of the store that was backed up.
+        // `format` is the format of the store that was backed up, not of the backup.
         Ok(matches!(found.format, 1 | 2).then_some(found))
     }
 
-    /// Restores a backup into a new data directory, whose store is converted further when it is opened. Blocks.
+    /// Restores a backup into a new data directory, whose store is converted further when it is opened. Blocks the thread.
     ///
     /// # Errors
-    /// When the backup is damaged or the store cannot be written; then there is no data directory.
+    /// Fails if the backup is damaged or the store cannot be written; then there is no data directory.
     pub fn restore(
         &self,
         backup: &Manifest,
@@ -108,26 +108,26 @@ impl OldBackups {
         rename(&new, data)
     }
 
-    /// Restores a backup into the directory `aside`, checks all records and messages, and deletes the copy. Blocks.
+    /// Restores a backup into the directory `aside`, checks all records and messages, and deletes the copy. Blocks the thread.
     ///
     /// # Errors
-    /// When it cannot be restored.
+    /// Fails if the backup cannot be restored.
     pub fn verify(&self, backup: Manifest, aside: &Path) -> Result<Verified, BackupError> {
         let was_there = aside.exists();
         let verified =
             Scratch::beside(&aside.join("backup")).and_then(|scratch| self.check(backup, &scratch.dir));
         if !was_there {
-            // Fails if another verification is using it.
+            // Removing the directory fails if another verification is using it, which is harmless.
             drop(fs::remove_dir(aside));
         }
         verified
     }
 
-    /// Lets the directory take backups of the current format. After an interruption, the old backups can be read and this
-    /// can be repeated.
+    /// Moves the old backups aside, so that the directory can take backups of the current format. After an interruption, the old
+    /// backups can be read and this can be repeated.
     ///
     /// # Errors
-    /// When the directory is in use or cannot be written.
+    /// Fails if the directory is in use or cannot be written.
     pub fn make_room(&self) -> Result<(), BackupError> {
         if self.has_room() {
             return Ok(());

@@ -39,13 +39,14 @@ use crate::{
     old_store::{AfterDamage, OldStore, damaged, fingerprint},
 };
 
-/// The format of a data directory whose new store is verified, but not in its place yet. No version opens it.
+/// The format number of a data directory whose new store is verified, but not in its place yet. No version opens it.
 const SWITCHING: u32 = 2000;
 /// The folder of a data directory in which the conversion works.
 const WORK: &str = "format-2-conversion";
-/// Free space for each byte of records other than message data: they are written, converted, and merged.
+/// How many bytes of free disk space are needed for each byte of records other than message data: they are written, converted, and
+/// merged.
 const RECORD_COPIES: u64 = 4;
-/// After so many records the log tells how far the conversion is.
+/// The progress of the conversion is logged each time this many records are done.
 const REPORT_EVERY: u64 = 100_000;
 
 /// Whether [`convert`] would convert the store of a data directory. Takes no lock and writes nothing.
@@ -58,11 +59,12 @@ pub(crate) fn is_old(data: &Path) -> bool {
     matches!(format_of(data, STORE_TITLE), Some(1 | 2))
 }
 
-/// Converts the store of a data directory if it has format 1 or 2, or continues to. Blocks. `watch` is told each step that is
-/// complete; if it stops the conversion, the directory stays as a kill would leave it.
+/// Converts the store of a data directory if it has format 1 or 2, or resumes an interrupted conversion. Blocks the thread. `watch`
+/// is told each step that is complete; if it stops the conversion, the directory stays as a kill would leave it.
 ///
 /// # Errors
-/// When the store is in use or damaged, or the new one cannot be written. Until the new one is verified, the old one is unchanged.
+/// Fails if the store is in use or damaged, or the new one cannot be written. Until the new one is verified, the old one is
+/// unchanged.
 pub fn convert(
     data: &Path,
     options: &Options,
@@ -119,7 +121,7 @@ impl Conversion<'_> {
             }
         }
 
-        // First, so that a partly deleted store is never continued.
+        // Move `source` away first, so that a partly deleted store is never taken for one to continue.
         if source.exists() {
             rename(&source, &self.work.join("abandoned"))?;
         }
@@ -170,7 +172,7 @@ impl Conversion<'_> {
         self.done("verify")
     }
 
-    /// Whether durable commands are lost, which is an error unless the administrator has accepted it.
+    /// Returns whether the old store has lost durable commands. Such a loss is an error unless the administrator has accepted it.
     fn accept_loss(&self, old: &OldStore) -> Result<bool, BackupError> {
         let Some(why) = old.loss.clone() else {
             return Ok(false);

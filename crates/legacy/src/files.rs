@@ -51,7 +51,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), BackupError> {
     Ok(())
 }
 
-/// What is in a directory, by name; nothing if there is no directory.
+/// The entries of a directory, sorted by name; empty if the directory does not exist.
 pub(crate) fn entries(dir: &Path) -> Result<Vec<PathBuf>, BackupError> {
     let listing = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -93,16 +93,17 @@ impl Drop for Lock {
     }
 }
 
-/// A locked directory beside a new data directory, in which that is prepared. It is deleted when this is dropped.
+/// A locked directory beside a new data directory, in which the data directory is prepared. It is deleted on drop.
 pub(crate) struct Scratch {
     pub(crate) dir: PathBuf,
     _lock: Lock,
 }
 
 impl Scratch {
-    /// Fails unless `data` is missing or empty. What an interrupted run has left is deleted.
+    /// Creates the scratch directory beside `data`. Fails unless `data` is missing or empty. What an interrupted run has left is
+    /// deleted.
     pub(crate) fn beside(data: &Path) -> Result<Self, BackupError> {
-        // Without a slash at the end, or it would be inside the data directory.
+        // Strip a trailing slash, or the scratch directory would be inside the data directory.
         let mut name = data.components().as_path().as_os_str().to_owned();
         name.push(".converting");
         let dir = PathBuf::from(name);
@@ -122,7 +123,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // The next run tries again, and reports why it cannot.
+        // An error is ignored: the next run tries to delete the directory again, and reports a failure.
         drop(remove_dir(&self.dir));
     }
 }

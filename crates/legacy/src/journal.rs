@@ -15,11 +15,11 @@ pub(crate) const SEQUENCE_KEY: &[u8] = b"sequence";
 pub(crate) struct Journal<'j> {
     /// The intact batches at the beginning.
     pub(crate) intact: &'j [u8],
-    /// Whether anything follows them.
+    /// Whether the journal is torn: other data follows the intact batches.
     pub(crate) is_torn: bool,
     /// The intact batches after the tear.
     pub(crate) later: Vec<&'j [u8]>,
-    /// Whether the tear is in data that was synced. No crash does that.
+    /// Whether the journal is torn inside data that was already synced. A crash cannot cause that, so it counts as damage.
     pub(crate) is_damaged: bool,
 }
 
@@ -40,7 +40,8 @@ impl<'j> Journal<'j> {
             while let Some(batch) = Batch::at(rest) {
                 rest = rest.split_at(batch.bytes.len()).1;
                 journal.later.push(batch.bytes);
-                // After commands, nothing was written until they were synced.
+                // Nothing was written after a batch of commands until that batch was synced. So data after such a batch shows that
+                // the tear is in synced data.
                 journal.is_damaged |= batch.has_commands && !rest.is_empty();
             }
         }
@@ -52,9 +53,9 @@ impl<'j> Journal<'j> {
     }
 }
 
-/// No batch ends with a zero.
+/// Strips the zeros that were preallocated at the end of a journal. No batch ends with a zero.
 fn without_preallocation(mut file: &[u8]) -> &[u8] {
-    // By blocks first, because there may be 64 MiB of zeros.
+    // Strip whole blocks first, because there may be 64 MiB of zeros.
     for zeros in [&[0; 4096][..], &[0]] {
         while let Some(shorter) = file.strip_suffix(zeros) {
             file = shorter;
@@ -69,8 +70,8 @@ struct Batch<'j> {
 }
 
 impl<'j> Batch<'j> {
-    /// The batch at the beginning, if it is intact: a tag, the number of items (4) and its own number (8); the items;
-    /// a tag, their checksum (8) and the trailer.
+    /// Parses the batch at the beginning, if it is intact. Its layout, with sizes in bytes: a tag, the number of items (4) and its
+    /// own number (8); the items; a tag, their checksum (8) and the trailer.
     fn at(start: &'j [u8]) -> Option<Self> {
         let mut rest = start;
         let [1] = take(&mut rest)? else { return None };
@@ -93,8 +94,8 @@ impl<'j> Batch<'j> {
     }
 }
 
-/// Takes an item and returns its key: a tag, the kind of change, compression, keyspace (8), lengths of the key (2) and
-/// of the value (4, twice); key and value.
+/// Takes an item and returns its key. The layout of an item, with sizes in bytes: a tag, the kind of change, compression, keyspace
+/// (8), lengths of the key (2) and of the value (4, twice); key and value.
 fn take_item<'j>(rest: &mut &'j [u8]) -> Option<&'j [u8]> {
     let [2, _, 0] = take(rest)? else { return None };
     take::<8>(rest)?;

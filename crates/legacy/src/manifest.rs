@@ -39,7 +39,7 @@ fn parse_part(line: &str) -> Option<Part> {
         return None;
     };
     Some(Part {
-        // It becomes part of a path.
+        // The name becomes part of a path, so it is accepted only as a hexadecimal hash.
         name: blake3::Hash::from_hex(name).ok()?.to_hex().to_string(),
         checksum: blake3::Hash::from_hex(checksum).ok()?.into(),
         octets: size.parse().ok()?,

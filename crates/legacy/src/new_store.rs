@@ -27,7 +27,7 @@ use crate::{
 const FORMAT: u32 = 3;
 /// The folder of a data directory with the configurations that the old store kept.
 pub(crate) const CONFIGURATIONS: &str = "earlier-configurations";
-/// A batch is written when it has so many bytes.
+/// A batch is written when it has this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
 
 /// A store that is being written. It has no file `format` until it is complete.
@@ -113,7 +113,8 @@ impl NewStore {
         self.batch.insert(key, Some(record));
     }
 
-    /// Also writes the record without a name, because an account that has none is subscribed to the usual mailboxes.
+    /// Writes an account's subscription to a mailbox. Without a name the record is still written, because an account without this
+    /// record is subscribed to the usual mailboxes.
     fn subscribe(&mut self, key: Key, name: Option<MailboxName>) -> Result<(), BackupError> {
         let stored = match self.batch.get(&key) {
             Some(pending) => pending.clone(),

@@ -24,7 +24,7 @@ use crate::{
     records::without_checksum,
 };
 
-/// Memory for blocks that an engine has read.
+/// The size of the storage engine's block cache, in bytes.
 pub(crate) const CACHE_BYTES: u64 = 32 << 20;
 
 /// What is read of the journals if they are damaged.
@@ -38,9 +38,9 @@ pub(crate) enum AfterDamage {
 
 pub(crate) struct OldStore {
     pub(crate) engine: FjallEngine,
-    /// The number of its newest command.
+    /// The sequence number of the store's newest command.
     pub(crate) sequence: u64,
-    /// What is missing of the commands that were durable.
+    /// A description of the durable commands that are missing, if any.
     pub(crate) loss: Option<String>,
 }
 
@@ -95,7 +95,7 @@ pub(crate) fn fingerprint(data: &Path) -> Result<String, BackupError> {
     Ok(text)
 }
 
-/// Makes a twin of a directory of the engine, without the journals.
+/// Copies a directory of the engine without the journals. Immutable files become hard links where possible.
 fn link_files(from: &Path, to: &Path) -> Result<(), BackupError> {
     create_dir(to)?;
     let is_immutable = from.ends_with("tables") || from.ends_with("blobs");
@@ -172,7 +172,7 @@ fn read_mark(data: &Path) -> Result<u64, BackupError> {
     Ok(numbers.max().unwrap_or(0))
 }
 
-/// Reads a head, a number of eight bytes and their checksum.
+/// Reads the eight-byte number that follows the marker `head`, if the checksum of both is right.
 fn number_after(head: &[u8], bytes: &[u8]) -> Option<u64> {
     let number = without_checksum(bytes)?.strip_prefix(head)?;
     Some(u64::from_be_bytes(number.try_into().ok()?))

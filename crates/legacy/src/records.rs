@@ -22,11 +22,11 @@ use store::{
     },
 };
 
-/// What becomes of a record.
+/// The result of converting an old record.
 pub(crate) enum Converted {
-    /// It is not needed any more.
+    /// The record is not needed any more.
     Dropped,
-    /// It is stored under this key.
+    /// The record is stored with this key and value.
     Record(Key, Bytes),
     /// A mailbox. Whether its owner is subscribed to it has moved to a record of the account.
     Mailbox {
@@ -39,12 +39,12 @@ pub(crate) enum Converted {
     Configuration(ReceiptId, Vec<String>),
 }
 
-/// A record that cannot be read stays as it is, so that the check of the new store reports it.
+/// Converts an old record to format 3. A record that cannot be read stays as it is, so that the check of the new store reports it.
 pub(crate) fn convert(key: &Key, value: Bytes) -> Converted {
     converted(key, &value).unwrap_or_else(|| Converted::Record(key.clone(), value))
 }
 
-/// `None` if the record stays as it is.
+/// The converted form of a record; `None` if the record stays as it is.
 fn converted(key: &Key, value: &[u8]) -> Option<Converted> {
     // The new store gets its own sequence. Outcomes of commands served retries within the old process.
     if matches!(key.space, Keyspace::Meta | Keyspace::Once) {
@@ -73,7 +73,7 @@ fn converted(key: &Key, value: &[u8]) -> Option<Converted> {
     Some(Converted::Record(key.clone(), record(&fields)))
 }
 
-/// Version 1 had one password and nothing else.
+/// Converts an account record of version 1, which had one password and nothing else.
 fn first_account(fields: &[u8]) -> Option<Vec<u8>> {
     let (address, hash, created): (EmailAddress, Option<String>, Timestamp) = decode(fields)?;
     encode(&Account {
@@ -86,7 +86,8 @@ fn first_account(fields: &[u8]) -> Option<Vec<u8>> {
     })
 }
 
-/// In version 1, the step that accepts a message had no parameters of MAIL and RCPT. The other steps are the same.
+/// Converts a trail step of version 1. In version 1, the step that accepts a message had no parameters of MAIL and RCPT. The other
+/// steps are the same.
 fn first_trail_step(fields: &[u8]) -> Option<Vec<u8>> {
     const ACCEPTED: u32 = 0;
 
@@ -111,10 +112,10 @@ fn first_trail_step(fields: &[u8]) -> Option<Vec<u8>> {
 }
 
 fn mailbox(key: &Key, fields: &[u8]) -> Option<Converted> {
-    /// Name, owner, use, subscription, the number of grants, and the time of creation.
+    /// The fields of an old mailbox record: name, owner, special use, subscription, the number of grants, and the time of creation.
     type Fields = (MailboxName, AccountId, Option<SpecialUse>, bool, usize, Timestamp);
 
-    // No command could grant rights.
+    // The number of grants is always 0, because no command of the old versions could grant rights.
     let (name, owner, special_use, is_subscribed, 0, created) = decode::<Fields>(fields)? else {
         return None;
     };
@@ -128,7 +129,7 @@ fn mailbox(key: &Key, fields: &[u8]) -> Option<Converted> {
     })
 }
 
-/// A job now belongs to a node. It begins again, because a check reads the store in another way.
+/// Converts a maintenance job, which now belongs to a node. The job begins again, because a check reads the store in another way.
 fn job(fields: &[u8]) -> Option<Converted> {
     let job = MaintenanceJob {
         position: None,
@@ -154,7 +155,7 @@ pub(crate) fn record(fields: &[u8]) -> Bytes {
     bytes.into()
 }
 
-/// What precedes a CRC-32, if that is right.
+/// The bytes before a trailing CRC-32, if the checksum matches.
 pub(crate) fn without_checksum(bytes: &[u8]) -> Option<&[u8]> {
     let (summed, checksum) = bytes.split_last_chunk()?;
     (crc32fast::hash(summed) == u32::from_be_bytes(*checksum)).then_some(summed)

@@ -21,7 +21,7 @@ use crate::{
 /// Like [`store::salvage::salvage`], for a store of any format.
 ///
 /// # Errors
-/// Also if the store has format 1 or 2, and the engine cannot open it.
+/// Fails in the same cases as that function, and also if the store has format 1 or 2 and the engine cannot open it.
 pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<CheckSummary, BackupError> {
     if !is_old(from) {
         return store::salvage::salvage(from, to, report);
