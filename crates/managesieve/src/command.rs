@@ -1,4 +1,4 @@
-//! The commands, and what the caller answers to those on scripts. RFC 5804 §2
+//! The commands of ManageSieve, and the caller's answers to the commands that work on scripts. RFC 5804 §2
 
 use std::mem::take;
 
@@ -7,7 +7,7 @@ use crate::wire::{
     number, tokens,
 };
 
-/// Characters of the name of a script. RFC 5804 §1.6
+/// The most characters in the name of a script. RFC 5804 §1.6
 const MAX_NAME: usize = 128;
 
 /// Whether a script may have this name. RFC 5804 §1.6
@@ -19,7 +19,7 @@ pub fn is_script_name(name: &str) -> bool {
 /// A command on the scripts of the account. Its names are [valid](is_script_name).
 #[derive(Debug, Clone)]
 pub enum ScriptRequest {
-    /// LISTSCRIPTS
+    /// LISTSCRIPTS: lists the scripts of the account.
     List,
     /// GETSCRIPT with a name.
     Get(String),
@@ -40,7 +40,7 @@ pub enum ScriptRequest {
 /// The answer to a [`ScriptRequest`] that has succeeded.
 #[derive(Debug, Clone)]
 pub enum ScriptAnswer {
-    /// It is done, and durable.
+    /// The command has succeeded, and any change is durable.
     Done,
     /// The names of all scripts, and that of the active one.
     Names(Vec<String>, Option<String>),
@@ -94,7 +94,7 @@ pub(crate) enum ManageSieveCommand {
 }
 
 impl ManageSieveCommand {
-    /// Parses a complete command. An error is the text of the reply.
+    /// Parses a complete command. On failure, returns the text for the reply.
     pub(crate) fn parse(command: &[u8]) -> Result<Self, &'static str> {
         let mut tokens = tokens(command).ok_or("malformed command, or text that is not UTF-8")?;
         let [Atom(verb), arguments @ ..] = tokens.as_mut_slice() else {

@@ -16,7 +16,7 @@ use crate::{
     wire::{self, CommandFrame, Token, string},
 };
 
-/// Octets of a script that is too large, but is read so that the session can continue.
+/// The largest oversized script, in bytes, that is still read and discarded so that the session can continue.
 const MAX_DISCARDED: usize = 16 << 20;
 
 /// What a listener offers and allows.
@@ -28,17 +28,17 @@ pub struct ManageSieveSettings {
     pub mechanisms: Mechanisms,
     /// The extensions of Sieve.
     pub extensions: &'static [&'static str],
-    /// Redirects in one run of a script.
+    /// The most redirects in one run of a script.
     pub max_redirects: usize,
-    /// Octets of a script.
+    /// The largest script, in bytes.
     pub max_script: usize,
     /// Refused commands after which the session is closed. Errors in scripts do not count.
     pub max_errors: u32,
     /// Wrong passwords after which the session is closed.
     pub max_failed_logins: u32,
-    /// The time for the log-in.
+    /// The time limit for the login.
     pub login_timeout: Duration,
-    /// The longest time between two commands after it. RFC 5804 §1.2: at least 30 minutes
+    /// The longest time between two commands after the login. RFC 5804 §1.2: at least 30 minutes
     pub idle_timeout: Duration,
 }
 
@@ -69,12 +69,12 @@ pub struct ManageSieveServer {
     output: String,
 }
 
-/// What comes next.
+/// The input that the server expects next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Expected {
     Command,
     SaslResponse,
-    /// So many octets of a literal that is too large, then the rest of its command.
+    /// This many bytes of a literal that is too large, then the rest of its command.
     Discarded(usize),
     TlsHandshake,
     End,
@@ -325,7 +325,7 @@ impl ManageSieveServer {
         }
     }
 
-    /// RFC 5804 §1.7
+    /// Writes the capability response. RFC 5804 §1.7
     fn capabilities(&mut self) {
         self.reply("\"IMPLEMENTATION\"", "Angarium");
         self.reply("\"VERSION\"", "1.0");
@@ -355,7 +355,7 @@ impl ManageSieveServer {
         self.send(&format!("{head} {}", string(text)));
     }
 
-    /// An error that a correct client may get.
+    /// Replies with an error that a correct client may get, too.
     fn fail(&mut self, why: &ScriptRefusal) {
         let (head, text) = why.reply();
         self.reply(head, text);

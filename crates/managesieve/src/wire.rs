@@ -3,14 +3,14 @@
 use auth::sasl::lines::MAX_LINE;
 use memchr::{memchr, memrchr};
 
-/// Octets between the quotes of a string that is sent. Longer ones are accepted, because clients send tokens in them.
+/// The longest quoted string that is sent, in bytes. Longer ones are accepted, because clients send tokens in them.
 const MAX_QUOTED: usize = 1024;
-/// Literals in a command.
+/// The most literals in a command.
 const MAX_LITERALS: usize = 4;
 
 /// What the input begins with.
 pub(crate) enum CommandFrame {
-    /// A command of so many octets, with its literals and its line end.
+    /// A command of this many bytes, with its literals and its line end.
     Complete(usize),
     /// After `start` octets comes a literal that exceeds the limit.
     LargeLiteral { start: usize, size: usize },
@@ -39,13 +39,13 @@ pub(crate) fn frame(input: &[u8], mut room: usize) -> Option<CommandFrame> {
     Some(CommandFrame::Endless)
 }
 
-/// Parses `{12+}`. Old clients omit the plus sign, and do not wait either.
+/// Parses `{12+}`. Old clients omit the plus sign, but do not wait for a continuation either.
 fn literal_size(text: &[u8]) -> Option<usize> {
     let inside = text.strip_prefix(b"{")?.strip_suffix(b"}")?;
     number(inside.strip_suffix(b"+").unwrap_or(inside))
 }
 
-/// Parses digits. A number that is too large is the largest.
+/// Parses digits. A number that is too large saturates at the maximum.
 pub(crate) fn number(digits: &[u8]) -> Option<usize> {
     let text = str::from_utf8(digits).ok()?;
     (!digits.is_empty() && digits.iter().all(u8::is_ascii_digit)).then(|| text.parse().unwrap_or(usize::MAX))
