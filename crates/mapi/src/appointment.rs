@@ -38,13 +38,14 @@ const IS_MEETING: i64 = 1;
 const IS_CANCELLED: i64 = 4;
 
 const SENSITIVITY: u16 = 0x0036;
-/// Of the attachment that holds a changed instance: its start, on the clock of the series.
+/// The property of a changed instance's attachment that holds its start, in the local time of the series.
 const EXCEPTION_START: u16 = 0x7ffb;
-/// Outlook writes a huge number for "the default".
+/// The default reminder, in minutes before the start. Outlook writes a huge number to ask for the default.
 const USUAL_REMINDER: u16 = 15;
-/// Bytes of the files in one event, which may have 4 MiB when it is encoded.
+/// The size limit in bytes for the files attached to one event. The encoded event may have at most 4 MiB.
 const MAX_ATTACHED: usize = 2 << 20;
-/// Bytes of the entries of an imported series. An import leaves out a larger event by itself, so this only bounds the work.
+/// The size limit in bytes for the entries of an imported series. An import leaves out a larger event by itself, so this only bounds
+/// the work.
 const MAX_IMPORTED_SERIES: usize = 16 * calendar::MAX_OBJECT_SIZE;
 /// Roughly the bytes of an EXDATE.
 const EXCLUSION_BYTES: usize = 50;
@@ -54,14 +55,14 @@ const EXCLUSION_BYTES: usize = 50;
 pub struct Converted {
     /// The VCALENDAR.
     pub calendar: Component,
-    /// The names of the attachments that it lacks.
+    /// The names of the attachments that were left out of the event.
     pub omitted: Vec<String>,
 }
 
 /// Converts an appointment from a calendar. `identity` makes the UID of an appointment that has none.
 ///
 /// # Errors
-/// The appointment has no start, or its series is damaged, lunar or too large.
+/// Fails if the appointment has no start, or its series is damaged, lunar or too large.
 pub fn convert(item: &Item, categories: &[String], identity: &[u8]) -> io::Result<Converted> {
     let mut appointment = Appointment::new(item)?;
     let uid = item
@@ -89,11 +90,11 @@ pub fn convert(item: &Item, categories: &[String], identity: &[u8]) -> io::Resul
 pub(crate) struct Appointment<'i> {
     item: &'i Item,
     named: &'i Properties,
-    /// Unix seconds.
+    /// The start of the appointment, in Unix seconds.
     start: i64,
-    /// Some time in its zone.
+    /// Any time in the appointment's zone, as a template for other times.
     like: When,
-    /// Bytes that further files may take.
+    /// How many more bytes of files may be attached to the event.
     room: usize,
     result: Converted,
 }
@@ -174,7 +175,8 @@ impl<'i> Appointment<'i> {
         if !self.is_all_day() {
             return self.moment(instant);
         }
-        // Whole days begin at midnight in a zone that may be unknown. Those from -10 to +13 hours are told apart.
+        // Whole days begin at midnight in a zone that may be unknown. Adding 13 hours gives the right date for zones from UTC-10 to
+        // UTC+13.
         When::Date(self.moment(instant + 13 * 3600).civil().date())
     }
 
@@ -184,7 +186,7 @@ impl<'i> Appointment<'i> {
         bytes.map(|bytes| Pattern::read(bytes, code_page)).transpose()
     }
 
-    /// What all instances have, except for the people. `stamp` is DTSTAMP.
+    /// A VEVENT with the properties that all instances share, except for organizer and attendees. `stamp` is DTSTAMP.
     pub(crate) fn event(&self, uid: &str, stamp: i64) -> Component {
         let properties = &self.item.properties;
         let mut event = Component::new("VEVENT")
@@ -208,7 +210,7 @@ impl<'i> Appointment<'i> {
         self.result.calendar.components.push(event);
     }
 
-    /// Fails if the entries would have more than about `max_bytes`.
+    /// Adds the rule and the exceptions of a series. Fails if the entries would have more than about `max_bytes`.
     pub(crate) fn add_series(
         &mut self,
         event: Component,

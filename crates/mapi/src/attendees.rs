@@ -10,7 +10,8 @@ const RECIPIENT_FLAGS: u16 = 0x5ffd;
 const RECIPIENT_ANSWER: u16 = 0x5fff;
 const IS_ORGANIZER: i64 = 0x02;
 
-/// `own_answer` is that of the file's owner, which the list of recipients lacks.
+/// Adds the organizer and the attendees to an event. `own_answer` is the response of the file's owner, which the list of recipients
+/// lacks.
 pub(crate) fn add(event: &mut Component, meeting: &Item, own_answer: Option<i64>) {
     event.push(author("ORGANIZER", meeting));
     let owner = meeting.properties.text(RECEIVED_BY_NAME);
@@ -65,7 +66,8 @@ pub(crate) fn recipient(role: &str, row: &Properties) -> Property {
     line(role, name, smtp.into_iter().chain(native))
 }
 
-/// Somebody with only Exchange's own kind of address keeps the name, as in Outlook's export, and gets no mail.
+/// Builds an ORGANIZER or ATTENDEE line. A person with only an internal Exchange address keeps the name, as in Outlook's export, and
+/// gets no mail.
 pub(crate) fn line(
     role: &str,
     name: Option<String>,

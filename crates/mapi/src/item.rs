@@ -12,19 +12,19 @@ pub const APPOINTMENT_SETS: [&[u8]; 3] = [
 /// A message, a contact or an appointment.
 #[derive(Default)]
 pub struct Item {
-    /// Its properties, by their ids.
+    /// The item's MAPI properties, by their ids.
     pub properties: Properties,
-    /// Its named properties from the [`APPOINTMENT_SETS`], by their numbers.
+    /// The item's named properties from the [`APPOINTMENT_SETS`], by their numbers.
     pub named: Properties,
-    /// The rows of its table of recipients.
+    /// The rows of the item's table of recipients.
     pub recipients: Vec<Properties>,
-    /// Its files and attached items. A changed instance of a series is an attached item, too.
+    /// The item's files and attached items. A changed instance of a series is an attached item, too.
     pub attachments: Vec<Attachment>,
 }
 
 /// A file or an item that is attached to an item.
 pub struct Attachment {
-    /// Its name, media type and the like.
+    /// The attachment's MAPI properties, such as its name and media type.
     pub properties: Properties,
     /// What is attached.
     pub content: Content,
@@ -55,7 +55,7 @@ impl Item {
     /// The subject, with a prefix such as "Re: ".
     pub fn subject(&self) -> Option<String> {
         let subject = self.properties.text(tag::SUBJECT)?;
-        // This marker is followed by the length of a prefix such as "Re: ".
+        // A subject may begin with the marker U+0001 and the length of a prefix such as "Re: ". Skip both.
         let skipped = if subject.starts_with('\u{1}') { 2 } else { 0 };
         Some(subject.chars().skip(skipped).collect())
     }

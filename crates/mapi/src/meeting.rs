@@ -47,7 +47,7 @@ const DATA_IN_ID: usize = 40;
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 
-/// What a message is, by its class.
+/// The kind of a meeting message, according to its message class.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Request,
@@ -86,7 +86,7 @@ pub fn is_meeting_message(item: &Item) -> bool {
 /// The VCALENDAR, with METHOD, of a meeting message that has come in a mail with this envelope.
 ///
 /// # Errors
-/// The item is no meeting message, lacks something that a meeting needs, or exceeds a limit of calendars.
+/// Fails if the item is not a meeting message, lacks something that a meeting needs, or exceeds a limit of calendars.
 pub fn convert(mut item: Item, envelope: &ImapEnvelope) -> io::Result<Component> {
     let kind = Kind::of(&item).ok_or_else(|| invalid("it is no meeting message"))?;
     prepare(&mut item, envelope)?;
@@ -353,7 +353,7 @@ fn proposed_times(item: &Item, appointment: &Appointment<'_>) -> io::Result<[Whe
         .filter(|(start, end)| start <= end)
         .ok_or_else(|| invalid("the proposal has no valid start and end"))?;
 
-    // A day has an hour more or less when the clocks are set.
+    // A day has an hour more or less when daylight saving time begins or ends.
     let length = end - start + HOUR;
     let is_whole_days = length >= DAY && length % DAY <= 2 * HOUR;
     Ok([start, end].map(|instant| {
@@ -365,14 +365,14 @@ fn proposed_times(item: &Item, appointment: &Appointment<'_>) -> io::Result<[Whe
     }))
 }
 
-/// Makes a message of an appointment, and checks it as a calendar would.
+/// Turns a converted appointment into an iTIP message, and checks it as a calendar would.
 fn finish(mut calendar: Component, method: Method, proposed: Option<[When; 2]>) -> io::Result<Component> {
     for entry in calendar.entries_mut() {
         if matches!(entry.when("DTSTART"), Some(When::Floating(_))) {
             return Err(invalid("the series has no time zone"));
         }
 
-        // The reminder is the sender's own.
+        // Remove the alarms: a reminder is personal to the sender.
         entry.components.clear();
         if method == Method::Cancel {
             entry.set_value("STATUS", "CANCELLED");

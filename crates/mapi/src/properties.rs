@@ -10,7 +10,7 @@ const EPOCH_OFFSET: i64 = 11_644_473_600;
 /// The year 4500. Outlook writes a later time for "none".
 const NEVER: i64 = 79_839_129_600;
 
-/// Bytes of each text from which a code page is guessed.
+/// The most bytes of each text that are sampled to guess a code page.
 const MAX_SAMPLE: usize = 2048;
 
 /// The ids of properties. [MS-OXPROPS]
@@ -67,9 +67,9 @@ pub mod tag {
 /// The value of a property.
 #[derive(Clone, Debug)]
 pub enum Value {
-    /// Also a time, in tenths of a microsecond since 1601.
+    /// An integer or boolean, or a time in tenths of a microsecond since 1601.
     Number(i64),
-    /// Also text in a code page.
+    /// Binary data, or text in a code page.
     Bytes(Vec<u8>),
     /// Text that was stored as UTF-16.
     Text(String),
@@ -99,7 +99,7 @@ impl Properties {
         self.0.remove(&tag)
     }
 
-    /// The texts of recipients and attachments are in the code page of their message.
+    /// Takes over the code page of `message`. The texts of recipients and attachments are in the code page of their message.
     pub fn inherit_code_page(&mut self, message: &Self) {
         if let Some(code_page) = message.number(tag::CODE_PAGE) {
             self.0.entry(tag::CODE_PAGE).or_insert(Value::Number(code_page));
@@ -131,7 +131,8 @@ impl Properties {
             detector.feed(bytes, false);
             detector.feed(b" ", false);
         }
-        // A few Western names are too little as well, and are better guessed one by one.
+        // Use the joint guess only for multi-byte encodings. A few Western names are too little text for it, and are better guessed
+        // one by one.
         let encoding = detector.guess(None, Utf8Detection::Deny);
         if !encoding.is_single_byte() {
             for (tag, bytes) in unknown {
@@ -143,7 +144,7 @@ impl Properties {
         }
     }
 
-    /// Roughly the bytes that they take.
+    /// The approximate size of all properties, in bytes.
     pub fn size(&self) -> u64 {
         let size = |value: &Value| match value {
             Value::Bytes(bytes) => bytes.len(),
@@ -179,7 +180,7 @@ impl Properties {
         self.bytes(tag)?.last_chunk().copied().map(u32::from_le_bytes)
     }
 
-    /// `None` also if it is blank.
+    /// The text of a property; `None` if it is missing or blank.
     pub fn text(&self, tag: u16) -> Option<String> {
         text_of(self.get(tag)?, self.number(tag::CODE_PAGE))
     }
@@ -195,7 +196,7 @@ impl Properties {
             .collect()
     }
 
-    /// Seconds since 1970, which are negative before.
+    /// The value of a time property in seconds since 1970, negative for earlier times.
     pub fn seconds(&self, tag: u16) -> Option<i64> {
         let ticks = self.number(tag).filter(|ticks| *ticks > 0)?;
         Some(ticks / 10_000_000 - EPOCH_OFFSET).filter(|seconds| *seconds < NEVER)
@@ -217,7 +218,8 @@ pub fn text_of(value: &Value, code_page: Option<i64>) -> Option<String> {
     Some(text).filter(|text| !text.trim().is_empty())
 }
 
-/// Without a usable code page, it is guessed. 1200, for UTF-16, only says that the item has such texts elsewhere.
+/// Decodes text in a code page, which is guessed if none is usable. The code page 1200 (UTF-16) only says that the item has such
+/// texts elsewhere.
 pub(crate) fn decode(bytes: &[u8], code_page: Option<i64>) -> String {
     let label = code_page
         .filter(|number| *number != 1200)

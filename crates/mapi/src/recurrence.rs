@@ -1,4 +1,5 @@
-//! How an appointment repeats, with its deleted and changed instances. All times are on its own clock. [MS-OXOCAL] §2.2.1.44
+//! How an appointment repeats, with its deleted and changed instances. All times are local times of the appointment. [MS-OXOCAL]
+//! §2.2.1.44
 
 use std::io;
 
@@ -28,11 +29,11 @@ const ENDS_AFTER_COUNT: u32 = 0x2022;
 const ENDS_NEVER: [u32; 2] = [0x2023, u32::MAX];
 /// The types of calendars that have Gregorian months.
 const SOLAR_CALENDARS: [u16; 11] = [0, 1, 2, 3, 4, 5, 7, 9, 10, 11, 12];
-/// From this version of the writer on, each exception has a further block.
+/// From this version number of the writing program on, each exception in a recurrence pattern has a further block.
 const WITH_HIGHLIGHTS: u32 = 0x3009;
 
 pub(crate) struct Pattern {
-    /// Without UNTIL.
+    /// The recurrence rule, without UNTIL.
     pub(crate) rule: Rrule,
     /// The start of the last instance, if the rule has no COUNT.
     pub(crate) last: Option<DateTime>,
@@ -45,7 +46,7 @@ pub(crate) struct Pattern {
     pub(crate) is_regular: bool,
 }
 
-/// A changed instance. What is `None` is as in the series.
+/// A changed instance. A field that is `None` has the value of the series.
 #[derive(Default)]
 pub(crate) struct Exception {
     pub(crate) start: DateTime,
@@ -90,7 +91,7 @@ impl Pattern {
         let mut exceptions = (0..input.u16()?)
             .map(|_| input.exception())
             .collect::<io::Result<Vec<_>>>()?;
-        // Outlook before 2003 may end here, and then the texts in the code page count.
+        // Data of Outlook before 2003 may end here, without Unicode texts. The texts in the code page are used then.
         drop(input.unicode_texts(&mut exceptions, version));
 
         Ok(Self {
@@ -168,7 +169,7 @@ impl<'b> Input<'b> {
             ..Exception::default()
         };
 
-        // Each of these bits announces a field.
+        // Each set bit announces an overridden field that follows.
         let changed = self.u16()?;
         for bit in (0..9).filter(|bit| changed >> bit & 1 == 1) {
             match bit {

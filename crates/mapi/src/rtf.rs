@@ -4,15 +4,15 @@ use std::collections::HashMap;
 
 use crate::{bytes::u32_at, properties::decode};
 
-/// Bytes of a document after decompression.
+/// The largest RTF document after decompression, in bytes.
 const MAX_DOCUMENT: u32 = 256 << 20;
-/// What the dictionary has before the first byte.
+/// The preset content of the decompression dictionary.
 const PRESET: &[u8] =
     b"{\\rtf1\\ansi\\mac\\deff0\\deftab720{\\fonttbl;}{\\f0\\fnil \\froman \\fswiss \\fmodern \\fscript \
     \\fdecor MS Sans SerifSymbolArialTimes New RomanCourier{\\colortbl\\red0\\green0\\blue0\r\n\\par \
     \\pard\\plain\\f0\\fs20\\b\\i\\u\\tab\\tx";
 const DICTIONARY_SIZE: usize = 4096;
-/// Groups inside of each other whose settings are kept.
+/// The deepest nesting of RTF groups whose settings are tracked.
 const MAX_NESTING: usize = 1000;
 /// Groups that have no text of the document, beside those that begin with `\*`.
 const HIDDEN_GROUPS: [&[u8]; 6] = [
@@ -24,7 +24,7 @@ const HIDDEN_GROUPS: [&[u8]; 6] = [
     b"object",
 ];
 
-/// `None` if it is damaged.
+/// Decompresses an RTF document; `None` if it is damaged.
 pub fn decompress(compressed: &[u8]) -> Option<Vec<u8>> {
     let size = u32_at(compressed, 4).ok().filter(|size| *size <= MAX_DOCUMENT)? as usize;
     let mut input = compressed.get(16..)?.iter().copied();
@@ -64,7 +64,7 @@ pub fn decompress(compressed: &[u8]) -> Option<Vec<u8>> {
 /// What a document was made from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Source {
-    /// It was written as RTF.
+    /// The document was written as RTF.
     #[default]
     RichText,
     /// Outlook has wrapped plain text.
@@ -92,16 +92,16 @@ pub fn read(document: &[u8]) -> (Source, String) {
     (reader.source, String::from_utf16_lossy(&reader.text))
 }
 
-/// What holds until the end of a group.
+/// The settings that apply until the end of an RTF group.
 #[derive(Clone, Copy, Default)]
 struct Group {
     is_hidden: bool,
-    /// Between `\htmlrtf` and `\htmlrtf0`: only for readers that show the RTF.
+    /// Whether the text is between `\htmlrtf` and `\htmlrtf0`, and so only for readers that show the RTF.
     is_not_html: bool,
-    /// Tags are in the document's code page, whatever the font.
+    /// Whether the text is a wrapped HTML tag. Tags are in the document's code page, whatever the font.
     is_tag: bool,
     font: i64,
-    /// The bytes after `\u` for readers without Unicode, if it is not one.
+    /// How many fallback bytes follow each `\u` for readers without Unicode; `None` means one.
     substitutes: Option<i64>,
 }
 
@@ -114,7 +114,7 @@ struct Reader<'a> {
     depth: usize,
     code_page: Option<i64>,
     code_pages_of_fonts: HashMap<i64, i64>,
-    /// Substitutes that are still to come.
+    /// How many fallback bytes of the last `\u` must still be skipped.
     skipped: i64,
     /// Bytes that are not decoded yet, because a character can take several, and their code page.
     pending: Vec<u8>,
@@ -258,7 +258,7 @@ impl Reader<'_> {
     }
 }
 
-/// By the number of `\fcharset`.
+/// The code page for a character set number of `\fcharset`.
 fn code_page_of(set: i64) -> Option<i64> {
     Some(match set {
         0 => 1252,
