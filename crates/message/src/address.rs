@@ -19,15 +19,15 @@ pub use local_part::{LocalPart, is_unfit};
 pub use path::{ForwardPath, ReversePath};
 pub use shown::Shown;
 
-/// Bytes of a local part that this server makes, quotes included: what every server must take (RFC 5321 §4.5.3.1.1). Those of
-/// others are limited only by [`MAX_PATH`].
+/// The longest local part that this server creates, in bytes and with quotes: what every server must take (RFC 5321 §4.5.3.1.1).
+/// Local parts from other servers are limited only by [`MAX_PATH`].
 pub const MAX_LOCAL_PART: usize = 64;
-/// Octets of a domain. RFC 5321 §4.5.3.1.2
+/// The longest domain, in bytes. RFC 5321 §4.5.3.1.2
 pub const MAX_DOMAIN: usize = 255;
-/// Octets of one label of a domain. RFC 1035 §2.3.4
+/// The longest label of a domain, in bytes. RFC 1035 §2.3.4
 pub const MAX_LABEL: usize = 63;
-/// Bytes of a path between its angle brackets. Return paths of bulk senders and forwarders exceed the 256 of RFC 5321
-/// §4.5.3.1.3. With this many, an address still fits a line of a header.
+/// The longest SMTP path in bytes, between its angle brackets. Return paths of bulk senders and forwarders exceed the 256 of
+/// RFC 5321 §4.5.3.1.3. With this many, an address still fits a line of a header.
 pub const MAX_PATH: usize = 900;
 
 /// A mailbox address: `local@domain`.
@@ -40,7 +40,7 @@ pub struct EmailAddress {
 }
 
 impl EmailAddress {
-    /// Fails if the address exceeds [`MAX_PATH`].
+    /// Joins a local part and a domain. Fails if the address exceeds [`MAX_PATH`].
     pub fn new(local: LocalPart, domain: Domain) -> Result<Self, AddressError> {
         if local.written_length() + 1 + domain.written_length() > MAX_PATH {
             return Err(AddressError::TooLong {
@@ -58,7 +58,7 @@ impl EmailAddress {
 
     /// Parses an address that may be internationalised. RFC 6531 §3.3
     pub fn parse_utf8(text: &str) -> Result<Self, AddressError> {
-        // The last `@`: no domain can hold another.
+        // Split at the last `@`: a quoted local part may contain one, but a domain cannot.
         let (local, domain) = text.rsplit_once('@').ok_or(AddressError::Syntax("no @"))?;
         Self::new(LocalPart::parse_utf8(local)?, Domain::parse_utf8(domain)?)
     }
@@ -73,7 +73,7 @@ impl EmailAddress {
         &self.domain
     }
 
-    /// `tag` of `user+tag@x`.
+    /// The subaddress: `tag` of `user+tag@x`.
     pub fn detail(&self) -> Option<&str> {
         self.local.detail()
     }
@@ -95,7 +95,7 @@ impl EmailAddress {
         }
     }
 
-    /// Whether it can be used only where SMTPUTF8 was agreed on. RFC 6531
+    /// Whether the address can be used only where SMTPUTF8 was agreed on. RFC 6531
     pub fn needs_utf8(&self) -> bool {
         !self.local.as_str().is_ascii()
     }
@@ -130,10 +130,10 @@ impl<'de> Deserialize<'de> for EmailAddress {
 /// Why a text is not an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
-    /// It does not follow the grammar.
+    /// The text does not follow the grammar.
     #[error("malformed address: {0}")]
     Syntax(&'static str),
-    /// It exceeds a limit.
+    /// The address exceeds a limit.
     #[error("{what} is longer than {limit} octets")]
     TooLong {
         /// The part that is too long.
@@ -141,7 +141,7 @@ pub enum AddressError {
         /// The limit in octets.
         limit: usize,
     },
-    /// It has non-ASCII characters where SMTPUTF8 was not agreed on.
+    /// The address has non-ASCII characters where SMTPUTF8 was not agreed on.
     #[error("address is not ASCII")]
     NotAscii,
     /// IDNA forbids the domain, or it is an unknown kind of address literal.

@@ -17,7 +17,7 @@ const FIELDS_WITH_DOMAINS: [&[u8]; 10] = [
     b"references",
 ];
 
-/// The text with the domain after each `@` in ASCII. What is no valid domain stays.
+/// The text with the domain after each `@` in ASCII. Text that is not a valid domain is left unchanged.
 pub fn with_ascii_domains(text: &str) -> String {
     let mut pieces = text.split('@');
     let mut converted = pieces.next().unwrap_or_default().to_owned();
@@ -47,7 +47,8 @@ pub fn ascii_identifier(text: &str) -> String {
     encoded
 }
 
-/// The message with a header in ASCII, if domains are all that keeps it from that. `None` also if its author has signed it.
+/// Converts the header of a message to ASCII, if only its domains are not ASCII. `None` otherwise, or if the author has signed the
+/// message.
 pub fn with_ascii_header(message: &[u8]) -> Option<Vec<u8>> {
     let end = memchr::memmem::find(message, b"\r\n\r\n").map_or(message.len(), |end| end + 2);
     let (header, body) = message.split_at(end);

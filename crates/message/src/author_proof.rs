@@ -1,27 +1,27 @@
 //! How the author of a delivered message was proven.
 //!
-//! The delivery records it in the prefix of the mailbox's entry, which is stored apart from the text. No sender, client, import or
-//! Sieve script can write there, so the same fields in the text of a message prove nothing.
+//! The delivery records the proof in the prefix of the mailbox's entry: header fields that are stored apart from the text. No sender,
+//! client, import or Sieve script can write there, so the same fields in the text of a message prove nothing.
 
 use crate::field::split_header;
 
-/// The field of a prefix for [`AuthorProof::Login`].
+/// The header field that records [`AuthorProof::Login`] in the prefix that a delivery adds.
 pub const LOGIN_FIELD: &str = "X-Angarium-Author: login\r\n";
 
 /// What has proven the address in From.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AuthorProof {
-    /// It belongs to the account that has submitted the message.
+    /// The address belongs to the account that has submitted the message.
     Login,
     /// DMARC has passed for this domain.
     Dmarc(String),
 }
 
 impl AuthorProof {
-    /// Must be given the prefix alone, never a whole header.
+    /// Reads the proof from the header fields that the delivery has added. Must be given this prefix alone, never a whole header.
     pub fn of_prefix(prefix: &[u8]) -> Option<Self> {
-        // The fields of scanners follow ours, so only the place after the three of every delivery counts.
+        // Only the fourth field counts, right after the three that every delivery adds. Later fields may come from scanners.
         if split_header(prefix).nth(3) == Some(LOGIN_FIELD.as_bytes()) {
             return Some(Self::Login);
         }

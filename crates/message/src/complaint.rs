@@ -5,7 +5,7 @@ use crate::field::{split_field, split_header};
 use crate::id::MessageId;
 use crate::structure::{MimePart, Structure};
 
-/// Recipients and ids that are read of one complaint. Real ones have one recipient.
+/// The most recipients and ids that are read of one complaint. Real ones have one recipient.
 const MAX_NAMES: usize = 100;
 
 /// What a complaint says. Anybody can write one: check who sent it.
@@ -20,7 +20,7 @@ pub struct Complaint {
 }
 
 impl Complaint {
-    /// Whether a message that begins with these octets may be one.
+    /// Whether a message that begins with these octets may be a complaint.
     pub fn is_possible(beginning: &[u8]) -> bool {
         memchr::memmem::find(beginning, b"feedback-report").is_some()
     }

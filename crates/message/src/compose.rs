@@ -7,15 +7,15 @@ use crate::address::is_unfit;
 use crate::conversion::quoted_printable::QuotedPrintable;
 use crate::field::{FOLD_AT, FoldedField};
 
-/// Octets of a line, CRLF excluded. RFC 5322 §2.1.1
+/// The longest line in bytes, CRLF excluded. RFC 5322 §2.1.1
 const MAX_LINE: usize = 998;
-/// Characters of a text from outside, such as a reply, that are repeated.
+/// The most characters that are quoted of a text from outside, such as another server's reply.
 const MAX_QUOTED: usize = 500;
-/// Octets in an encoded word, so that its line has at most 76 characters. RFC 2047 §2
+/// The most bytes in an encoded word, so that its line has at most 76 characters. RFC 2047 §2
 const WORD_OCTETS: usize = 39;
 /// Octets in a line of base64, which has 76 characters. RFC 2045 §6.8
 pub const BASE64_LINE_OCTETS: usize = 57;
-/// Octets of a word that is not encoded, so that it fits into a line.
+/// The longest word, in bytes, that is written without encoding, so that it fits into a line.
 const MAX_WORD: usize = 900;
 
 /// Text as encoded words, each on a line of its own. RFC 2047
@@ -33,7 +33,7 @@ pub fn encoded_words(mut text: &str) -> String {
 pub fn base64_lines(content: &[u8]) -> String {
     let mut lines = String::with_capacity(content.len().div_ceil(BASE64_LINE_OCTETS) * 78);
     for octets in content.chunks(BASE64_LINE_OCTETS) {
-        // The octets of one line always fit.
+        // Encoding cannot fail: the bytes of one line always fit into the buffer.
         lines.extend([Base64::encode(octets, &mut [0; 76]).unwrap_or_default(), "\r\n"]);
     }
     lines
@@ -61,7 +61,7 @@ pub fn text_field(name: &str, value: &str) -> String {
     field + "\r\n"
 }
 
-/// A name, with the white space that separates it from its address.
+/// Formats a display name, with the white space that separates it from its address.
 pub fn display_name(name: &str) -> String {
     let is_plain = |it: char| matches!(it, ' '..='~') && !matches!(it, '"' | '\\');
     match name {
@@ -100,7 +100,7 @@ pub fn text_part(header: &str, text: &str) -> Vec<u8> {
         encoder.push(line.as_bytes(), &mut part);
         encoder.line_end(&mut part);
     }
-    // The text has no line end after its last piece.
+    // Remove the last CRLF, which the original text does not have.
     part.truncate(part.len() - 2);
     part
 }
@@ -141,9 +141,9 @@ pub fn multipart(media: &str, salt: &str, parts: Vec<Vec<u8>>) -> Vec<u8> {
 pub struct BodyLayout {
     /// The plain text.
     pub plain: Option<Vec<u8>>,
-    /// The same as HTML.
+    /// The HTML alternative of the plain text.
     pub html: Option<Vec<u8>>,
-    /// What the HTML shows by Content-ID.
+    /// The inline parts, such as images, that the HTML refers to by Content-ID.
     pub inline: Vec<Vec<u8>>,
     /// Attachments.
     pub files: Vec<Vec<u8>>,
@@ -207,6 +207,6 @@ pub(crate) fn append_part(boundary: &str, media: &str, content: &[u8], out: &mut
         out.extend_from_slice(b"Content-Transfer-Encoding: base64\r\n\r\n");
         out.extend_from_slice(base64_lines(content).as_bytes());
     }
-    // Belongs to the delimiter that follows. RFC 2046 §5.1.1
+    // This CRLF belongs to the delimiter that follows, not to the part. RFC 2046 §5.1.1
     out.extend_from_slice(b"\r\n");
 }

@@ -50,7 +50,7 @@ pub enum ConversionFault {
     NotAscii,
 }
 
-/// What a message becomes.
+/// The form into which a message is converted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConversionTarget {
     /// Lines of any octets.
@@ -93,13 +93,13 @@ enum Section {
 /// A multipart or message whose end has not come.
 #[derive(Debug)]
 struct Container {
-    /// `None` for a message, and for a multipart after its last delimiter.
+    /// The boundary of a multipart. `None` for a message, and for a multipart after its last delimiter.
     boundary: Option<Boundary>,
     is_digest: bool,
 }
 
 impl EncodingConverter {
-    /// Before the first octet of a message.
+    /// A converter that has not read any of the message yet.
     pub fn new(target: ConversionTarget) -> Self {
         Self {
             target,
@@ -226,7 +226,7 @@ impl EncodingConverter {
 
     fn begin_part(&mut self, is_in_digest: bool) -> Result<(), ConversionFault> {
         self.parts += 1;
-        // The message itself is one, too.
+        // The message itself counts as a part, too.
         if self.parts >= MAX_PARTS {
             return Err(ConversionFault::TooManyParts);
         }

@@ -1,7 +1,7 @@
 //! The recipient of a delivery, as this server has recorded it at the top of the stored message.
 //!
-//! The sender of an answer is chosen from this record alone. To, Cc and everything below the server's Received field are the other
-//! side's words: a sender who could steer the choice with them could test guesses of who is behind an address.
+//! The sender of a reply is chosen from this record alone. To, Cc and everything below the server's Received field are written by the
+//! sender: a sender who could steer the choice with them could probe who is behind an address.
 
 use crate::{
     EmailAddress,

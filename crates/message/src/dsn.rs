@@ -14,21 +14,21 @@ use crate::field::{append_header, split_field, split_header};
 use crate::id::MessageId;
 use crate::time::Timestamp;
 
-/// Octets of the original's header that are returned.
+/// The most bytes of the original message's header that a report returns.
 const MAX_RETURNED: usize = 32 * 1024;
-/// Octets of a Message-ID that is repeated. Real ones have less than 200.
+/// The longest Message-ID that a report quotes, in bytes. Real ones have less than 200.
 const MAX_MESSAGE_ID: usize = 500;
 
 /// What happened to a message for one recipient. RFC 3464 §2.3.3
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DeliveryAction {
-    /// It cannot be delivered.
+    /// The message cannot be delivered.
     Failed,
-    /// It waits, and is tried again until this time.
+    /// The message waits in the queue, and is tried again until this time.
     Delayed(Timestamp),
-    /// It is in a mailbox.
+    /// The message was delivered to a mailbox.
     Delivered,
-    /// It was given to a server that does not support NOTIFY.
+    /// The message was given to a server that does not support NOTIFY.
     Relayed,
     /// The address leads to several others, to which the message goes.
     Expanded,
@@ -63,11 +63,11 @@ impl fmt::Display for DeliveryAction {
 /// An enhanced status code, such as `5.1.1`. RFC 3463 §2
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct EnhancedCode {
-    /// 2, 4 or 5: success, temporary or permanent failure.
+    /// The first number, 2, 4 or 5: success, temporary or permanent failure.
     pub class: u8,
-    /// What it is about: 1 is the address, 7 the policy.
+    /// The second number, which says what the status is about: 1 is the address, 7 the policy.
     pub subject: u16,
-    /// The case.
+    /// The third number, which names the specific case within the subject.
     pub detail: u16,
 }
 
@@ -111,18 +111,19 @@ pub struct NotACode;
 /// Why a message has its status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Diagnosis<'a> {
-    /// Another server said so.
+    /// The status comes from the reply of another server.
     Reply {
-        /// Its name or address.
+        /// The other server's name or address.
         host: &'a str,
-        /// Its reply on one line, with its codes.
+        /// The other server's reply on one line, with its codes.
         reply: &'a str,
     },
-    /// This server found it, for example that a name does not exist.
+    /// This server has found the cause itself, for example that a domain does not exist.
     Reason(&'a str),
 }
 
-/// The reply of another server with the address to which an alias leads replaced by the one that the sender has `named`.
+/// Rewrites another server's reply so that it does not reveal the `target` of an alias: the address that the sender has `named` takes
+/// its place.
 pub fn hide_alias_target(reply: &str, target: &EmailAddress, named: &str) -> String {
     let target = target.to_string().to_ascii_lowercase();
     let mut hidden = reply.to_owned();
@@ -135,17 +136,17 @@ pub fn hide_alias_target(reply: &str, target: &EmailAddress, named: &str) -> Str
 /// What is reported about one recipient.
 #[derive(Debug, Clone, Copy)]
 pub struct RecipientReport<'a> {
-    /// The address to which the sender wrote. That to which an alias leads can be a secret.
+    /// The address to which the sender wrote. The target of an alias is not reported, because it can be a secret.
     pub address: &'a EmailAddress,
     /// The parameters of RCPT.
     pub options: &'a RecipientOptions,
-    /// What happened.
+    /// What happened to the message for this recipient.
     pub action: DeliveryAction,
     /// The status, with the class of the action.
     pub status: EnhancedCode,
-    /// Why, if there is more to say.
+    /// The cause of the status, if there is more to say than its code.
     pub diagnosis: Option<Diagnosis<'a>>,
-    /// The last attempt.
+    /// The time of the last delivery attempt.
     pub tried: Option<Timestamp>,
 }
 
@@ -154,7 +155,7 @@ pub struct RecipientReport<'a> {
 pub struct DeliveryReport<'a> {
     /// The id of the report itself.
     pub id: MessageId,
-    /// When it is written.
+    /// When the report is written.
     pub at: Timestamp,
     /// The name of this host.
     pub host: &'a DomainName,
@@ -175,7 +176,7 @@ pub struct DeliveryReport<'a> {
 }
 
 impl DeliveryReport<'_> {
-    /// The message that is sent, in ASCII unless [`to`](Self::to) is not; `None` if the sender wants no report.
+    /// Composes the report as a message, in ASCII unless [`to`](Self::to) is not; `None` if the sender wants no report.
     pub fn compose(&self) -> Option<Vec<u8>> {
         let mut recipients: Vec<_> = self.recipients.iter().collect();
         recipients.retain(|recipient| recipient.action.is_wanted(recipient.options.notify));
@@ -213,7 +214,7 @@ impl DeliveryReport<'_> {
             self.id,
             self.host,
         );
-        // Mail programs show the report beside the message.
+        // With these fields, mail clients show the report in the same thread as the original message.
         if let Some(id) = message_id(original) {
             fields.push_str(&format!("In-Reply-To: {id}\r\nReferences: {id}\r\n"));
         }
@@ -223,7 +224,7 @@ impl DeliveryReport<'_> {
         fields
     }
 
-    /// The fields for programs. RFC 3464 §2
+    /// The machine-readable part of the report. RFC 3464 §2
     fn status(&self, recipients: &[&RecipientReport<'_>]) -> String {
         let mut fields = field("Reporting-MTA:", &format!("dns; {}", self.host));
         let envelope_id = self.options.envelope_id.as_ref().map(ToString::to_string);

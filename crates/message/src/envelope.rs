@@ -57,7 +57,8 @@ impl fmt::Display for MailOptions {
     }
 }
 
-/// In records of the store two fields follow, which held the parameters DELIVERBY and MT-PRIORITY.
+/// Serialises the field `hold`. In stored records two unused fields follow it, which once held the parameters DELIVERBY and
+/// MT-PRIORITY.
 mod stored_hold {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -125,7 +126,7 @@ pub enum BodyKind {
     BinaryMime,
 }
 
-/// A value that its parameter cannot have.
+/// The error for a value that an SMTP parameter cannot have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("malformed parameter")]
 pub struct ParameterError;

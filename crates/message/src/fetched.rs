@@ -6,7 +6,7 @@ use crate::{field::split_header, mailbox::SystemFlags, time::Timestamp};
 
 const FIELD: &str = "X-Angarium-Fetched: ";
 
-/// The flags that a message keeps.
+/// The IMAP flags that a fetched message keeps from its provider.
 const KEPT_FLAGS: [(&str, SystemFlags); 3] = [
     ("seen", SystemFlags::SEEN),
     ("answered", SystemFlags::ANSWERED),
@@ -35,7 +35,7 @@ impl FetchedMark {
         field + "\r\n"
     }
 
-    /// Must be given only the fields that this server has added.
+    /// Reads the mark of a fetched message. Must be given only the header fields that this server has added.
     pub fn of_fields(fields: &[u8]) -> Option<Self> {
         if !fields.starts_with(FIELD.as_bytes()) {
             return None;

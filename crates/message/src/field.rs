@@ -4,7 +4,7 @@ use memchr::memmem;
 
 /// Columns that a composed line should not exceed, CRLF excluded. RFC 5322 §2.1.1
 pub(crate) const FOLD_AT: usize = 78;
-/// Octets that are enough for most composed fields, such as Received.
+/// The initial buffer size in bytes, which is enough for most composed fields, such as Received.
 const USUAL_FIELD: usize = 256;
 /// Columns of a tab when folding.
 const TAB_COLUMNS: usize = 8;
@@ -34,7 +34,7 @@ pub fn split_header(mut header: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The name of a field in lower case, which white space may follow (RFC 5322 §4.5), and its value.
+/// Splits a field into its name, in lower case, and its value. White space may follow the name (RFC 5322 §4.5).
 pub fn split_field(field: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let (name, value) = field.split_at(memchr::memchr(b':', field)?);
     let name = name.trim_ascii_end();
@@ -101,7 +101,7 @@ pub fn named_fields(header: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     })
 }
 
-/// Octets of the first field: up to the end of a line after which no folded line comes.
+/// The length of the first field in bytes: up to the end of a line after which no folded line comes.
 fn field_octets(header: &[u8]) -> usize {
     let mut line_ends = memchr::memchr_iter(b'\n', header).map(|position| position + 1);
     line_ends

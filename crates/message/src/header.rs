@@ -5,29 +5,29 @@ use thiserror::Error;
 /// What a header section may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaderLimits {
-    /// Octets of the section, the empty line included.
+    /// The largest header section in bytes, the empty line included.
     pub octets: u64,
-    /// Octets of one field with its name, folds and line ends.
+    /// The largest field in bytes, with its name, folds and line ends.
     pub field_octets: u64,
-    /// Fields.
+    /// The most fields in a header.
     pub fields: u32,
-    /// `Received` fields with which a message is considered to be in a loop. RFC 5321 §6.3
+    /// The number of `Received` fields at which a message is considered to be in a loop. RFC 5321 §6.3
     pub hops: u32,
 }
 
 /// The limit that was exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum HeaderExcess {
-    /// [`HeaderLimits::fields`]
+    /// Too many fields: see [`HeaderLimits::fields`].
     #[error("the header has too many fields")]
     Fields,
-    /// [`HeaderLimits::octets`]
+    /// The header section is too large: see [`HeaderLimits::octets`].
     #[error("the header is too large")]
     Section,
-    /// [`HeaderLimits::field_octets`]
+    /// One field is too large: see [`HeaderLimits::field_octets`].
     #[error("a header field is too large")]
     Field,
-    /// [`HeaderLimits::hops`]
+    /// Too many `Received` fields: see [`HeaderLimits::hops`].
     #[error("the message is in a loop")]
     Hops,
 }
@@ -137,7 +137,7 @@ impl HeaderGauge {
         let excess = |octets: u64, limit: u64| octets.checked_sub(limit).filter(|excess| *excess > 0);
         let of_section = excess(self.octets, self.limits.octets);
         let of_field = excess(self.field_octets, self.limits.field_octets);
-        // Of two limits that one chunk exceeds, the one that was reached first.
+        // If one chunk exceeds both limits, report the limit that was reached first.
         match (of_section, of_field) {
             (None, None) => Ok(()),
             (section, field) if section >= field => Err(HeaderExcess::Section),

@@ -12,7 +12,7 @@ use crate::long_lines::MAX_LINE;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Bytes behind a stray line that are searched for the rest of a header.
+/// How many bytes after a stray line (one that is not a field) are searched for the rest of a header.
 const MAX_AHEAD: usize = 64 << 10;
 
 /// Fields without which a message is not shown as it was meant.
@@ -29,7 +29,8 @@ const ESSENTIAL_FIELDS: [&[u8]; 5] = [
 pub enum Origin {
     /// A user or a program. The message gets a header in which every line is a field.
     Submission,
-    /// Another server. A stray line in the middle of a header stays there: the header may be signed, and its rest is no text.
+    /// Another server. A stray line in the middle of a header stays there: the header may be signed, and its remaining fields must
+    /// not become body text.
     Transit,
 }
 
@@ -38,7 +39,7 @@ pub enum Origin {
 pub struct HeaderEnd {
     origin: Origin,
     position: Position,
-    /// What could not be judged yet.
+    /// The input that is held back until more text shows whether it belongs to the header.
     held: Vec<u8>,
 }
 
@@ -64,19 +65,19 @@ enum Line {
     Stray,
 }
 
-/// What the text after a stray line makes of it.
+/// Whether a stray line (one that is not a field) belongs to the header, judged by the text after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum StrayLine {
-    /// It belongs to the header.
+    /// The line belongs to the header.
     InHeader,
-    /// Nothing shows that it belongs to the header.
+    /// Nothing shows that the line belongs to the header.
     Outside,
     /// More text is needed.
     Undecided,
 }
 
 impl HeaderEnd {
-    /// Before the first byte of a message.
+    /// A repairer that has not read any of the message yet.
     pub const fn new(origin: Origin) -> Self {
         Self {
             origin,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::time::Timestamp;
 
-/// Octets of an id.
+/// The length of an id, in bytes.
 pub const ID_LENGTH: usize = 16;
 /// Characters of an id's text: 128 bits in base32, rounded up.
 const ID_TEXT_LENGTH: usize = 26;
@@ -47,12 +47,12 @@ impl Id {
         &self.0
     }
 
-    /// When it was created.
+    /// When the id was created.
     pub const fn timestamp(self) -> Timestamp {
         Timestamp::from_millis((self.value() >> 80) as u64)
     }
 
-    /// The node that created it.
+    /// The node that created the id.
     pub const fn node(self) -> NodeId {
         NodeId::new((self.value() >> 64) as u16)
     }
@@ -101,7 +101,7 @@ impl FromStr for Id {
 }
 
 impl Serialize for Id {
-    /// 16 bytes without a length in binary formats, the text in human-readable ones.
+    /// Serialises the id as 16 bytes without a length in binary formats, the text in human-readable ones.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
             serializer.collect_str(self)
@@ -136,7 +136,7 @@ macro_rules! id_newtypes {
         pub struct $name(Id);
 
         impl $name {
-            /// The id of this kind of object.
+            /// Wraps an untyped id as the id of this kind of object.
             pub const fn new(id: Id) -> Self {
                 Self(id)
             }
@@ -206,7 +206,7 @@ macro_rules! numbers {
         pub struct $name($number);
 
         impl $name {
-            /// From a plain number.
+            /// Wraps a plain number in this type.
             pub const fn new(number: $number) -> Self {
                 Self(number)
             }
@@ -254,7 +254,8 @@ numbers! {
     TenantId(u32);
     /// A node of the cluster; alone, a server is node 0.
     NodeId(u16);
-    /// A conversation: a hash of the Message-ID with which it began. Replies have the same, whichever arrives first.
+    /// A conversation: a hash of the Message-ID with which it began. All messages of the conversation get the same id, whichever
+    /// arrives first.
     ThreadId(u64);
 }
 

@@ -3,7 +3,7 @@
 
 use memchr::{memchr, memchr_iter};
 
-/// Octets of a refused line that are discarded before the connection is closed.
+/// The most bytes of a refused line that are discarded before the connection is closed.
 pub const MAX_SKIPPED: usize = 8 * 1024;
 
 /// Finds command lines in the unread input of a connection.

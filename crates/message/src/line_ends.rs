@@ -25,7 +25,7 @@ pub fn normalize(text: &[u8]) -> Cow<'_, [u8]> {
 pub fn regular_beginning(text: &[u8]) -> usize {
     const BLOCK: usize = 128;
 
-    // A caller that visits many empty lines would otherwise have all of them scanned for each.
+    // Stop at once at an empty line. Otherwise a caller that steps through many empty lines would scan the rest for each of them.
     if matches!(text.first(), Some(b'\r' | b'\n')) {
         return 0;
     }
@@ -61,13 +61,13 @@ pub struct LineEnds {
 enum Position {
     #[default]
     LineStart,
-    /// At the start of a line, too. A CR here belongs to the line end: some devices write LF CR.
+    /// At the start of a line, after an LF without a CR before it. A CR here belongs to the line end: some devices write LF CR.
     AfterBareLineFeed,
     InLine,
 }
 
 impl LineEnds {
-    /// Before the first byte of a message.
+    /// A repairer that has not read any of the message yet.
     pub fn new() -> Self {
         Self::default()
     }

@@ -17,22 +17,22 @@ use crate::submission::authors;
 
 /// Characters of a token, which is written as an [`Id`].
 const TOKEN_LENGTH: usize = 26;
-/// Octets of the local part of a list, so that `+b-` and a token can follow.
+/// The longest local part of a list's address in bytes, so that `+b-` and a token can follow.
 pub const MAX_LIST_LOCAL_PART: usize = MAX_LOCAL_PART - 3 - TOKEN_LENGTH;
 
 /// What mail to an address of a list is for. Anybody can write a token: verify it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListMailKind {
-    /// `list@`, also with any other tag.
+    /// A post, sent to `list@`, also with any other tag.
     Post,
     /// `list+b-TOKEN@`, the return path of a member's copy.
     Bounce(Id),
-    /// `list+u-TOKEN@`.
+    /// A request to unsubscribe, sent to `list+u-TOKEN@`.
     Unsubscribe(Id),
 }
 
 impl ListMailKind {
-    /// Some servers change the case of local parts.
+    /// Classifies mail by the address that it was sent to. Case is ignored, because some servers change the case of local parts.
     pub fn of(address: &EmailAddress) -> Self {
         let tag = address.detail().unwrap_or_default().to_ascii_lowercase();
         match tag.split_once('-').map(|(kind, token)| (kind, token.parse())) {
@@ -42,7 +42,7 @@ impl ListMailKind {
         }
     }
 
-    /// The address of this request at a list.
+    /// The address at `list` to which this kind of mail is sent.
     pub fn address(self, list: &EmailAddress) -> String {
         let (local, domain) = (list.local().as_str(), list.domain());
         match self {
@@ -89,13 +89,13 @@ pub struct ListSigner {
 }
 
 impl ListSigner {
-    /// With a secret of at least 16 random octets.
+    /// Makes the signer for a list. The secret must have at least 16 random bytes.
     pub fn new(secret: &[u8], list: Id) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
         Self { key, list }
     }
 
-    /// A token. It does not expire.
+    /// Makes a signed token for a purpose, a member and a post. It does not expire.
     pub fn token(&self, purpose: TokenPurpose, member: u64, post: u16) -> Id {
         let purpose = match purpose {
             TokenPurpose::Bounce => "bounce",
@@ -139,13 +139,13 @@ impl<'h> PostHeader<'h> {
         values.any(|value| value.trim_ascii().starts_with(beginning.as_bytes()))
     }
 
-    /// The lists that have distributed it, as X-Loop names them.
+    /// The lists that have distributed the post, as X-Loop names them.
     pub fn loops(self) -> impl Iterator<Item = EmailAddress> {
         self.values("x-loop")
             .flat_map(|value| EmailAddress::parse(value.trim_ascii()))
     }
 
-    /// With the fields of a list in place of any List-* fields that it has. RFC 2369 §5
+    /// The header with the fields of `list` in place of any List-* fields that it has. RFC 2369 §5
     pub fn for_list(self, list: &EmailAddress, name: &str) -> Vec<u8> {
         let name = display_name(name);
         let (local, domain) = (list.local().as_str(), list.domain());

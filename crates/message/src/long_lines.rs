@@ -5,7 +5,7 @@
 
 use memchr::{memchr, memrchr, memrchr2};
 
-/// Bytes of a line without its CRLF.
+/// The longest line that SMTP allows, in bytes and without its CRLF.
 pub const MAX_LINE: usize = 998;
 
 /// Finds a line above [`MAX_LINE`] in the body of a message that is fed to it in chunks of any size.
@@ -17,7 +17,7 @@ pub struct LongLineFinder {
 }
 
 impl LongLineFinder {
-    /// Takes the next bytes, and returns whether such a line is among them.
+    /// Takes the next bytes, and returns whether an overlong line is among them.
     pub fn feed(&mut self, mut chunk: &[u8]) -> bool {
         while let Some(end) = memchr(b'\n', chunk) {
             let length = std::mem::take(&mut self.column) + end;
@@ -43,7 +43,7 @@ impl LineBreaker {
     /// Takes the next bytes, and appends to `out` the lines that are complete.
     pub fn feed(&mut self, mut chunk: &[u8], out: &mut Vec<u8>) {
         while !chunk.is_empty() {
-            // One more than fits, and the LF.
+            // Take one byte more than fits into a line, and the LF.
             let room = (MAX_LINE + 2).saturating_sub(self.line.len()).max(1);
             let piece = chunk.get(..room).unwrap_or(chunk);
 
@@ -77,7 +77,7 @@ impl LineBreaker {
         out.extend(self.line.drain(..at));
         out.extend_from_slice(b"\r\n");
 
-        // This continues a header field, and in a body it can be neither a MIME delimiter nor the end of DATA.
+        // A leading space continues a header field, and in a body it keeps the line from being a MIME delimiter or the end of DATA.
         if !matches!(self.line.first(), Some(b' ' | b'\t')) {
             self.line.insert(0, b' ');
         }

@@ -31,15 +31,15 @@ numbers! {
 /// The special use of a mailbox. RFC 6154 §2
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SpecialUse {
-    /// `\Archive`
+    /// `\Archive`: the mailbox for archived messages.
     Archive,
-    /// `\Drafts`
+    /// `\Drafts`: the mailbox for drafts.
     Drafts,
-    /// `\Junk`
+    /// `\Junk`: the mailbox for spam.
     Junk,
-    /// `\Sent`
+    /// `\Sent`: the mailbox for copies of sent messages.
     Sent,
-    /// `\Trash`
+    /// `\Trash`: the mailbox for deleted messages.
     Trash,
     /// `\Scheduled`: messages that will be sent later.
     Scheduled,

@@ -11,7 +11,7 @@ pub const MASK_FIELD: &str = "X-Angarium-Mask";
 /// The header field in which a delivery tells a colleague who has written from a mask.
 pub const WRITER_FIELD: &str = "X-Angarium-Written-By";
 
-/// Without the letters that are easily taken for others.
+/// The characters of a mask's code: base32 without the letters that are easily confused.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 const RANDOM_CHARACTERS: usize = 8;
 const CHECK_CHARACTERS: usize = 4;

@@ -10,7 +10,7 @@ use crate::field::FoldedField;
 use crate::id::MessageId;
 use crate::time::Timestamp;
 
-/// Octets that are kept of a word from the client: those of a domain. RFC 5321 §4.5.3.1.2
+/// The most bytes that are kept of a word from the client: the length of the longest domain. RFC 5321 §4.5.3.1.2
 const MAX_WORD: usize = 255;
 
 /// What a Received field says about a transaction.
@@ -29,7 +29,7 @@ pub struct Received<'a> {
     pub tls: Option<(&'a str, &'a str)>,
     /// The id of the message.
     pub id: MessageId,
-    /// The recipient, if there is exactly one. Several must not learn of each other.
+    /// The recipient, if there is exactly one. Several recipients are not listed, because they must not learn of each other.
     pub recipient: Option<&'a EmailAddress>,
     /// When the message was received.
     pub at: Timestamp,

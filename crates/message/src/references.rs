@@ -19,16 +19,16 @@ impl ThreadId {
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct MessageIds {
-    /// From Message-ID.
+    /// The message's own id, from Message-ID.
     pub own: Option<Vec<u8>>,
-    /// From In-Reply-To.
+    /// The ids of the messages that this one replies to, from In-Reply-To.
     pub parents: Vec<Vec<u8>>,
-    /// From References, the oldest first.
+    /// The ids of earlier messages of the conversation, from References, the oldest first.
     pub references: Vec<Vec<u8>>,
 }
 
 impl MessageIds {
-    /// Of several fields with one name, the first that has an id counts.
+    /// Reads the ids from a header. Of several fields with one name, the first that has an id counts.
     #[must_use]
     pub fn of(header: &[u8]) -> Self {
         let mut found = Self::default();
@@ -58,7 +58,7 @@ impl MessageIds {
 }
 
 fn ids(value: &[u8]) -> Vec<Vec<u8>> {
-    // Some programs forget the brackets.
+    // Some programs forget the angle brackets around a Message-ID.
     if !value.contains(&b'<') {
         let words = value.split(|byte| byte.is_ascii_whitespace() || *byte == b':');
         return words

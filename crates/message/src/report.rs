@@ -17,30 +17,30 @@ pub enum ReportTopic {
 /// A report for the operators of a domain.
 #[derive(Debug, Clone, Copy)]
 pub struct ReportMail<'a> {
-    /// What it is about.
+    /// Whether the report is about TLS or DMARC.
     pub topic: ReportTopic,
     /// The id of the message.
     pub id: MessageId,
-    /// When it is written.
+    /// When the report is written.
     pub at: Timestamp,
     /// The name of this host.
     pub host: &'a DomainName,
-    /// An address in a domain for which this host signs.
+    /// The sender of the report: an address in a domain for which this host signs.
     pub from: &'a EmailAddress,
-    /// The address that the domain has published.
+    /// The recipient: the reporting address that the domain has published.
     pub to: &'a EmailAddress,
-    /// The domain.
+    /// The domain that the report is about.
     pub domain: &'a str,
     /// The id of the report.
     pub report: &'a str,
-    /// The name of its file.
+    /// The file name of the attached report.
     pub file_name: &'a str,
-    /// The compressed file.
+    /// The report itself, compressed.
     pub file: &'a [u8],
 }
 
 impl ReportMail<'_> {
-    /// The message.
+    /// Composes the message with the report attached.
     pub fn compose(&self) -> Vec<u8> {
         let Self {
             id,

@@ -21,31 +21,31 @@ const MAC_LENGTH: usize = 6;
 /// Base32 of RFC 4648 §6, because some servers change the case of local parts.
 const DIGITS: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
-/// A return path that was rewritten once: by the first forwarder, who alone can check what follows.
+/// The tag of a return path that was rewritten once. Only the first forwarder can check what follows it.
 const ONCE: &str = "SRS0";
-/// One that was rewritten again.
+/// The tag of a return path that was rewritten by more than one forwarder.
 const AGAIN: &str = "SRS1";
 
 /// Rewrites return paths with a secret.
 #[derive(Debug)]
 pub struct SenderRewriter(hmac::Key);
 
-/// Why there is no sender behind an address.
+/// Why the original sender cannot be restored from an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum RewriteError {
-    /// It is an ordinary address.
+    /// The address is not an SRS address.
     #[error("not a rewritten return path")]
     Ordinary,
-    /// It was not made with this secret.
+    /// The address was not made with this secret.
     #[error("a forged or damaged return path")]
     Forged,
-    /// It was made more than 21 days ago.
+    /// The address was made more than 21 days ago.
     #[error("an expired return path")]
     Expired,
 }
 
 impl SenderRewriter {
-    /// With a secret of at least 16 random octets.
+    /// Makes a rewriter. The secret must have at least 16 random bytes.
     pub fn new(secret: &[u8]) -> Self {
         Self(hmac::Key::new(hmac::HMAC_SHA256, secret))
     }
@@ -98,7 +98,7 @@ impl SenderRewriter {
         }
     }
 
-    /// Returns what follows the MAC if that is right.
+    /// Verifies the MAC of an SRS address, and returns the text after it.
     fn check<'a>(&self, tag: &str, rest: &'a str) -> Result<&'a str, RewriteError> {
         let (mac, content) = split_mac(rest).ok_or(RewriteError::Forged)?;
         let expected = self.mac(tag, content);

@@ -23,23 +23,24 @@ pub use part::{Disposition, Encoding, MediaType, MimePart, Parameter, PartKind};
 pub use raw_text::RawText;
 pub use scanner::StructureScanner;
 
-/// Octets of one entity's header that are read. Real headers have less than 64 KiB.
+/// The most bytes of one entity's header that are read. Real headers have less than 64 KiB.
 pub const MAX_HEADER: usize = 256 * 1024;
-/// Octets of one header field that are read: enough for a thousand addresses.
+/// The most bytes of one header field that are read: enough for a thousand addresses.
 pub const MAX_FIELD: usize = 64 * 1024;
-/// Octets of one value that are kept: a subject, a parameter, a display name.
+/// The most bytes of one value that are kept: a subject, a parameter, a display name.
 pub const MAX_TEXT: usize = 4 * 1024;
-/// Octets of all values of a structure, which limits its memory. Each of [`MAX_PARTS`] parts needs more.
+/// The most bytes that are kept of all values of a structure, which limits its memory. Each of up to [`MAX_PARTS`] parts needs some
+/// memory besides.
 pub const MAX_KEPT: usize = 256 * 1024;
-/// Nested entities. Real mail has less than ten.
+/// The deepest nesting of MIME entities. Real mail has less than ten levels.
 pub const MAX_DEPTH: usize = 32;
-/// Entities in one message.
+/// The most MIME entities in one message.
 pub const MAX_PARTS: usize = 1_000;
-/// Parameters of one field, and languages of one part.
+/// The most parameters of one field, and languages of one part.
 pub const MAX_PARAMETERS: usize = 64;
-/// Octets of a boundary. RFC 2046 §5.1.1 allows 70, which some programs exceed.
+/// The longest boundary, in bytes. RFC 2046 §5.1.1 allows 70, which some programs exceed.
 pub const MAX_BOUNDARY: usize = 256;
-/// Addresses in one list, groups counted.
+/// The most addresses in one list, groups counted.
 pub const MAX_ADDRESSES: usize = 1_000;
 
 /// The structure of one message.

@@ -19,7 +19,7 @@ use crate::time::Timestamp;
 /// Values for header fields that are missing.
 #[derive(Debug, Clone)]
 pub struct Supplement {
-    /// Date.
+    /// The time for the field Date.
     pub date: Timestamp,
     /// The left part of Message-ID.
     pub id: MessageId,
@@ -32,9 +32,9 @@ pub struct Supplement {
 /// The addresses that a message names as its authors. The caller checks whether the account may use them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claims {
-    /// From: at least one.
+    /// The addresses in From; there is at least one.
     pub from: Vec<EmailAddress>,
-    /// Sender: at most one. RFC 5322 §3.6.2
+    /// The address in Sender, if there is one. RFC 5322 §3.6.2
     pub sender: Option<EmailAddress>,
 }
 
@@ -45,7 +45,7 @@ pub enum SubmissionFault {
     /// A line of the header is not a field, or has a bare CR or LF.
     #[error("the header is malformed")]
     Malformed,
-    /// From is missing, or Sender of several authors, and [`Supplement::sender`] as well.
+    /// From is missing, or Sender is missing although there are several authors, and there is no [`Supplement::sender`] to add.
     #[error("there is no From or Sender field")]
     Missing,
     /// A field that may occur once is repeated with other addresses. RFC 5322 §3.6
@@ -66,12 +66,12 @@ pub enum SubmissionFault {
 #[derive(Debug)]
 pub struct SubmissionCompleter {
     supplement: Supplement,
-    /// `None` after the header has ended.
+    /// The header as far as it has been read; `None` after it has ended.
     header: Option<Vec<u8>>,
 }
 
 impl SubmissionCompleter {
-    /// Before the first octet of a message.
+    /// A completer that has not read any of the message yet.
     pub const fn new(supplement: Supplement) -> Self {
         Self {
             supplement,
@@ -96,7 +96,7 @@ impl SubmissionCompleter {
         Ok(Some(claims))
     }
 
-    /// Ends the message. One without a body gets the end of its header.
+    /// Ends the message. A message without a body gets the empty line that ends its header.
     pub fn finish(&mut self, out: &mut Vec<u8>) -> Result<Option<Claims>, SubmissionFault> {
         let Some(mut header) = self.header.take() else {
             return Ok(None);
@@ -112,7 +112,7 @@ impl SubmissionCompleter {
     fn complete(&self, header: &[u8], out: &mut Vec<u8>) -> Result<Claims, SubmissionFault> {
         let (mut from, mut sender, mut has_date, mut has_id) = (None, None, false, false);
 
-        // Firmware writes the ends of its strings. Some readers would stop there.
+        // Remove NUL bytes: firmware of devices writes the terminators of its C strings, and some mail readers would stop there.
         let header: Vec<u8> = header.iter().copied().filter(|byte| *byte != 0).collect();
         if !has_only_lines(&header) {
             return Err(SubmissionFault::Malformed);
@@ -127,15 +127,15 @@ impl SubmissionCompleter {
                 b"sender" => self.read_authors("Sender", &mut field, value, &mut sender)?,
                 b"date" => has_date = true,
                 b"message-id" => has_id = true,
-                // Return-Path is added by the final delivery. RFC 5321 §4.4
-                // Angarium-Assistant tells only the author which assistant wrote a draft.
+                // Removed fields. Return-Path is added by the final delivery (RFC 5321 §4.4). Angarium-Assistant tells only the
+                // author which assistant wrote a draft.
                 b"bcc" | b"resent-bcc" | b"return-path" | b"angarium-assistant" => continue,
                 _ => {}
             }
 
             let start = out.len();
             lines.feed(&field, out);
-            // A name cannot be folded.
+            // Refuse a field whose name is too long for a line, because a name cannot be folded.
             if !field.is_empty() && out.get(start..).and_then(split_field).is_none() {
                 return Err(SubmissionFault::Malformed);
             }
@@ -158,7 +158,7 @@ impl SubmissionCompleter {
                 vec![from]
             }
         };
-        // RFC 5322 §3.6.2
+        // A message with several authors needs a Sender field. RFC 5322 §3.6.2
         if from.len() > 1 && sender.is_none() {
             let account = account()?;
             add("Sender", &account.to_string());
@@ -188,7 +188,7 @@ impl SubmissionCompleter {
             *field = [name.as_bytes(), b":", &regular].concat().into();
         }
 
-        // Read as it is sent: folding puts a space into a word that is too long for a line.
+        // Parse the field in the form in which it is sent: folding puts a space into a word that is too long for a line.
         let mut folded = Vec::new();
         LineBreaker::default().feed(field, &mut folded);
         let addresses =

@@ -114,7 +114,7 @@ impl Timestamp {
         Self::of(OffsetDateTime::parse(text, &Rfc3339).ok()?)
     }
 
-    /// The same for a date-time of RFC 5322 §3.3, of which that of HTTP is a form.
+    /// Parses a date-time of RFC 5322 §3.3, which includes the date format of HTTP.
     pub fn parse_rfc5322(text: &str) -> Option<Self> {
         Self::of(OffsetDateTime::parse(text, &Rfc2822).ok()?)
     }
@@ -207,7 +207,7 @@ impl Sub for Timestamp {
     }
 }
 
-/// 9999-12-31T23:59:59.999Z
+/// The last moment that can be displayed, 9999-12-31T23:59:59.999Z, in milliseconds since 1970.
 const LAST_MILLISECOND: u64 = 253_402_300_799_999;
 
 fn saturating_u64(value: u128) -> u64 {

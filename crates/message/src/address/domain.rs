@@ -14,7 +14,7 @@ use super::{AddressError, MAX_DOMAIN, MAX_LABEL, ascii};
 /// The part of an address after the `@`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Domain {
-    /// `example.org`
+    /// A domain name, such as `example.org`.
     Name(DomainName),
     /// `[192.0.2.1]` or `[IPv6:2001:db8::1]`. RFC 5321 §4.1.3
     Literal(IpAddr),
@@ -26,7 +26,7 @@ impl Domain {
         Self::parse_utf8(ascii(text)?)
     }
 
-    /// Parses the same; a name may have U-labels.
+    /// Parses a domain or address literal. A name may have U-labels (non-ASCII).
     pub fn parse_utf8(text: &str) -> Result<Self, AddressError> {
         match text.strip_prefix('[') {
             Some(literal) => parse_literal(literal).map(Self::Literal),
@@ -42,7 +42,7 @@ impl Domain {
         }
     }
 
-    /// Octets that `Display` writes; for a literal, the most it can be.
+    /// The length in bytes of the text that `Display` writes; for a literal, an upper bound.
     pub(super) fn written_length(&self) -> usize {
         match self {
             Self::Name(name) => name.as_str().len(),
@@ -155,7 +155,7 @@ fn parse_literal(text: &str) -> Result<IpAddr, AddressError> {
     }
 }
 
-/// sub-domain of RFC 5321 §4.1.2, and underscores, which DNS allows and hosts have.
+/// Checks a label against `sub-domain` of RFC 5321 §4.1.2. It also accepts underscores, which DNS allows and hosts have.
 fn check_label(label: &str) -> Result<(), AddressError> {
     if label.len() > MAX_LABEL {
         return Err(AddressError::TooLong {
@@ -174,7 +174,7 @@ fn check_label(label: &str) -> Result<(), AddressError> {
 
 /// UTS 46: maps, checks (bidi, joiners, unassigned) and writes A-labels. Existing A-labels are decoded and checked.
 fn to_a_labels(name: &str) -> Result<DomainName, AddressError> {
-    // The list of STD 3, without the underscore.
+    // The ASCII characters that STD 3 forbids in host names, except for the underscore.
     const DENIED: AsciiDenyList = AsciiDenyList::new(true, "!\"#$%&'()*+,/:;<=>?@[\\]^`{|}~");
     Uts46::new()
         .to_ascii(

@@ -75,7 +75,7 @@ impl LocalPart {
         self.parts().map(|(_, detail)| detail)
     }
 
-    /// The same without its tag.
+    /// This local part without its `+tag`.
     pub fn base(&self) -> Self {
         self.parts()
             .map_or_else(|| self.clone(), |(base, _)| Self(base.into()))
@@ -86,12 +86,12 @@ impl LocalPart {
         if self.0.is_ascii() {
             return self.0.to_ascii_lowercase();
         }
-        // Before and after: lower-casing may decompose a letter.
+        // Normalise to NFC both before and after lower-casing, which may decompose a letter.
         let nfc = ComposingNormalizerBorrowed::new_nfc();
         nfc.normalize(&nfc.normalize(&self.0).to_lowercase()).into_owned()
     }
 
-    /// Octets that `Display` writes.
+    /// The length in bytes of the text that `Display` writes.
     pub(super) fn written_length(&self) -> usize {
         if is_dot_string(&self.0) {
             return self.0.len();
@@ -136,13 +136,13 @@ pub fn is_unfit(character: char) -> bool {
         )
 }
 
-/// Dot-string of RFC 5321 §4.1.2, whose atoms may have non-ASCII letters (RFC 6531 §3.3).
+/// Whether a text is a Dot-string of RFC 5321 §4.1.2, whose atoms may have non-ASCII letters (RFC 6531 §3.3).
 fn is_dot_string(text: &str) -> bool {
     text.split('.')
         .all(|atom| !atom.is_empty() && atom.chars().all(is_atext))
 }
 
-/// atext of RFC 5322 §3.2.3, extended by RFC 6531 §3.3.
+/// Whether a character is `atext` of RFC 5322 §3.2.3, extended by RFC 6531 §3.3.
 fn is_atext(character: char) -> bool {
     match character {
         'a'..='z' | 'A'..='Z' | '0'..='9' => true,

@@ -47,7 +47,7 @@ pub enum ForwardPath {
 }
 
 impl ForwardPath {
-    /// As [`ReversePath::parse_prefix`].
+    /// Parses a path at the beginning of `text`, as [`ReversePath::parse_prefix`] does.
     pub fn parse_prefix(text: &[u8], utf8: bool) -> Result<(Self, &[u8]), AddressError> {
         let (path, rest) = split(text)?;
         if path.eq_ignore_ascii_case(b"postmaster") {
@@ -100,7 +100,7 @@ fn address(path: &[u8], utf8: bool) -> Result<EmailAddress, AddressError> {
     } else {
         ascii(path)?
     };
-    // Everywhere in the path, because replies and records quote it as it was written.
+    // Check the whole path, including a source route, because replies and records quote it as it was written.
     if path.contains(is_unfit) {
         return Err(AddressError::Syntax("control character in path"));
     }

@@ -30,7 +30,7 @@ fn u_label(label: &str) -> Option<String> {
     (is_safe && back.as_str() == label).then(|| shown.into_owned())
 }
 
-/// Blocks written from right to left, assigned or not. UAX #9, table 4 of DerivedBidiClass
+/// The Unicode blocks that are written from right to left, assigned or not. UAX #9, table 4 of DerivedBidiClass
 const RIGHT_TO_LEFT: [RangeInclusive<char>; 5] = [
     '\u{590}'..='\u{8ff}',
     '\u{fb1d}'..='\u{fdff}',
@@ -48,21 +48,21 @@ fn is_right_to_left(character: char) -> bool {
 pub struct Shown<T>(T);
 
 impl DomainName {
-    /// `bücher.example`
+    /// The domain for display to people, with U-labels: `bücher.example`.
     pub const fn shown(&self) -> Shown<&Self> {
         Shown(self)
     }
 }
 
 impl EmailAddress {
-    /// `anna@bücher.example`
+    /// The address for display to people, with U-labels: `anna@bücher.example`.
     pub const fn shown(&self) -> Shown<&Self> {
         Shown(self)
     }
 }
 
 impl ReversePath {
-    /// `<anna@bücher.example>`
+    /// The path for display to people, with U-labels: `<anna@bücher.example>`.
     pub const fn shown(&self) -> Shown<&Self> {
         Shown(self)
     }

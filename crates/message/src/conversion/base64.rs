@@ -22,7 +22,7 @@ impl Base64 {
         out.extend_from_slice(base64_lines(self.begun.drain(..full_lines).as_slice()).as_bytes());
     }
 
-    /// A CRLF of the part, or of the delimiter after it.
+    /// Takes a CRLF, which belongs either to the part or to the delimiter after it.
     pub(super) fn line_end(&mut self, out: &mut Vec<u8>) {
         self.keep_line_end(out);
         self.has_line_end = true;

@@ -26,20 +26,20 @@ pub(super) struct EntityHeader {
     budget: ParseBudget,
     has_type: bool,
     has_encoding: bool,
-    /// Whether it is the header of a message, and has no MIME-Version so far.
+    /// Whether this is the header of a message, and has no MIME-Version so far.
     lacks_version: bool,
-    /// Whether a field came: the first line cannot continue one.
+    /// Whether a field has been read yet. The first line of a header cannot be a continuation line.
     has_field: bool,
     /// The lines of Content-Transfer-Encoding, until it is known whether it changes.
     held: Vec<u8>,
-    /// Whether the last line was one of them.
+    /// Whether the last line was a part of the held Content-Transfer-Encoding field.
     is_held: bool,
 }
 
 impl EntityHeader {
     pub(super) fn new(is_in_digest: bool, target: ConversionTarget) -> Self {
         let mut header = HeaderParser::new();
-        // Also for the message itself: its ENVELOPE is not needed.
+        // Parse every header like that of a part, even the message's own: its ENVELOPE is not needed.
         header.begin_part(is_in_digest);
         Self {
             target,
@@ -77,7 +77,7 @@ impl EntityHeader {
         let is_held = if is_fold {
             self.is_held
         } else {
-            // The previous field has been interpreted.
+            // The previous field is complete and has been interpreted, so it can be passed on.
             self.release(out);
             self.begin_field(line)?
         };
@@ -102,7 +102,7 @@ impl EntityHeader {
             _ => None,
         };
         if let Some(becomes) = becomes {
-            // Without it, a reader need not decode the body. RFC 2045 §4
+            // Without MIME-Version, a reader need not decode the body. RFC 2045 §4
             let is_encoded = matches!(content, EntityContent::Text | EntityContent::Binary);
             if is_encoded && self.lacks_version && self.target != ConversionTarget::Lines {
                 out.extend_from_slice(b"MIME-Version: 1.0\r\n");
@@ -136,7 +136,7 @@ impl EntityHeader {
         }
         let is_encoded = match self.target {
             ConversionTarget::Lines => *encoding == Encoding::Binary,
-            // Many parts have other octets than their header says.
+            // Encode parts that claim to be 7bit, too: many parts have other bytes than their header says.
             ConversionTarget::SevenBit | ConversionTarget::ShortLines => encoding.is_identity(),
         };
         match media.main() {
@@ -159,7 +159,7 @@ impl EntityHeader {
             name.eq_ignore_ascii_case(b"content-type"),
             name.eq_ignore_ascii_case(b"content-transfer-encoding"),
         );
-        // Readers disagree about which of two counts.
+        // Refuse a repeated Content-Type or Content-Transfer-Encoding: mail readers disagree about which of the two counts.
         if (is_type && self.has_type) || (is_encoding && self.has_encoding) {
             return Err(ConversionFault::MalformedHeader);
         }
@@ -169,7 +169,8 @@ impl EntityHeader {
         Ok(is_encoding)
     }
 
-    /// Passes on the held field, unless it changes. For 7 bit that depends on the type, too, which may follow.
+    /// Passes on the held Content-Transfer-Encoding field, unless it changes. In a conversion to 7 bit that depends on the type, too,
+    /// which may follow.
     fn release(&mut self, out: &mut Vec<u8>) {
         if self.target == ConversionTarget::Lines && self.part.encoding != Encoding::Binary {
             out.append(&mut self.held);

@@ -2,7 +2,7 @@
 
 use crate::long_lines::MAX_LINE;
 
-/// Characters of a line, without the `=` of a soft line break.
+/// The most characters of a line, without the `=` of a soft line break.
 const LINE: usize = 75;
 
 /// Encodes text that is pushed in pieces.
@@ -22,7 +22,7 @@ impl QuotedPrintable {
             match octet {
                 b' ' | b'\t' => self.blank = Some(*octet),
                 b'=' => self.encode(*octet, out),
-                // An encoded line that begins with it could be a delimiter that the original does not have.
+                // Encode a hyphen at the start of a line, or the line could become a MIME delimiter that the original does not have.
                 b'-' if self.column == 0 || self.column >= LINE => self.encode(*octet, out),
                 b'!'..=b'~' => self.put(&[*octet], out),
                 _ => self.encode(*octet, out),
@@ -61,7 +61,7 @@ pub(crate) struct SoftBreaks {
 }
 
 impl SoftBreaks {
-    /// Leaves room for an `=XX` and the `=` of the break.
+    /// The column at which lines are broken. It leaves room for an `=XX` and the `=` of the break.
     const LINE: usize = MAX_LINE - 4;
 
     pub(crate) fn push(&mut self, bytes: &[u8], out: &mut Vec<u8>) {
@@ -69,7 +69,7 @@ impl SoftBreaks {
             if self.column > Self::LINE && self.escaped == 0 {
                 out.extend_from_slice(b"=\r\n");
                 self.column = 0;
-                // The new line could be a delimiter.
+                // Encode a hyphen after the break, or the new line could be a MIME delimiter.
                 if *byte == b'-' {
                     out.extend_from_slice(b"=2D");
                     self.column = 3;

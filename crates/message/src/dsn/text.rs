@@ -13,7 +13,7 @@ pub(super) const fn subject(worst: DeliveryAction) -> &'static str {
     }
 }
 
-/// Recipients are in the order of their actions.
+/// Writes the explanation for people. Recipients with the same action must follow each other.
 pub(super) fn explain(
     report: &DeliveryReport<'_>,
     recipients: &[&RecipientReport<'_>],

@@ -12,9 +12,9 @@ use crate::time::Timestamp;
 /// RET: how much of the message a bounce returns. RFC 3461 §4.3
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Return {
-    /// All of it.
+    /// `FULL`: the whole message.
     Full,
-    /// Its header.
+    /// `HDRS`: only the message's header.
     Headers,
 }
 
@@ -40,7 +40,7 @@ impl fmt::Display for Return {
     }
 }
 
-/// Octets of an ENVID as written. RFC 3461 §4.4
+/// The longest ENVID as written, in bytes. RFC 3461 §4.4
 const MAX_ENVELOPE_ID: usize = 100;
 
 /// ENVID: the sender's id for a message, as written: xtext of printable ASCII. RFC 3461 §4.4
@@ -68,9 +68,9 @@ impl fmt::Display for EnvelopeId {
 /// NOTIFY: when the sender wants a delivery report. RFC 3461 §4.1
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Notify {
-    /// Never.
+    /// The sender never wants a report.
     Never,
-    /// In these cases, of which there is at least one.
+    /// The sender wants a report in these cases, of which there is at least one.
     On(Occasions),
 }
 
@@ -106,7 +106,7 @@ impl Notify {
         Ok(Self::On(on))
     }
 
-    /// The same without reports of success.
+    /// The same request, but without reports of success.
     pub const fn without_success(self) -> Self {
         match self {
             Self::Never
@@ -134,7 +134,7 @@ impl fmt::Display for Notify {
     }
 }
 
-/// Octets of an ORCPT as written. RFC 3461 §4.2
+/// The longest ORCPT as written, in bytes. RFC 3461 §4.2
 const MAX_ORIGINAL_RECIPIENT: usize = 500;
 
 /// ORCPT: the address that the sender used at first, as written: `rfc822;alice@example.org`. RFC 3461 §4.2, RFC 6533 §3
@@ -172,7 +172,7 @@ fn decodes_to_printable(text: &[u8]) -> bool {
     xtext::decode(text).is_some_and(|octets| octets.iter().all(|octet| matches!(octet, b' '..=b'~')))
 }
 
-/// utf-8-addr-xtext or utf-8-addr-unitext of RFC 6533 §3, in which `\x{…}` encodes a character.
+/// Whether a text is utf-8-addr-xtext or utf-8-addr-unitext of RFC 6533 §3, in which `\x{…}` encodes a character.
 fn is_utf8_address(text: &str) -> bool {
     let mut parts = text.split('\\');
     let is_plain = |part: &str| {
@@ -195,15 +195,15 @@ fn is_code_point(digits: &str) -> bool {
     is_hex && (2..=6).contains(&digits.len()) && character.is_some_and(|character| !is_unfit(character))
 }
 
-/// Octets of the AUTH parameter of MAIL. RFC 4954 §3
+/// The longest AUTH parameter of MAIL, in bytes. RFC 4954 §3
 const MAX_SUBMITTER: usize = 500;
 
 /// AUTH: who submitted a message, as the client claims. RFC 4954 §5
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Submitter {
-    /// `<>`
+    /// `<>`: the submitter is unknown.
     Unknown,
-    /// This address.
+    /// The address of the submitter.
     Address(EmailAddress),
 }
 
@@ -245,7 +245,7 @@ impl Verp {
         }
     }
 
-    /// `list+user=example.net@example.org` for a message from `list@example.org` to `user@example.net`.
+    /// The VERP return path: `list+user=example.net@example.org` for a message from `list@example.org` to `user@example.net`.
     pub fn return_path(
         self,
         sender: &EmailAddress,
@@ -263,9 +263,9 @@ impl Verp {
 /// Displays as the whole parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Hold {
-    /// Seconds after its acceptance.
+    /// HOLDFOR: hold the message for this many seconds after its acceptance.
     For(u32),
-    /// Seconds since 1970.
+    /// HOLDUNTIL: hold the message until this time, in seconds since 1970.
     Until(u64),
 }
 

@@ -16,7 +16,7 @@ pub fn decode(text: &[u8]) -> Option<Vec<u8>> {
     (!octets.is_empty()).then_some(octets)
 }
 
-/// Writes a value encoded.
+/// Writes a value in xtext encoding.
 pub(super) fn write(value: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     value.bytes().try_for_each(|octet| {
         if is_xchar(octet) {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize, de};
 pub struct Flags {
     /// System flags.
     pub system: SystemFlags,
-    /// At most [`MAX_KEYWORDS`], sorted and unique.
+    /// The keywords: at most [`MAX_KEYWORDS`], sorted and unique.
     keywords: Vec<Keyword>,
 }
 
@@ -17,7 +17,7 @@ pub struct Flags {
 pub const MAX_KEYWORDS: usize = 64;
 
 impl Flags {
-    /// From keywords in any order.
+    /// Makes a set of flags from system flags and keywords in any order.
     pub fn new(system: SystemFlags, keywords: impl IntoIterator<Item = Keyword>) -> Self {
         let mut keywords: Vec<Keyword> = keywords.into_iter().collect();
         keywords.sort_unstable();
@@ -30,7 +30,7 @@ impl Flags {
         &self.keywords
     }
 
-    /// The union.
+    /// These flags together with `more`.
     #[must_use]
     pub fn with(&self, more: &Self) -> Self {
         Self::new(
@@ -39,7 +39,7 @@ impl Flags {
         )
     }
 
-    /// The difference.
+    /// These flags without those in `less`.
     #[must_use]
     pub fn without(&self, less: &Self) -> Self {
         let left = self
@@ -66,7 +66,7 @@ pub enum FlagChange {
 pub struct SystemFlags(u8);
 
 impl SystemFlags {
-    /// None.
+    /// The empty set of flags.
     pub const NONE: Self = Self(0);
     /// `\Seen`
     pub const SEEN: Self = Self(1);
@@ -96,13 +96,13 @@ impl SystemFlags {
         known.map(|(_, flag)| *flag)
     }
 
-    /// The union.
+    /// These flags together with `more`.
     #[must_use]
     pub const fn with(self, more: Self) -> Self {
         Self(self.0 | more.0)
     }
 
-    /// The difference.
+    /// These flags without those in `less`.
     #[must_use]
     pub const fn without(self, less: Self) -> Self {
         Self(self.0 & !less.0)
@@ -128,7 +128,7 @@ impl SystemFlags {
 #[derive(Clone, Debug, Serialize)]
 pub struct Keyword(Box<str>);
 
-/// Octets of a keyword.
+/// The longest keyword, in bytes.
 pub const MAX_KEYWORD_OCTETS: usize = 64;
 
 impl Keyword {
@@ -145,7 +145,7 @@ impl Keyword {
         Ok(Self(text.into()))
     }
 
-    /// Its text.
+    /// The keyword as text, in its original spelling.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -182,7 +182,7 @@ impl<'de> Deserialize<'de> for Keyword {
     }
 }
 
-/// The flags of a message as its record has them: keywords are numbers of [`Keywords`].
+/// The flags of a message as its record stores them: each keyword is an index into [`Keywords`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredFlags {
     /// System flags.
@@ -203,14 +203,14 @@ impl StoredFlags {
         &self.keywords
     }
 
-    /// The union.
+    /// These flags together with `more`.
     #[must_use]
     pub fn with(&self, more: &Self) -> Self {
         let keywords = [&self.keywords[..], &more.keywords].concat();
         Self::new(self.system.with(more.system), keywords)
     }
 
-    /// The difference.
+    /// These flags without those in `less`.
     #[must_use]
     pub fn without(&self, less: &Self) -> Self {
         let mut keywords = self.keywords.clone();
@@ -222,7 +222,7 @@ impl StoredFlags {
 /// How many different keywords the messages of a mailbox may have, so that a number needs one octet.
 pub const MAX_MAILBOX_KEYWORDS: usize = 256;
 
-/// The keywords of a mailbox in their first spelling. Their places are their numbers, which never change.
+/// The keywords of a mailbox in their first spelling. The index of a keyword is its number, which never changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keywords(Vec<Keyword>);
 

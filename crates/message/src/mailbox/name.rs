@@ -10,9 +10,9 @@ pub struct MailboxName(Box<str>);
 
 /// Separates the levels of a name.
 pub const SEPARATOR: char = '/';
-/// Octets of a name.
+/// The longest mailbox name, in bytes.
 pub const MAX_MAILBOX_NAME_OCTETS: usize = 512;
-/// Levels of a name.
+/// The most levels in a mailbox name.
 pub const MAX_MAILBOX_DEPTH: usize = 32;
 
 const INBOX: &str = "INBOX";
@@ -49,7 +49,7 @@ impl MailboxName {
         &*self.0 == INBOX
     }
 
-    /// Its text.
+    /// The mailbox name as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -61,7 +61,7 @@ impl MailboxName {
             .is_some_and(|rest| rest.starts_with(SEPARATOR))
     }
 
-    /// This name after it, or a parent of it, was renamed; `None` if it is neither.
+    /// The new name of this mailbox after `from` was renamed to `to`; `None` if `from` is neither this mailbox nor a parent of it.
     ///
     /// # Errors
     /// [`NameError`] if the new name is too long or too deep.

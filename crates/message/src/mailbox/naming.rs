@@ -19,13 +19,13 @@ const INBOX: &str = "INBOX";
 /// The separator and the namespaces. Prefixes are in the shown form, without a separator at their end. RFC 2342
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Naming {
-    /// Stands between levels.
+    /// The hierarchy separator between the levels of a name.
     pub separator: char,
-    /// Precedes a user's own mailboxes, except the INBOX. Usually empty.
+    /// The prefix of a user's own mailboxes, except the INBOX. Usually empty.
     pub personal: String,
-    /// Precedes the owners of shared mailboxes.
+    /// The prefix before the owners of shared mailboxes.
     pub shared: String,
-    /// Precedes public folders. It may be empty if `personal` is not.
+    /// The prefix of public folders. It may be empty if `personal` is not.
     pub public: String,
     /// Whether an owner in the user's domain is named without that domain.
     pub has_short_owners: bool,
@@ -65,7 +65,7 @@ impl Naming {
         self.swapped(written).trim_end_matches(SEPARATOR).to_owned()
     }
 
-    /// The stored form of a shown name, for a user in this domain. One that lacks the personal prefix is taken as if it had it.
+    /// The stored form of a shown name, for a user in this domain. A name that lacks the personal prefix is taken as if it had it.
     pub fn stored(&self, shown: &str, domain: &str) -> String {
         if shown == INBOX {
             return INBOX.to_owned();
@@ -129,7 +129,7 @@ impl Naming {
     }
 }
 
-/// What follows these levels in a name. Nothing is below an empty prefix.
+/// The rest of `name` after the levels of `prefix`. An empty prefix matches nothing.
 fn below<'n>(name: &'n str, prefix: &str) -> Option<&'n str> {
     match name.strip_prefix(prefix).filter(|_| !prefix.is_empty())? {
         "" => Some(""),

@@ -16,7 +16,7 @@ impl Rights {
     pub const NONE: Self = Self(0);
     /// `l`: see the mailbox in lists.
     pub const LOOKUP: Self = Self(1);
-    /// `r`: read its messages.
+    /// `r`: read the mailbox's messages.
     pub const READ: Self = Self(1 << 1);
     /// `s`: change `\Seen`.
     pub const SEEN: Self = Self(1 << 2);
@@ -24,7 +24,7 @@ impl Rights {
     pub const WRITE: Self = Self(1 << 3);
     /// `i`: add messages.
     pub const INSERT: Self = Self(1 << 4);
-    /// `p`: send mail to it.
+    /// `p`: send mail to the mailbox.
     pub const POST: Self = Self(1 << 5);
     /// `k`: create child mailboxes.
     pub const CREATE: Self = Self(1 << 6);
@@ -46,13 +46,13 @@ impl Rights {
         bits.try_fold(Self::NONE, |rights, bit| Some(rights.with(Self(1 << bit?))))
     }
 
-    /// The union.
+    /// These rights together with `more`.
     #[must_use]
     pub const fn with(self, more: Self) -> Self {
         Self(self.0 | more.0)
     }
 
-    /// The difference.
+    /// These rights without those in `less`.
     #[must_use]
     pub const fn without(self, less: Self) -> Self {
         Self(self.0 & !less.0)

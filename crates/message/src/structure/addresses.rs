@@ -6,7 +6,7 @@ use super::envelope::ImapAddress;
 use super::tokens::{Cursor, is_blank};
 use super::{MAX_ADDRESSES, MAX_FIELD};
 
-/// Octets of an encoded word that is recognised in a name. RFC 2047 §2 allows 75.
+/// The longest encoded word, in bytes, that is recognised in a name. RFC 2047 §2 allows 75.
 const MAX_ENCODED_WORD: usize = 256;
 
 /// The addresses in the unfolded value of a field such as To. For any field, see [`field_addresses`](super::field_addresses).
@@ -70,7 +70,7 @@ struct ListReader<'r> {
 }
 
 impl ListReader<'_> {
-    /// `name <local@domain>`, from the bracket on. A source route is dropped.
+    /// Parses `name <local@domain>`, from the bracket on. A source route is dropped.
     fn angle(&mut self, cursor: &mut Cursor<'_>, name: NameWords) {
         cursor.next();
         cursor.skip_blank();
@@ -103,7 +103,7 @@ impl ListReader<'_> {
         self.push(name.name(), &local, &host);
     }
 
-    /// `local@domain`, from the `@` on. If an angle bracket follows, everything before it is a display name that should have
+    /// Parses `local@domain`, from the `@` on. If an angle bracket follows, everything before it is a display name that should have
     /// been quoted.
     fn bare(&mut self, cursor: &mut Cursor<'_>, mut words: NameWords) {
         cursor.next();
@@ -138,7 +138,7 @@ impl ListReader<'_> {
         self.push(name, local, &host);
     }
 
-    /// Words without an address: one is taken for a local part, several for a name.
+    /// Handles words without an address: a single word is taken for a local part, several words for a name.
     fn incomplete(&mut self, words: &NameWords) {
         match words.text.as_slice() {
             [] => {}

@@ -1,4 +1,5 @@
-//! The fields that name authors, as they are shown: with the author that DMARC and the check of senders have read.
+//! Parses the fields that name authors (From, Sender) for display, so that they show the same author that DMARC and the sender check
+//! have read.
 
 use memchr::memrchr;
 
@@ -33,7 +34,7 @@ pub(super) fn append(value: &[u8], list: &mut Vec<ImapAddress>, budget: &mut Par
         return addresses::append(value, list, budget);
     };
 
-    // The smallest repair that shows the author keeps most of the name.
+    // Try the smallest repair first: if it yields the right author, it keeps most of the display name.
     let quoted = with_quoted_name(value);
     let gentle = quoted.as_deref().unwrap_or(value);
     if shows_exactly(gentle, &[author]) {

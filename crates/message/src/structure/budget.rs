@@ -13,7 +13,7 @@ pub(crate) struct ParseBudget {
 }
 
 impl ParseBudget {
-    /// Octets that one value costs in addition to its own.
+    /// The bytes that each value is charged in addition to its length.
     const OVERHEAD: usize = 4;
 
     pub(crate) const fn new() -> Self {
@@ -28,7 +28,7 @@ impl ParseBudget {
         self.keep_exactly(trim(value))
     }
 
-    /// The same for a quoted value, whose white space belongs to it.
+    /// Like [`Self::keep`], but for a quoted value, whose surrounding white space belongs to it.
     pub(super) fn keep_exactly(&mut self, value: &[u8]) -> Option<RawText> {
         let kept = value.get(..MAX_TEXT).unwrap_or(value);
         self.is_exceeded |= kept.len() < value.len();

@@ -16,21 +16,21 @@ pub(crate) struct Boundary(Box<[u8]>);
 pub(crate) enum Delimiter {
     /// The next part.
     Next,
-    /// Text that belongs to no part.
+    /// The closing delimiter: the text after it belongs to no part.
     Last,
 }
 
 impl Boundary {
     /// The boundary that a multipart declares, if it is valid.
     pub(crate) fn of(part: &MimePart) -> Option<Self> {
-        // A long one may be in pieces. RFC 2231 §3
+        // A long boundary may be split into numbered pieces. RFC 2231 §3
         let pieces = (0..).map_while(|number| part.parameter(&format!("boundary*{number}")));
         let written = match part.parameter("boundary") {
             Some(whole) => whole.as_bytes().to_vec(),
             None => pieces.flat_map(|piece| piece.as_bytes()).copied().collect(),
         };
 
-        // RFC 2046 §5.1.1: it does not end with white space.
+        // RFC 2046 §5.1.1: a boundary does not end with white space.
         let boundary = trim_end(&written);
         (1..=MAX_BOUNDARY)
             .contains(&boundary.len())
@@ -51,12 +51,12 @@ impl Boundary {
 pub(crate) struct MarkedLine<'a> {
     /// The text after the dashes, without white space at its end.
     mark: &'a [u8],
-    /// The same without two dashes at its end, if it has them.
+    /// The text of `mark` without the two dashes that end a closing delimiter, if it has them.
     mark_of_last: Option<&'a [u8]>,
 }
 
 impl<'a> MarkedLine<'a> {
-    /// `line` comes without its line end.
+    /// Parses a line that begins with two dashes. `line` comes without its line end.
     pub(crate) fn of(line: &'a [u8]) -> Option<Self> {
         if line.len() > MAX_DELIMITER_LINE {
             return None;

@@ -9,19 +9,19 @@ pub struct ImapEnvelope {
     pub date: Option<RawText>,
     /// Subject, with encoded words.
     pub subject: Option<RawText>,
-    /// From.
+    /// The addresses in From.
     pub from: Vec<ImapAddress>,
     /// Sender. IMAP shows From where there is none.
     pub sender: Vec<ImapAddress>,
     /// Reply-To. IMAP shows From where there is none.
     pub reply_to: Vec<ImapAddress>,
-    /// To.
+    /// The addresses in To.
     pub to: Vec<ImapAddress>,
-    /// Cc.
+    /// The addresses in Cc.
     pub cc: Vec<ImapAddress>,
-    /// Bcc.
+    /// The addresses in Bcc.
     pub bcc: Vec<ImapAddress>,
-    /// In-Reply-To.
+    /// The value of In-Reply-To, unparsed.
     pub in_reply_to: Option<RawText>,
     /// Message-ID, with its angle brackets.
     pub message_id: Option<RawText>,

@@ -9,7 +9,7 @@ use super::{addresses, authors, parameters};
 /// The header of one entity while it is read.
 #[derive(Debug, Clone)]
 pub(crate) struct HeaderParser {
-    /// Whether it is the header of a message, whose ENVELOPE is needed, and not of a part.
+    /// Whether this is the header of a message, whose ENVELOPE is needed, and not of a part.
     of_message: bool,
     /// Whether the default type is `message/rfc822`. RFC 2046 §5.1.5
     in_digest: bool,
@@ -18,7 +18,7 @@ pub(crate) struct HeaderParser {
     /// The field that is being read, and its value so far.
     field: Option<Field>,
     value: Vec<u8>,
-    /// Whether the fields came: the first of repeated ones counts.
+    /// Whether each of these fields has been seen already. Of repeated fields, the first counts.
     has_content_type: bool,
     has_encoding: bool,
     /// Whether Content-Type came without a type that can be read.
@@ -56,7 +56,7 @@ impl HeaderParser {
     pub(crate) fn line(&mut self, line: &[u8], part: &mut MimePart, budget: &mut ParseBudget) -> HeaderLine {
         self.octets = self.octets.saturating_add(line.len());
         if self.octets > MAX_HEADER {
-            // The beginning of a folded From can look like another author.
+            // The size limit cuts a folded From or Sender here. Its beginning alone can look like another author.
             let is_author = matches!(self.field, Some(Field::From | Field::Sender));
             if is_author && self.octets - line.len() <= MAX_HEADER && matches!(line, [b' ' | b'\t', ..]) {
                 self.field = None;

@@ -15,7 +15,7 @@ const USUAL_PARAMETERS: [&[u8]; 6] = [
     b"size=",
 ];
 
-/// Content-Type of RFC 2045 §5.1. The parameters are kept even if there is no type.
+/// Parses Content-Type of RFC 2045 §5.1. The parameters are kept even if there is no type.
 pub(super) fn content_type(value: &[u8], budget: &mut ParseBudget) -> (Option<MediaType>, Vec<Parameter>) {
     let mut cursor = Cursor::new(value);
     let words = leading_words(&mut cursor, b"content-type:");
@@ -29,7 +29,7 @@ pub(super) fn content_type(value: &[u8], budget: &mut ParseBudget) -> (Option<Me
     (media, parameters(&mut cursor, budget))
 }
 
-/// Content-Disposition of RFC 2183 §2. The name of a file without a type before it is an attachment.
+/// Parses Content-Disposition of RFC 2183 §2. A file name without a disposition type before it means an attachment.
 pub(super) fn disposition(value: &[u8], budget: &mut ParseBudget) -> Option<Disposition> {
     let mut cursor = Cursor::new(value);
     let (kind, _) = leading_words(&mut cursor, b"content-disposition:");
@@ -77,7 +77,7 @@ fn leading_words<'a>(cursor: &mut Cursor<'a>, field: &[u8]) -> (&'a [u8], &'a [u
     (first, second)
 }
 
-/// Content-Transfer-Encoding of RFC 2045 §6.1.
+/// Parses Content-Transfer-Encoding of RFC 2045 §6.1.
 pub(super) fn encoding(value: &[u8], budget: &mut ParseBudget) -> Encoding {
     let mut cursor = Cursor::new(value);
     cursor.skip_blank();
@@ -93,7 +93,7 @@ pub(super) fn encoding(value: &[u8], budget: &mut ParseBudget) -> Encoding {
         .unwrap_or_default()
 }
 
-/// Content-Language of RFC 3282 §2.
+/// Parses Content-Language of RFC 3282 §2.
 pub(super) fn languages(value: &[u8], budget: &mut ParseBudget) -> Vec<RawText> {
     let mut languages = Vec::new();
     let mut cursor = Cursor::new(value);
@@ -170,7 +170,7 @@ fn is_at_parameter(mut cursor: Cursor<'_>) -> bool {
     parameter_name(&mut cursor).is_some()
 }
 
-/// A value that may have needed quotes. It lasts until one of the `ends`, or until a usual parameter.
+/// Reads an unquoted value, even one that should have been quoted. It lasts until one of the `ends`, or until a usual parameter.
 fn unquoted<'a>(cursor: &mut Cursor<'a>, ends: &[u8]) -> &'a [u8] {
     let whole = cursor.rest();
     while let [octet, rest @ ..] = cursor.rest() {
@@ -184,7 +184,8 @@ fn unquoted<'a>(cursor: &mut Cursor<'a>, ends: &[u8]) -> &'a [u8] {
     whole.split_at(whole.len() - cursor.rest().len()).0
 }
 
-/// Parentheses are part of a file name, as in `scan (1).pdf`, unless they stand apart at its end.
+/// Strips a trailing comment from a file name. Parentheses are part of a file name, as in `scan (1).pdf`, unless they stand apart at
+/// its end.
 fn without_comment(name: &[u8]) -> &[u8] {
     let name = name.trim_ascii_end();
     match memchr::memmem::rfind(name, b" (") {
@@ -193,7 +194,8 @@ fn without_comment(name: &[u8]) -> &[u8] {
     }
 }
 
-/// Many programs put a file name in quotes without escaping the quotes in it, or the backslashes of a Windows path.
+/// Reads a quoted file name. Many programs put a file name in quotes without escaping the quotes in it, or the backslashes of a
+/// Windows path.
 fn quoted_file_name(cursor: &mut Cursor<'_>) -> Vec<u8> {
     let mut name = Vec::new();
     cursor.next();

@@ -7,7 +7,7 @@ use super::{ImapEnvelope, RawText};
 pub struct MimePart {
     /// The number of entities that contain it; 0 for the message itself.
     pub depth: u8,
-    /// What it contains.
+    /// Whether the entity is a leaf, a multipart or an embedded message.
     pub kind: PartKind,
     /// Content-Type without its parameters.
     pub media: MediaType,
@@ -27,13 +27,13 @@ pub struct MimePart {
     pub language: Vec<RawText>,
     /// Content-Location.
     pub location: Option<RawText>,
-    /// Octets of the message before its header.
+    /// The byte offset in the message at which the entity's header begins.
     pub header_start: u64,
-    /// Octets of the message before its body: the header ends here, the empty line included.
+    /// The byte offset in the message at which the entity's body begins, after the empty line that ends its header.
     pub body_start: u64,
-    /// Octets of the message before the end of its body. The line end before a delimiter is the delimiter's.
+    /// The byte offset in the message at which the entity's body ends. The line end before a delimiter belongs to the delimiter.
     pub body_end: u64,
-    /// Line ends in its body, as it is encoded.
+    /// The number of line ends in the body, as it is encoded.
     pub lines: u64,
 }
 
@@ -90,7 +90,7 @@ impl MimePart {
         }
     }
 
-    /// Shows a container that cannot be read as one as a leaf: a multipart as text (RFC 2045 §5.2), a message as octets
+    /// Turns a container that cannot be parsed into a leaf: a multipart is shown as text (RFC 2045 §5.2), a message as octets
     /// (RFC 2046 §5.2.1).
     pub(super) fn degrade(&mut self) {
         self.kind = PartKind::Leaf;
@@ -181,7 +181,7 @@ pub struct Parameter {
 }
 
 impl Parameter {
-    /// Whether it is the name of a file, or a piece of one.
+    /// Whether the parameter is the name of a file, or a piece of one.
     pub(super) fn is_file_name(&self) -> bool {
         super::parameters::is_file_name(self.name.as_bytes())
     }
@@ -200,7 +200,7 @@ impl Parameter {
 pub struct Disposition {
     /// The type in lower case: `attachment`.
     pub kind: RawText,
-    /// Its parameters.
+    /// The parameters of Content-Disposition, such as `filename`.
     pub parameters: Vec<Parameter>,
 }
 
@@ -237,7 +237,7 @@ impl Encoding {
         }
     }
 
-    /// Whether it is one of the names of uuencode.
+    /// Whether the encoding is one of the names of uuencode.
     pub const fn is_uuencode(&self) -> bool {
         let Self::Other(name) = self else { return false };
         let name = name.as_bytes();
@@ -265,7 +265,7 @@ impl Encoding {
     }
 }
 
-/// Octets of a type or subtype: restricted-name of RFC 6838 §4.2.
+/// The longest media type or subtype, in bytes: restricted-name of RFC 6838 §4.2.
 const MAX_NAME: usize = 127;
 
 fn is_name(token: &[u8]) -> bool {

@@ -7,7 +7,7 @@ use std::fmt;
 pub struct RawText(Box<[u8]>);
 
 impl RawText {
-    /// Keeps `value` without the octets that it must not have.
+    /// Copies `value` without any CR, LF and NUL.
     pub fn new(value: &[u8]) -> Self {
         if memchr::memchr3(b'\r', b'\n', 0, value).is_none() {
             return Self(value.into());
@@ -20,7 +20,7 @@ impl RawText {
         )
     }
 
-    /// The octets.
+    /// The bytes of the value, which need not be UTF-8.
     pub const fn as_bytes(&self) -> &[u8] {
         &self.0
     }

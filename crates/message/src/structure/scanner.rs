@@ -58,14 +58,14 @@ impl StructureScanner {
     pub fn feed(&mut self, mut chunk: &[u8]) {
         while !chunk.is_empty() {
             chunk = match self.section {
-                // Two octets more than are read: the line end after the longest line.
+                // Keep two bytes more than the limit, for the line end after the longest line.
                 ScannedSection::Header(_) => self.feed_line(chunk, MAX_FIELD + 2),
                 ScannedSection::Leaf { .. } | ScannedSection::Ignored => self.feed_body(chunk),
             };
         }
     }
 
-    /// Octets of the message's own header with the empty line; `None` until that came.
+    /// The size in bytes of the message's own header with its empty line; `None` until the header has ended.
     pub fn header_octets(&self) -> Option<u64> {
         match self.section {
             ScannedSection::Header(0) => None,
@@ -357,7 +357,7 @@ impl StructureScanner {
 enum ScannedSection {
     /// The header of the part with this index.
     Header(usize),
-    /// The body of the part with this index, which begins there.
+    /// The body of the part with this index, and the position at which the body begins.
     Leaf(usize, Position),
     /// No part: text around the parts of a multipart, and parts beyond the limit.
     Ignored,
@@ -368,7 +368,7 @@ enum ScannedSection {
 struct OpenContainer {
     part: usize,
     begins: Position,
-    /// `None` for a message, and for a multipart after its last delimiter.
+    /// The boundary of a multipart. `None` for a message, and for a multipart after its last delimiter.
     boundary: Option<Boundary>,
     is_digest: bool,
 }
@@ -384,9 +384,9 @@ struct Position {
 #[derive(Debug, Clone, Default)]
 struct ScannedLine {
     begins: Position,
-    /// Octets of the line end before it.
+    /// The length in bytes of the line end before this line.
     line_end_before: u8,
-    /// The part of it that came with previous chunks.
+    /// The part of the line that came with previous chunks.
     kept: Vec<u8>,
 }
 

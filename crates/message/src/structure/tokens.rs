@@ -118,8 +118,8 @@ pub(super) fn is_blank(octet: u8) -> bool {
     matches!(octet, b' ' | b'\t' | b'\r' | b'\n')
 }
 
-/// An octet of a token: RFC 2045 §5.1.
+/// Whether a byte may be part of a token: RFC 2045 §5.1.
 pub(super) fn is_token(octet: u8) -> bool {
-    // tspecials
+    // A token excludes the `tspecials` of RFC 2045.
     octet.is_ascii_graphic() && !b"()<>@,;:\\\"/[]?=".contains(&octet)
 }

@@ -11,10 +11,10 @@ mod shown;
 pub(crate) use self::shown::shows_exactly;
 use crate::{address::EmailAddress, structure::MAX_FIELD};
 
-/// Addresses in one field.
+/// The most addresses in one field.
 const MAX_AUTHORS: usize = 100;
 
-/// Bytes of one field. Readers that cut a longer one could see another author.
+/// The longest From or Sender field, in bytes. Readers that cut a longer one could see another author.
 const MAX_VALUE: usize = MAX_FIELD / 2;
 
 /// The addresses in the value of a field, members of groups included; `None` if it has none or is not unambiguous.
@@ -31,7 +31,8 @@ pub fn read(value: &[u8]) -> Option<Vec<EmailAddress>> {
     shown::among(&value, &[vec![author.address], author.others].concat())
 }
 
-/// An unfolded value with one author in the grammar of RFC 5322. `None` if it needs no repair, or has none.
+/// Repairs an unfolded value with a single author. Returns the author, and the value in the grammar of RFC 5322. `None` if the value
+/// needs no repair, or cannot be repaired.
 pub(crate) fn repaired(value: &[u8]) -> Option<(EmailAddress, Vec<u8>)> {
     if read_grammar(value).is_some() {
         return None;
@@ -75,7 +76,7 @@ pub(super) fn regular_value(value: &[u8], sender: Option<&EmailAddress>) -> Opti
     Some(regular)
 }
 
-/// A line end in a field is followed by white space. RFC 5322 §2.2.3
+/// Unfolds a value by removing its line ends, each of which is followed by white space. RFC 5322 §2.2.3
 pub(super) fn unfolded(value: &[u8]) -> Vec<u8> {
     let lines = value.split_inclusive(|byte| *byte == b'\n');
     lines
@@ -84,9 +85,9 @@ pub(super) fn unfolded(value: &[u8]) -> Vec<u8> {
         .collect()
 }
 
-/// Reads an unfolded value that follows the grammar, and is shown as it is read.
+/// Reads an unfolded value that follows the grammar, and for which IMAP and JMAP show the same addresses.
 pub(super) fn read_regular(value: &[u8]) -> Option<Vec<EmailAddress>> {
-    // Readers that drop these bytes would take the next one as escaped.
+    // Refuse a backslash before a control character: mail readers that drop such bytes would take the next one as escaped.
     let escapes_control = value
         .windows(2)
         .any(|pair| matches!(pair, [b'\\', 0 | b'\r' | b'\n']));
@@ -103,7 +104,7 @@ pub(super) fn read_regular(value: &[u8]) -> Option<Vec<EmailAddress>> {
 }
 
 fn read_grammar(value: &[u8]) -> Option<Vec<EmailAddress>> {
-    // A name in another character set does no harm.
+    // Invalid UTF-8 is replaced, not refused: a display name in another character set does no harm.
     let text = String::from_utf8_lossy(value);
     let mut reader = AuthorReader {
         rest: &text,
@@ -115,7 +116,7 @@ fn read_grammar(value: &[u8]) -> Option<Vec<EmailAddress>> {
     is_valid.then_some(reader.authors)
 }
 
-/// Every method returns `None` for malformed text.
+/// A strict parser for the addresses in From or Sender. Every method returns `None` for malformed text.
 struct AuthorReader<'a> {
     rest: &'a str,
     in_group: bool,
@@ -136,7 +137,7 @@ impl<'a> AuthorReader<'a> {
         }
     }
 
-    /// An address with its separator, or the name of a group.
+    /// Parses an address with its separator, or the name of a group.
     fn element(&mut self) -> Option<()> {
         let (mut words, mut last) = (0_usize, "");
         loop {
@@ -264,7 +265,8 @@ impl<'a> AuthorReader<'a> {
     }
 }
 
-/// An octet of an atom, of a display name, or of UTF-8 (RFC 6532 §3.2). [`EmailAddress`] checks what an address may have.
+/// Whether a byte may be part of an atom, of a display name, or of UTF-8 (RFC 6532 §3.2). [`EmailAddress`] checks what an address may
+/// have.
 fn is_of_word(octet: u8) -> bool {
     octet >= 0x80 || (octet.is_ascii_graphic() && !b"()<>@,;:\\\"".contains(&octet))
 }

@@ -16,7 +16,7 @@ pub(super) struct IrregularAuthor {
     pub(super) address: EmailAddress,
     /// Other addresses of the same domain that stand in the name.
     pub(super) others: Vec<EmailAddress>,
-    /// The rest of the field.
+    /// The rest of the field, which becomes the display name.
     pub(super) name: Vec<u8>,
 }
 
@@ -27,7 +27,7 @@ struct Found {
     is_in_brackets: bool,
 }
 
-/// Takes the unfolded value.
+/// Finds the only author in an unfolded From value; `None` if the value is ambiguous.
 pub(super) fn read(value: &[u8]) -> Option<IrregularAuthor> {
     let has_line_end = value.iter().any(|byte| matches!(byte, 0 | b'\r' | b'\n'));
     if has_line_end || memchr_iter(b'@', value).count() > MAX_AUTHORS || has_encoded_at(value) {
@@ -56,7 +56,7 @@ pub(super) fn read(value: &[u8]) -> Option<IrregularAuthor> {
 
     let before = value.get(..author.place.start)?;
     if !author.is_in_brackets && memrchr(b'(', before) > memrchr(b')', before) {
-        // It is a comment, which clients do not show as the address.
+        // The address is in a comment, which clients do not show as the author's address.
         return None;
     }
     let after = value.get(author.place.end..)?;
@@ -125,7 +125,7 @@ fn may_begin_a_domain(text: &[u8]) -> bool {
     !is_plain_word && (name.contains(is_dot) || name.contains(['[', '=']))
 }
 
-/// With the dots of East Asian scripts, which IDNA takes for dots.
+/// Whether a character is a dot, including the dots of East Asian scripts, which IDNA takes for dots.
 pub(super) const fn is_dot(character: char) -> bool {
     matches!(character, '.' | '\u{3002}' | '\u{ff0e}' | '\u{ff61}')
 }

@@ -6,7 +6,7 @@ use crate::{
     structure::{ImapAddress, address_list},
 };
 
-/// Whether these addresses are shown in this order, and nothing else.
+/// Whether the lenient parser of IMAP and JMAP finds exactly these addresses in `value`, in this order.
 pub(crate) fn shows_exactly(value: &[u8], authors: &[EmailAddress]) -> bool {
     let shown = mailboxes(value).map(|(local, host)| address(&local, &host));
     shown.eq(authors.iter().cloned().map(Some))
