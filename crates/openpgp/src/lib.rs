@@ -18,23 +18,23 @@ const USER_ID: u8 = 13;
 const PUBLIC_SUBKEY: u8 = 14;
 const PHOTO: u8 = 17;
 
-/// Why a text is no public key.
+/// Why a text is not a usable public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// It has no armor.
+    /// The text has no key in ASCII armor.
     #[error("this is no public OpenPGP key: expected a text with -----BEGIN PGP PUBLIC KEY BLOCK-----")]
     NoKey,
-    /// It must never be published.
+    /// The text has a secret key, which must never be published.
     #[error("this is a secret key, which nobody else may see: export the public key")]
     Secret,
-    /// Its base64, its checksum or a packet is wrong.
+    /// The key's base64, its checksum or a packet is wrong.
     #[error("the key is damaged or cut off: export it again")]
     Damaged,
-    /// It is a key ring.
+    /// The text is a key ring with several keys.
     #[error("these are several keys: export only one")]
     Several,
-    /// Its version is obsolete or unknown.
+    /// The key's version is obsolete or unknown.
     #[error("keys of version {0} are not supported")]
     Version(u8),
 }
@@ -42,7 +42,7 @@ pub enum KeyError {
 /// A primary key with its user ids, subkeys and signatures.
 #[derive(Debug)]
 pub struct PublicKey {
-    /// In upper case, without spaces.
+    /// The key's fingerprint in hexadecimal, in upper case and without spaces.
     pub fingerprint: String,
     packets: Vec<Packet>,
 }
@@ -71,12 +71,13 @@ impl PublicKey {
         })
     }
 
-    /// The addresses in its user ids.
+    /// The addresses in the key's user ids.
     pub fn addresses(&self) -> impl Iterator<Item = EmailAddress> {
         self.packets.iter().filter_map(address_of)
     }
 
-    /// The binary key without photos and other addresses, which it would reveal.
+    /// The key in binary form with only the user ids of `address`. Photos and other addresses are left out, so that they are not
+    /// revealed.
     #[must_use]
     pub fn only_for(&self, address: &EmailAddress) -> Vec<u8> {
         let mut key = Vec::new();
@@ -107,7 +108,7 @@ fn address_of(packet: &Packet) -> Option<EmailAddress> {
     EmailAddress::parse_utf8(text.rsplit('<').next()?.split('>').next()?.trim()).ok()
 }
 
-/// RFC 9580 §5.5.4. Version 5 is that of GnuPG.
+/// Computes the fingerprint of a key packet. RFC 9580 §5.5.4. Version 5 is GnuPG's own.
 fn fingerprint(key: &[u8]) -> Result<String, KeyError> {
     let [a, b, c, d] = (key.len() as u32).to_be_bytes();
     let hash = match *key.first().ok_or(KeyError::Damaged)? {

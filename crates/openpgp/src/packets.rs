@@ -53,7 +53,7 @@ fn crc24(bytes: &[u8]) -> [u8; 3] {
 }
 
 impl Packet {
-    /// Keys have no packets of partial or unknown length.
+    /// Splits binary data into packets. Partial and unknown lengths are refused, because keys have no such packets.
     pub(crate) fn split(mut rest: &[u8]) -> Option<Vec<Self>> {
         let mut packets = Vec::new();
         while let Some(&first) = rest.split_off_first() {
