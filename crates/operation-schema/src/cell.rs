@@ -31,7 +31,7 @@ pub fn cell(value: &Value, schema: &Value) -> String {
     }
 }
 
-/// Rounds to two digits or units: `12ms`, `1.5s`, `2h05m`.
+/// Formats a duration, rounded to two digits or units: `12ms`, `1.5s`, `2h05m`.
 #[must_use]
 pub fn duration(duration: Duration) -> String {
     let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
@@ -50,7 +50,7 @@ pub fn duration(duration: Duration) -> String {
     }
 }
 
-/// In powers of 1,000 with at most one decimal, as the pages show sizes: `1.5 MB`, `5 GB`.
+/// Formats a size in powers of 1,000 with at most one decimal, as the pages show sizes: `1.5 MB`, `5 GB`.
 #[must_use]
 pub fn size(octets: u64) -> String {
     let mut unit = "B";

@@ -6,38 +6,39 @@ use serde_json::{Map, Value};
 
 use crate::words::quoted;
 
-/// The part of a description that is not in the type of the request. In that type, doc comments are the help, required
+/// The part of a command's description that is not in the type of the request. In that type, doc comments are the help, required
 /// fields are arguments, and the others are options.
 #[derive(Debug)]
 pub struct Spec {
     /// The command, such as `account suspend`.
     pub name: &'static str,
-    /// An optional field that is an argument.
+    /// The name of an optional field of the request that is a positional argument instead of an option.
     pub argument: &'static str,
-    /// A field of the format [`TEXT`] whose argument names a file with its value; without one, that is standard input.
+    /// The name of a field of the format [`TEXT`] whose value is read from the file that its argument names, or else from standard
+    /// input.
     pub input: &'static str,
-    /// What it changes.
+    /// What the command changes, and whether that can be undone.
     pub effect: Effect,
-    /// Who may run it.
+    /// Who may run the command.
     pub role: Role,
-    /// Whether it runs on a running or a stopped server.
+    /// Whether the command runs on a running or a stopped server.
     pub server: Server,
     /// Whether parts of the answer are printed immediately.
     pub follows: bool,
-    /// Whether help and completion hide it.
+    /// Whether help and completion hide the command.
     pub is_hidden: bool,
 }
 
 /// What a command changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// Nothing.
+    /// The command changes nothing.
     Reads,
-    /// Nothing that would have to be undone.
+    /// The command changes nothing that would have to be undone.
     Harmless,
-    /// Something that this command undoes.
+    /// The command makes a change that the named command undoes.
     UndoneBy(&'static str),
-    /// Something that cannot be undone, for this reason.
+    /// The command makes a change that cannot be undone, for this reason.
     Permanent(&'static str),
 }
 
@@ -107,32 +108,32 @@ impl Spec {
         }
     }
 
-    /// With an optional argument.
+    /// Makes the named optional field a positional argument.
     #[must_use]
     pub const fn argument(self, argument: &'static str) -> Self {
         Self { argument, ..self }
     }
 
-    /// With a field that is read from a file or standard input.
+    /// Makes the named field take its value from a file or standard input.
     #[must_use]
     pub const fn input(self, input: &'static str) -> Self {
         Self { input, ..self }
     }
 
-    /// For a running or a stopped server.
+    /// Sets whether the command runs on a running or a stopped server.
     #[must_use]
     pub const fn on(self, server: Server) -> Self {
         Self { server, ..self }
     }
 
-    /// Left out of help and completion.
+    /// Hides the command from help and completion.
     #[must_use]
     pub const fn hidden(mut self) -> Self {
         self.is_hidden = true;
         self
     }
 
-    /// Only for administrators.
+    /// Restricts the command to administrators.
     #[must_use]
     pub const fn administrators(self) -> Self {
         Self {
@@ -145,7 +146,7 @@ impl Spec {
 /// A command with the schemas of its request and its answer.
 #[derive(Debug, Clone, Copy)]
 pub struct CommandSchema {
-    /// What is not in the types.
+    /// The parts of the command's description that are not in the types of its request and answer.
     pub spec: &'static Spec,
     request: fn() -> Value,
     answer: fn() -> Value,
@@ -162,7 +163,7 @@ impl CommandSchema {
         }
     }
 
-    /// The summary for its help.
+    /// The summary for the command's help.
     #[must_use]
     pub fn summary(&self) -> String {
         about(&(self.request)())
@@ -180,7 +181,7 @@ impl CommandSchema {
         (self.answer)()
     }
 
-    /// Its arguments, then its options. Passwords are in neither.
+    /// The command's arguments, then its options. Passwords are in neither.
     #[must_use]
     pub fn fields(&self) -> Vec<Field> {
         let mut fields = self.request_fields();
@@ -195,8 +196,8 @@ impl CommandSchema {
         self.request_fields().into_iter().find(Field::is_secret)
     }
 
-    /// That field, unless the request says where the password is, in a field such as `password_from`, or has one of the fields
-    /// that the schema of the password lists in `x-unless`.
+    /// The field for a password that must be read from standard input. `None` if the request says where the password is, in a field
+    /// such as `password_from`, or has one of the fields that the schema of the password lists in `x-unless`.
     #[must_use]
     pub fn secret_for(&self, request: &Map<String, Value>) -> Option<Field> {
         let field = self.secret()?;
@@ -240,13 +241,13 @@ impl CommandSchema {
                 }
             }
         }
-        // After two dashes there are only arguments.
+        // If an argument looks like an option, put `--` before the arguments, so that it is not parsed as one.
         let is_like_option = arguments.contains(" -") || arguments.contains(" '-");
         let dashes = if is_like_option { " --" } else { "" };
         line + dashes + &arguments
     }
 
-    /// All fields of its request.
+    /// All fields of the command's request.
     #[must_use]
     pub fn request_fields(&self) -> Vec<Field> {
         let schema = &(self.request)();
@@ -267,17 +268,17 @@ impl CommandSchema {
 /// A field of a request: an argument or an option.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Field {
-    /// Its name in the request, such as `refuse_mail`.
+    /// The field's name in the request, such as `refuse_mail`.
     pub name: String,
-    /// The help.
+    /// The help text of the field.
     pub about: String,
-    /// The type of its values.
+    /// The type of the field's values.
     pub kind: Kind,
-    /// Whether it can have several values.
+    /// Whether the field can have several values.
     pub is_many: bool,
-    /// Whether it is required.
+    /// Whether the field is required.
     pub is_required: bool,
-    /// Whether it is an argument, not an option.
+    /// Whether the field is a positional argument, not an option.
     pub is_argument: bool,
 }
 
@@ -336,7 +337,7 @@ impl Field {
         self.name.replace('_', "-")
     }
 
-    /// Whether it has this format.
+    /// Whether the field has this schema format.
     #[must_use]
     pub fn has_format(&self, wanted: &str) -> bool {
         matches!(&self.kind, Kind::Text(Some(format)) if format == wanted)

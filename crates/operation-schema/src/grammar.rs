@@ -14,7 +14,7 @@ use crate::{
     words::join_sizes,
 };
 
-/// Options of every change.
+/// The names of the options that every command with a change has.
 const REASON: &str = "reason";
 const DRY_RUN: &str = "dry-run";
 
@@ -42,7 +42,7 @@ pub fn arguments(spec: &Spec, fields: &[Field]) -> Vec<Arg> {
     arguments
 }
 
-/// The request for a command line that was parsed with [`arguments`].
+/// Builds the request from a command line that was parsed with [`arguments`].
 #[must_use]
 pub fn request(spec: &Spec, fields: &[Field], matches: &ArgMatches) -> Request {
     let given = |field: &Field| Some((field.name.clone(), value(matches, field)?));
@@ -60,7 +60,7 @@ pub fn request(spec: &Spec, fields: &[Field], matches: &ArgMatches) -> Request {
 /// Parses the words after the name of an operation, where no help can be printed.
 ///
 /// # Errors
-/// What is wrong with them, in one line.
+/// Fails with a one-line message if the words are not valid for the operation.
 pub fn parse(spec: &Spec, fields: &[Field], words: &[&str]) -> Result<Request, Problem> {
     // There are no short options, so a word such as `-old` is a name, as in the command that undoes a change.
     let has_dash = words
@@ -98,7 +98,7 @@ fn argument(field: &Field) -> Arg {
         true => arg.required(field.is_required),
         false => arg.long(field.option_name()),
     };
-    // Completion looks the values up by this name.
+    // Shell completion looks up the possible values by the value name that is set here.
     arg = match &field.kind {
         Kind::Switch => arg,
         Kind::Text(Some(format)) => arg.value_name(format.to_uppercase()),

@@ -27,7 +27,7 @@ impl Exit {
 pub struct Problem {
     /// The message, in lower case and without a full stop.
     pub message: String,
-    /// What decides the exit code and the HTTP status.
+    /// The kind of problem, which decides the exit code and the HTTP status.
     pub kind: ProblemKind,
     /// The field of the request that is wrong.
     pub field: Option<String>,
@@ -56,9 +56,9 @@ pub enum ProblemKind {
     Outdated,
     /// The command is not possible in the present state.
     Failed,
-    /// A rate limit was reached; the caller may try again after so many seconds.
+    /// A rate limit was reached; the caller may try again after this many seconds.
     TooMany(u64),
-    /// Nothing was changed, and it may work later.
+    /// A temporary failure: nothing was changed, and a retry may succeed.
     Unavailable,
     /// No server is running, or it does not answer.
     NoServer,
@@ -122,7 +122,7 @@ impl Problem {
         Self::new(ProblemKind::Malformed, message)
     }
 
-    /// Nothing was changed, and it may work later.
+    /// A temporary failure: nothing was changed, and a retry may succeed.
     #[must_use]
     pub fn unavailable(message: impl Into<String>) -> Self {
         Self::new(ProblemKind::Unavailable, message)
@@ -159,7 +159,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// `Problem` itself does not implement [`std::error::Error`], because this would conflict.
+/// `Problem` itself does not implement [`std::error::Error`], because that would conflict with this blanket conversion.
 impl<E: Error + Send + Sync + 'static> From<E> for Problem {
     fn from(error: E) -> Self {
         let message = error.to_string();

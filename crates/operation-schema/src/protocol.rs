@@ -20,11 +20,11 @@ pub const MAX_TEXT: usize = 4096;
 /// What a client sends.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Request {
-    /// [`VERSION`].
+    /// The client's version of the protocol; see [`VERSION`].
     pub version: u32,
     /// The name of the operation, such as `account suspend`.
     pub operation: String,
-    /// Its arguments and options, including passwords.
+    /// The operation's arguments and options, including passwords.
     #[serde(default)]
     pub request: Map<String, Value>,
     /// The reason for a change.
@@ -33,7 +33,7 @@ pub struct Request {
     /// Whether to only check a change.
     #[serde(default)]
     pub dry_run: bool,
-    /// The member of the cluster that is to run it.
+    /// The member of the cluster that is to run the operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
 }
@@ -55,20 +55,20 @@ pub enum Frame<A = Value> {
 pub struct Progress {
     /// What is counted.
     pub what: String,
-    /// How many are done.
+    /// How many items are done.
     pub done: u64,
-    /// How many there are, if known.
+    /// How many items there are in all, if known.
     pub total: Option<u64>,
 }
 
 /// How a command ended.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct End<A = Value> {
-    /// [`VERSION`].
+    /// The server's version of the protocol; see [`VERSION`].
     pub version: u32,
     /// The exit code.
     pub exit: Exit,
-    /// Why it failed.
+    /// Why the command failed, if it did.
     pub error: Option<String>,
     /// The answer, or its last part.
     pub answer: Option<A>,
@@ -115,7 +115,7 @@ impl Request {
     /// Parses a request. `is_content` says whether a field of an operation may be long and have line breaks.
     ///
     /// # Errors
-    /// When it is malformed, too long, or of another version.
+    /// Fails if the request is malformed, too long, or of another version.
     pub fn read(line: &[u8], is_content: fn(&str, &str) -> bool) -> Result<Self, Problem> {
         if line.len() > MAX_REQUEST {
             return Err(Problem::usage(format!(
@@ -149,7 +149,7 @@ impl Request {
 /// Checks the length and the characters of all texts in a value.
 ///
 /// # Errors
-/// When one is too long, or has control characters.
+/// Fails if a text is too long, or has control characters.
 pub fn check_texts(value: &Value) -> Result<(), Problem> {
     match value {
         Value::String(text) => check(text),
@@ -159,7 +159,7 @@ pub fn check_texts(value: &Value) -> Result<(), Problem> {
     }
 }
 
-/// Texts are logged and printed, so they must not control a terminal.
+/// Checks the length and the characters of one text. Texts are logged and printed, so they must not control a terminal.
 fn check(text: &str) -> Result<(), Problem> {
     match text.len() > MAX_TEXT || text.contains(char::is_control) {
         true => Err(Problem::usage(format!(
@@ -170,7 +170,7 @@ fn check(text: &str) -> Result<(), Problem> {
 }
 
 impl fmt::Debug for Request {
-    /// Without values, which may be passwords.
+    /// Prints the request without its values, which may be passwords.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut debug = f.debug_struct("Request");
         debug.field("operation", &self.operation);
@@ -184,7 +184,7 @@ pub type JsonAnswer = Box<RawValue>;
 /// Serialises an answer.
 ///
 /// # Errors
-/// When the type cannot be serialised, such as a map whose keys are not strings.
+/// Fails if the type cannot be serialised, such as a map whose keys are not strings.
 pub fn answer(answer: &impl Serialize) -> Result<JsonAnswer, Problem> {
     Ok(serde_json::value::to_raw_value(answer)?)
 }

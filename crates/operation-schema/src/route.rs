@@ -13,7 +13,7 @@ pub struct HttpRoute {
     pub path: &'static str,
     /// The scope that a caller needs.
     pub scope: Scope,
-    /// The least that a caller must be responsible for.
+    /// The lowest level of responsibility (account, domain, tenant or server) that a caller needs.
     pub level: Level,
     /// The media type of the request, if it is not JSON.
     pub consumes: Option<&'static str>,
@@ -24,13 +24,13 @@ pub struct HttpRoute {
 /// How much a caller is responsible for. The later includes the earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// One account.
+    /// The caller is responsible for one account.
     Account,
-    /// Some domains of a tenant.
+    /// The caller is responsible for some domains of a tenant.
     Domain,
-    /// A tenant.
+    /// The caller is responsible for a whole tenant.
     Tenant,
-    /// All tenants and the server itself.
+    /// The caller is responsible for all tenants and the server itself.
     Server,
 }
 
@@ -46,7 +46,7 @@ macro_rules! scopes {
             /// All scopes.
             pub const ALL: &[Self] = &[$(Self::$scope,)+];
 
-            /// Its name, such as `accounts:read`.
+            /// The name of the scope, such as `accounts:read`.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -124,7 +124,7 @@ impl Scopes {
         self.0 & Self::MASKS_BIT != 0 || self.has(Scope::MailWrite)
     }
 
-    /// The names of its scopes.
+    /// The names of the scopes in the set.
     #[must_use]
     pub fn names(self) -> Vec<&'static str> {
         let mut names = Vec::from_iter(self.iter().map(Scope::name));
@@ -134,7 +134,7 @@ impl Scopes {
         names
     }
 
-    /// The set of these.
+    /// The set of the given scopes.
     #[must_use]
     pub const fn of(scopes: &[Scope]) -> Self {
         match scopes {
@@ -143,19 +143,19 @@ impl Scopes {
         }
     }
 
-    /// Whether it has a scope.
+    /// Whether the set contains `scope`.
     #[must_use]
     pub const fn has(self, scope: Scope) -> bool {
         self.0 & 1 << scope as u32 != 0
     }
 
-    /// Those that are not in another set.
+    /// The scopes of this set that are not in `other`.
     #[must_use]
     pub const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
 
-    /// Its scopes.
+    /// Iterates over the scopes in the set.
     pub fn iter(self) -> impl Iterator<Item = Scope> {
         Scope::ALL.iter().copied().filter(move |scope| self.has(*scope))
     }

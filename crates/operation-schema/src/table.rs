@@ -23,7 +23,7 @@ struct Column {
     name: String,
     cells: Vec<String>,
     is_number: bool,
-    /// Whether it may be narrower than its cells.
+    /// Whether the column may be narrowed by truncating its cells.
     is_flexible: bool,
     width: usize,
 }
@@ -47,7 +47,7 @@ fn columns(rows: &[Value], schema: &Value) -> Vec<Column> {
                     .iter()
                     .map(|cell| cell.width())
                     .fold(name.width(), usize::max),
-                // The first column says what a row is about, often with an id.
+                // The first column is never truncated: it says what a row is about, often with an id.
                 is_flexible: at > 0 && !is_number && property["format"] != "date-time",
                 is_number,
                 name,
@@ -79,7 +79,7 @@ pub(crate) fn fitted(rows: &[Value], schema: &Value, limit: usize, colour: bool)
         false => text,
     };
     let mut columns = columns(rows, schema);
-    // Before columns are left out, because any of them may decide.
+    // Find the colour of each row before columns are left out, because any column may decide it.
     let row_colour = |number| {
         columns
             .iter()
@@ -141,7 +141,7 @@ fn narrow(columns: &mut [Column], limit: usize) -> bool {
         let Some(widest) = flexible.max_by_key(|column| column.width) else {
             return false;
         };
-        // In small steps, so that two wide columns become equally narrow.
+        // Narrow the widest column in small steps, so that two wide columns end up equally wide.
         widest.width -= excess.min(4).min(widest.width - MIN_WIDTH);
     }
 }

@@ -15,9 +15,9 @@ pub enum Style {
     Plain,
     /// For a terminal.
     Terminal {
-        /// Its width.
+        /// The width of the terminal, in columns.
         width: usize,
-        /// Whether it shows colours.
+        /// Whether the terminal shows colours.
         colour: bool,
     },
 }
@@ -31,7 +31,8 @@ pub const DOCUMENT: &str = "x-document";
 /// Marks a field that is for programs, and is left out of the text.
 const JSON_ONLY: &str = "x-json-only";
 
-/// Marks a field with the code for the text of another field. It is left out of tables too, so that their columns keep their places.
+/// Marks a field with a machine-readable code for the text of another field. It is left out of tables too, so that their columns keep
+/// their places.
 pub(crate) const CODE: &str = "x-code";
 
 /// The text of an answer with this schema.
@@ -40,7 +41,7 @@ pub fn answer(value: &Value, schema: &Value, style: Style) -> String {
     answer_with_exit(value, schema, style, Exit::DONE)
 }
 
-/// The same for a command that has ended with this code. A change that has partly failed is not called done.
+/// The text of an answer for a command that has ended with this exit code. A change that has partly failed is not called done.
 #[must_use]
 pub fn answer_with_exit(value: &Value, schema: &Value, style: Style, exit: Exit) -> String {
     let schema = not_null(schema);
@@ -117,7 +118,7 @@ fn object(fields: &Map<String, Value>, schema: &Value, style: Style, exit: Exit)
     for (name, value) in shown().filter(|(name, value)| is_complex(name, value)) {
         let inner = answer(value, &properties[name], style);
         let is_empty = value.as_array().is_some_and(Vec::is_empty);
-        // The items of a page are the whole answer.
+        // The field `items` of a page is the whole answer, so it is printed even if it is empty.
         let is_only = name == "items";
         if name == "receipt" || (is_empty && !is_only) {
             continue;
@@ -135,7 +136,8 @@ fn object(fields: &Map<String, Value>, schema: &Value, style: Style, exit: Exit)
     text
 }
 
-/// The client prints how to get the next page.
+/// Whether a field is left out of the text: an empty list, a missing receipt, or the cursor `next`, since the client prints how to
+/// get the next page.
 fn is_left_out(name: &str, value: &Value) -> bool {
     let is_empty = value.as_array().is_some_and(Vec::is_empty);
     is_empty || name == "next" || (name == "receipt" && value.is_null())

@@ -15,7 +15,7 @@ pub const MAX_WORDS: usize = 256;
 pub struct ParsedWord {
     /// The word without quotes.
     pub text: String,
-    /// Where it starts in the line, with its quote.
+    /// The position at which the word starts in the line, including its opening quote.
     pub start: usize,
     /// The quote that is not closed at the end of the line.
     pub open: Option<char>,
@@ -24,7 +24,7 @@ pub struct ParsedWord {
 /// Splits a line at spaces outside of quotes. A backslash quotes the next character, except between `'`.
 ///
 /// # Errors
-/// When the line has too many bytes or words, or a quote is not closed.
+/// Fails if the line has too many bytes or words, or a quote is not closed.
 pub fn split(line: &str) -> Result<Vec<String>, Problem> {
     let closed = |word: ParsedWord| match word.open {
         None => Ok(word.text),
@@ -36,7 +36,7 @@ pub fn split(line: &str) -> Result<Vec<String>, Problem> {
 /// Splits a line that is still being typed, and so may end within quotes.
 ///
 /// # Errors
-/// When the line has too many bytes or words.
+/// Fails if the line has too many bytes or words.
 pub fn split_partial(line: &str) -> Result<Vec<ParsedWord>, Problem> {
     if line.len() > MAX_LINE {
         return Err(Problem::usage(format!(
