@@ -69,7 +69,7 @@ impl<'a> Pop3Command<'a> {
             ("STLS", []) => Self::Stls,
             ("TOP", [number, lines]) => Self::Retr {
                 number: parse_number(number)?,
-                // Clients write any large number for all lines.
+                // Clients write an arbitrary large number to get all lines, so an overflow is not an error.
                 lines: Some(parse_number::<u64>(lines)?.try_into().unwrap_or(u32::MAX)),
             },
             ("UIDL", []) => Self::Uidl(None),

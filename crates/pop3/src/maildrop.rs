@@ -14,9 +14,9 @@ pub struct Maildrop {
 /// A message of a mailbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListedMessage {
-    /// Its UID.
+    /// The UID of the message in its mailbox.
     pub uid: u32,
-    /// Its size.
+    /// The size of the message, in bytes.
     pub octets: u64,
 }
 
@@ -71,7 +71,7 @@ impl OpenMaildrop {
         }
     }
 
-    /// Returns whether there is such a message.
+    /// Marks the message with this number as deleted. Returns whether there is such a message.
     pub(crate) fn delete(&mut self, number: usize) -> bool {
         let index = number.checked_sub(1);
         let slot = index.and_then(|index| Arc::make_mut(&mut self.is_deleted).get_mut(index));

@@ -30,7 +30,7 @@ pub struct Pop3Settings {
     pub stls: bool,
     /// The mechanisms of AUTH. Where there is none, USER is not allowed either.
     pub mechanisms: Mechanisms,
-    /// Octets of a command line with its CRLF. RFC 2449 §4: 255
+    /// The longest command line in bytes, with its CRLF. RFC 2449 §4 allows 255.
     pub max_line: usize,
     /// Errors after which the session is closed.
     pub max_errors: u32,
@@ -38,9 +38,9 @@ pub struct Pop3Settings {
     pub max_failed_logins: u32,
     /// The longest time between two commands. RFC 1939 §3: at least ten minutes
     pub idle_timeout: Duration,
-    /// The time for the log-in.
+    /// The time limit for the login.
     pub login_timeout: Duration,
-    /// The time for the whole session.
+    /// The time limit for the whole session.
     pub session_timeout: Duration,
 }
 
@@ -51,7 +51,7 @@ pub struct Pop3Server {
     security: ClientSecurity,
     /// The argument of USER.
     user: Option<String>,
-    /// Set after the log-in.
+    /// The open mailbox; `None` until the client has logged in.
     maildrop: Option<OpenMaildrop>,
     expected: Expected,
     lines: LineReader,
@@ -67,7 +67,7 @@ pub struct Pop3Server {
     output: Vec<u8>,
 }
 
-/// What comes next.
+/// What the session expects next: input from the client, or the continuation of a reply.
 #[derive(Debug, Clone)]
 enum Expected {
     Command,
@@ -81,7 +81,7 @@ enum Expected {
     /// More of the reply to RETR or TOP.
     Message {
         uid: u32,
-        /// Its first line.
+        /// The first line of the reply.
         reply: String,
         part: u32,
         text: MessageText,
@@ -93,9 +93,9 @@ enum Expected {
 /// The errors of a client. Wrong passwords are not counted here.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Pop3Counters {
-    /// Refused lines, unknown commands included.
+    /// The number of refused lines, unknown commands included.
     pub errors: u32,
-    /// Unknown commands.
+    /// The number of unknown commands.
     pub unknown_commands: u32,
 }
 
@@ -131,9 +131,9 @@ pub enum Pop3Login {
 /// A part of a message.
 #[derive(Debug, Clone)]
 pub struct MessagePart {
-    /// Its octets.
+    /// The bytes of this part.
     pub octets: Bytes,
-    /// Whether the message ends with it.
+    /// Whether this is the last part of the message.
     pub is_last: bool,
 }
 
@@ -156,7 +156,7 @@ impl Pop3Server {
             event: None,
             output: Vec::new(),
         };
-        // Without a timestamp in angle brackets, which would announce APOP. RFC 1939 §7
+        // The greeting has no timestamp in angle brackets, which would announce APOP. RFC 1939 §7
         server.send(&format!("+OK {} POP3 ready", server.settings.hostname));
         server
     }
@@ -197,8 +197,8 @@ impl Pop3Server {
         consumed
     }
 
-    /// A bare LF ends a line, too, except before the log-in of a client that has used CRLF: there it can only come from a name or a
-    /// password that the client passes on, and what follows must not become a command.
+    /// Reads the next line of input. A bare LF ends a line, too, except before the log-in of a client that has used CRLF: there it
+    /// can only come from a name or a password that the client passes on, and what follows must not become a command.
     fn read_line<'i>(&mut self, input: &'i [u8]) -> (Option<CommandLine<'i>>, usize) {
         let (line, consumed) = self.lines.read(input, self.line_limit());
         self.uses_crlf |= matches!(line, Some(CommandLine::Complete(_)));
@@ -409,7 +409,7 @@ impl Pop3Server {
         self.output.extend_from_slice(b"\r\n");
     }
 
-    /// An error that is not the fault of the client.
+    /// Replies with an error that is not the fault of the client.
     fn fail(&mut self, reason: &str) {
         self.send(&format!("-ERR {reason}"));
     }

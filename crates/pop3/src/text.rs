@@ -4,7 +4,7 @@ use message::line_ends::LineEnds;
 
 /// Writes a message that arrives in parts. Lines that begin with a dot get another one.
 ///
-/// Its line ends are repaired first: a client may take a bare LF for one, and then a dot for the end of the reply.
+/// The message's line ends are repaired first: a client may take a bare LF for a line end, and then a dot for the end of the reply.
 #[derive(Debug, Clone)]
 pub(crate) struct MessageText {
     line_ends: LineEnds,

@@ -7,7 +7,7 @@ use super::{Expected, Pop3Event, Pop3Server};
 use crate::command::Pop3Command;
 use crate::text::MessageText;
 
-/// Messages that LIST and UIDL send at once.
+/// How many messages LIST and UIDL put into one part of their reply.
 const LISTED_AT_ONCE: usize = 4096;
 
 const NO_SUCH_MESSAGE: &str = "no such message";
@@ -58,7 +58,7 @@ impl Pop3Server {
                 };
                 return;
             }
-            // Not an error of the client: one that deletes what it has fetched must still get all messages.
+            // This does not count as an error of the client: a client that deletes what it has fetched must still get all messages.
             Pop3Command::Dele(_) if maildrop.is_read_only => {
                 "-ERR [SYS/PERM] this password may not delete mail".to_owned()
             }
@@ -94,7 +94,7 @@ impl Pop3Server {
             Pop3Command::Capa => self.capabilities(),
             Pop3Command::Quit => self.close("+OK bye"),
             Pop3Command::User(_) | Pop3Command::Pass(_) if !self.can_log_in() => self.refuse(TLS_REQUIRED),
-            // Whether there is such an account is not told. RFC 1939 §13
+            // USER is accepted for any name, so that it does not reveal whether the account exists. RFC 1939 §13
             Pop3Command::User(name) => {
                 self.user = Some(name.into());
                 self.send("+OK send PASS");
@@ -141,7 +141,7 @@ impl Pop3Server {
         }
     }
 
-    /// RFC 2449 §5
+    /// Writes the reply to CAPA. RFC 2449 §5
     fn capabilities(&mut self) {
         let is_before_login = self.maildrop.is_none();
         let sasl = format!("SASL {}", self.settings.mechanisms.names(self.security));
