@@ -1,10 +1,10 @@
-//! Style sheets and `style` attributes. CSS loads only through at-rules and functions, so both come from a list, and
-//! whatever has an escape, which could spell another, is left out. Style sheets have no addresses at all: no selector,
+//! Sanitises style sheets and `style` attributes. CSS can load resources only through at-rules and functions, so both must be on an
+//! allowlist. Anything with an escape, which could spell another name, is left out. Style sheets have no URLs at all: no selector,
 //! media query or pointer position chooses between them.
 
 use crate::urls::{ImageHosts, has_prefix};
 
-/// Functions and pseudo-classes. The empty name is that of a plain parenthesis.
+/// The allowed CSS functions and pseudo-classes. The empty name is that of a plain parenthesis.
 #[rustfmt::skip]
 const FUNCTIONS: &[&str] = &[
     "", "blur", "calc", "clamp", "color-mix", "conic-gradient", "counter", "fit-content", "hsl", "hsla", "inset", "is",
@@ -15,13 +15,15 @@ const FUNCTIONS: &[&str] = &[
 
 const IMAGE_PROPERTIES: [&str; 4] = ["background", "background-image", "list-style", "list-style-image"];
 
-/// Mail is always shown on white. The others ran scripts in old programs, to which a reply may quote them.
+/// CSS properties that are removed. `color-scheme` is, because mail is always shown on white. The others ran scripts in old programs,
+/// which could receive them in a quoted reply.
 const REFUSED_PROPERTIES: [&str; 4] = ["color-scheme", "behavior", "-ms-behavior", "-moz-binding"];
 
-/// The frame is as high as its content, so with these units it would grow without end.
+/// CSS units that depend on the height of the viewport are refused. The frame that shows a message is as high as its content, so with
+/// these units it would grow without end.
 const HEIGHT_UNITS: [&str; 7] = ["vh", "dvh", "lvh", "svh", "vb", "vmin", "vmax"];
 
-/// Blocks within blocks: two `@media` and a rule.
+/// The deepest nesting of CSS blocks: two `@media` and a rule.
 const MAX_NESTING: usize = 3;
 
 pub(crate) fn inline_style(css: &str, hosts: &mut ImageHosts) -> String {
@@ -93,7 +95,7 @@ fn pieces(css: &str) -> impl Iterator<Item = (String, char)> {
     })
 }
 
-/// Whether it is a selector, or a media query that is not about the colour scheme.
+/// Whether the text before a block is allowed: a selector, or a media query that is not about the colour scheme.
 fn is_prelude(text: &str) -> bool {
     let condition = text.get("@media".len()..).filter(|_| has_prefix(text, "@media"));
     match condition {
@@ -102,8 +104,8 @@ fn is_prelude(text: &str) -> bool {
     }
 }
 
-/// `name:value;` if it is allowed. Without `hosts` it may have no address, and `background` keeps only its other values:
-/// the text may be unreadable without their colour.
+/// Cleans a CSS declaration, and returns `name:value;` if it is allowed. Without `hosts` it may have no URL, and `background` keeps
+/// only its other values: the text may be unreadable without their colour.
 fn declaration(text: &str, hosts: Option<&mut ImageHosts>) -> Option<String> {
     let (name, value) = text.split_once(':')?;
     let (name, value) = (name.trim(), value.trim());
@@ -133,8 +135,8 @@ fn declaration(text: &str, hosts: Option<&mut ImageHosts>) -> Option<String> {
     Some(format!("{};", written.trim_end()))
 }
 
-/// Whether it calls only known functions, and cannot change how the text after it is read. Strings are checked like
-/// the rest, so that this holds even for a browser that sees them elsewhere.
+/// Whether a CSS text calls only known functions, and cannot change how the text after it is read. Strings are checked like the rest,
+/// so that this holds even for a browser that finds the ends of strings elsewhere.
 fn is_passive(text: &str) -> bool {
     let (mut quote, mut closers) = (None, Vec::new());
     for (position, c) in text.char_indices() {

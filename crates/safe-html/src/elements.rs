@@ -2,7 +2,7 @@
 
 use html5gum::StartTag;
 
-/// Their start tag ends a paragraph.
+/// Block elements, whose start tag ends an open paragraph.
 #[rustfmt::skip]
 const BLOCKS: &[&str] = &[
     "address", "article", "aside", "blockquote", "center", "dd", "details", "div", "dl", "dt", "figcaption", "figure",
@@ -17,13 +17,13 @@ const OTHERS: &[&str] = &[
     "strike", "strong", "sub", "sup", "tbody", "td", "tfoot", "th", "thead", "time", "tr", "tt", "u", "var", "wbr",
 ];
 
-/// Their content is not text for the reader. It is skipped up to the end tag, without being parsed.
+/// Elements whose content is not text for the reader. It is skipped up to the end tag, without being parsed.
 #[rustfmt::skip]
 const WITH_HIDDEN_CONTENT: &[&str] = &[
     "iframe", "noembed", "noframes", "script", "select", "style", "template", "textarea", "title",
 ];
 
-/// Their value is never an address, a script or a style.
+/// Attributes that are kept as they are, because their value is never a URL, a script or a style.
 #[rustfmt::skip]
 const PLAIN_ATTRIBUTES: &[&str] = &[
     "align", "alt", "aria-hidden", "aria-label", "bgcolor", "border", "cellpadding", "cellspacing", "class", "clear",
@@ -47,7 +47,8 @@ pub(crate) fn has_hidden_content(tag: &StartTag<()>) -> bool {
     }
 }
 
-/// Browsers give the attributes of `html` and `body` to the elements that exist, wherever the tags are.
+/// Whether an element is written without an end tag. That includes `html` and `body`: browsers give their attributes to the existing
+/// elements, wherever the tags are.
 pub(crate) fn is_void(name: &str) -> bool {
     matches!(name, "body" | "br" | "col" | "hr" | "html" | "img" | "wbr")
 }

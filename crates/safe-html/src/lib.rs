@@ -14,16 +14,16 @@ use html5gum::{StartTag, State, Token, Tokenizer};
 
 use crate::urls::ImageHosts;
 
-/// The output ends here, apart from the end tags of open elements.
+/// The size limit of the output in bytes, apart from the end tags of open elements.
 pub const MAX_SIZE: usize = 4 << 20;
 
-/// Elements that are nested deeper lose their tags. Newsletters reach about 60 levels.
+/// The deepest nesting. Elements that are nested deeper lose their tags. Newsletters reach about 60 levels.
 pub const MAX_DEPTH: usize = 200;
 
 /// The result of [`clean`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct CleanHtml {
-    /// A fragment. Its tags are balanced, except that `html` and `body` have only start tags.
+    /// The cleaned HTML, as a fragment. Its tags are balanced, except that `html` and `body` have only start tags.
     pub html: String,
     /// The servers of all remote images, in the order of their first use.
     pub image_hosts: Vec<String>,
@@ -46,7 +46,7 @@ pub fn clean(html: &str) -> CleanHtml {
                 }
             }
             Token::StartTag(tag) => writer.start_tag(&tag),
-            // Browsers read this as a start tag.
+            // Browsers read `</br>` as `<br>`.
             Token::EndTag(tag) if tag.name == b"br" => _ = writer.push("<br>"),
             Token::EndTag(tag) => writer.end_tag(&tag.name),
             Token::String(text) => writer.text(&String::from_utf8_lossy(&text)),
@@ -109,7 +109,7 @@ struct HtmlWriter {
 }
 
 impl HtmlWriter {
-    /// Writes all of it or, if it does not fit, nothing more.
+    /// Appends `markup` whole, and returns true. If it does not fit, the output ends and nothing more is written.
     fn push(&mut self, markup: &str) -> bool {
         self.is_truncated |= self.html.len() + markup.len() > MAX_SIZE;
         if !self.is_truncated {
@@ -197,7 +197,7 @@ impl HtmlWriter {
     }
 }
 
-/// For text and for attribute values.
+/// Escapes a character for use in HTML text or in an attribute value.
 fn escape(c: char, buffer: &mut [u8; 4]) -> &str {
     match c {
         '&' => "&amp;",

@@ -1,11 +1,12 @@
 //! The addresses of links and images. They are absolute or lead to a place in the message, and need no escaping in a string of CSS.
 
-/// Images from more servers are left out, so that the reader can be told all of them.
+/// The most hosts of remote images in one message. Images from further hosts are left out, so that the reader can be shown the full
+/// list.
 const MAX_HOSTS: usize = 32;
 
 const LINK_STARTS: [&str; 5] = ["http://", "https://", "mailto:", "tel:", "#"];
 
-/// Images that are part of the message. SVG is not among them.
+/// The allowed URL prefixes of images that are part of the message. SVG is not among them.
 const LOCAL_IMAGES: [&str; 5] = [
     "cid:",
     "data:image/gif;",
@@ -41,7 +42,7 @@ impl ImageHosts {
     }
 }
 
-/// None if a browser could find another: with a user name, percent signs, or characters that it would map.
+/// The host of a URL. `None` if a browser could see another host: with a user name, percent signs, or characters that it would map.
 fn host(url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
     let authority = rest.split(['/', '?', '#']).next()?;
