@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-/// A [folded](crate::fold) text as people type it who lack these keys: without accents, strokes, curly apostrophes, and the vowel signs of Hebrew and
-/// Arabic. The number of words stays the same.
+/// A [folded](crate::fold) text as people type it on a plain keyboard: without accents, strokes, curly apostrophes, and the vowel
+/// signs of Hebrew and Arabic. The number of words stays the same.
 #[must_use]
 pub fn without_accents(folded: &str) -> Cow<'_, str> {
     if folded.is_ascii() {

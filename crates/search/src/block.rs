@@ -18,7 +18,7 @@ use crate::{Scope, Text, TextKey};
 /// Part of each checksum, so that blocks of other versions count as damaged. Raise it with any change of the format or of
 /// what [`Text`] has for a message.
 pub const VERSION: u8 = 4;
-/// Messages in a block.
+/// The number of messages that a block has room for.
 const SLOTS: usize = 512;
 /// Header fields with a column of their own. Then come the columns of all other header text, of the names of files,
 /// of attached documents, and of the body.
@@ -29,16 +29,16 @@ const DOCUMENTS: usize = FILE_NAMES + 1;
 const BODY: usize = DOCUMENTS + 1;
 const COLUMNS: usize = BODY + 1;
 const SECTIONS: usize = 1 + 2 * COLUMNS;
-/// Octets of memory that a block may need while it is built, and that one message may add. A message that exceeds a limit is
+/// The most bytes of memory that a block may need while it is built, and that one message may add. A message that exceeds a limit is
 /// opened by each search.
 const MAX_BLOCK_OCTETS: usize = 48 << 20;
 const MAX_MESSAGE_OCTETS: usize = 4 << 20;
 /// Octets of memory that a word needs besides its letters.
 const WORD_OCTETS: usize = 96;
-/// Words of a key that are looked up.
+/// The most words of a search key that are looked up in the index.
 const MAX_KEY_WORDS: usize = 8;
 
-/// Random bits of a message's id: as many as a mailbox in memory has room for.
+/// Check bits that identify a message: as many random bits of its id as a mailbox in memory has room for.
 pub const fn id_check(message: MessageId) -> [u8; 3] {
     let [.., a, b, c] = message.to_bytes();
     [a, b, c]
@@ -48,7 +48,7 @@ pub const fn id_check(message: MessageId) -> [u8; 3] {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Document {
     id: u32,
-    /// Tells it from the message that had the same id before the store was restored or salvaged.
+    /// Distinguishes this message from the message that had the same document id before the store was restored or salvaged.
     fingerprint: u64,
 }
 
@@ -61,7 +61,7 @@ impl Document {
         }
     }
 
-    /// The number of its block.
+    /// The number of the index block that holds this message.
     pub const fn block(self) -> u32 {
         self.id / SLOTS as u32
     }
@@ -129,7 +129,7 @@ pub struct Contents(Vec<[u8; 9]>);
 
 const EMPTY: u8 = 0;
 const INDEXED: u8 = 1;
-/// Its words are not in the block, and no attempt is made again.
+/// The state of a message whose words are not in the block. No further attempt is made to index it.
 const SKIPPED: u8 = 2;
 
 impl Default for Contents {
@@ -168,7 +168,7 @@ impl Contents {
 pub struct Block {
     contents: Contents,
     columns: [HashMap<Box<[u8]>, SlotSet>; COLUMNS],
-    /// The memory of `columns`.
+    /// The memory that `columns` takes, in bytes.
     octets: usize,
 }
 
@@ -186,7 +186,7 @@ impl Block {
         }
     }
 
-    /// `None` if a limit is reached. The words that were added until then do no harm.
+    /// Adds the words of a message to the columns. `None` if a limit is reached. The words that were added until then do no harm.
     fn add_words(&mut self, slot: usize, text: &Text) -> Option<()> {
         let limit = MAX_BLOCK_OCTETS.min(self.octets + MAX_MESSAGE_OCTETS);
         let fields = text
@@ -242,13 +242,13 @@ fn column(field: &[u8]) -> usize {
     own.unwrap_or(OTHER)
 }
 
-/// The accents of decomposed letters and kana belong to words.
+/// Whether a character separates words. The accents of decomposed letters and kana belong to words.
 pub(crate) fn is_separator(character: char) -> bool {
     !character.is_alphanumeric() && !matches!(character, '\u{300}'..='\u{36f}' | '\u{3099}' | '\u{309a}')
 }
 
 fn checksum(number: usize, section: &[u8]) -> [u8; 4] {
-    // Letters and their cases change with the version of Unicode.
+    // The checksum includes the version of Unicode, because letters and their cases change with it.
     let (major, minor, _) = char::UNICODE_VERSION;
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&[VERSION, major, minor, number as u8]);
@@ -267,7 +267,7 @@ pub struct StoredBlock<'r> {
 }
 
 impl<'r> StoredBlock<'r> {
-    /// The block whose octets `read` returns.
+    /// Opens a stored block. `read` returns the bytes in a range of the block.
     pub fn open(read: impl Fn(Range<usize>) -> Option<Vec<u8>> + 'r) -> Option<Self> {
         let ends = read(0..4 * SECTIONS)?;
         let ends = ends
@@ -282,12 +282,12 @@ impl<'r> StoredBlock<'r> {
         })
     }
 
-    /// Which messages it has.
+    /// Which messages the block has.
     pub fn contents(&self) -> Option<Contents> {
         Some(Contents(self.section(0)?.as_chunks().0.to_vec()))
     }
 
-    /// A block to which messages can be added, with nothing left of others than these.
+    /// Rebuilds the block with only these messages, in a form to which further messages can be added.
     pub fn retain(&self, documents: impl Iterator<Item = Document>) -> Option<Block> {
         let (contents, mut block, mut kept) = (self.contents()?, Block::default(), SlotSet::default());
         for document in documents.filter(|document| contents.has(*document)) {
@@ -310,7 +310,7 @@ impl<'r> StoredBlock<'r> {
         Some(block)
     }
 
-    /// Looks for keys.
+    /// Looks up the search keys in this block.
     pub fn search(&self, keys: &[TextKey]) -> Option<BlockMatches> {
         Some(BlockMatches {
             contents: self.contents()?,
@@ -354,7 +354,7 @@ impl<'r> StoredBlock<'r> {
         let finder = memmem::Finder::new(pattern);
         let all_words = key.searched(str::from_utf8(self.section(1 + 2 * column)?).ok()?);
 
-        // The rest of the words, from the space before one, and where the list of that word begins.
+        // `words` is the rest of the word list, from the space before a word. `list` is where that word's list of messages begins.
         let mut words = all_words.as_bytes();
         let mut list = 0;
         while let Some(at) = finder.find(words) {
@@ -399,10 +399,10 @@ fn length_of_lists(lists: &[u8], mut count: usize) -> Option<usize> {
     None
 }
 
-/// What a block knows about some keys. By default nothing, like a block that is missing.
+/// The result of looking up search keys in a block. The default knows nothing, like a missing block.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct BlockMatches {
-    /// Which messages it has.
+    /// Which messages the block has.
     pub contents: Contents,
     keys: Vec<(SlotSet, bool)>,
 }

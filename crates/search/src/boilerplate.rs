@@ -1,18 +1,19 @@
-//! Takes out of a line what says nothing in a preview: addresses of links, menus, and offers to read the message elsewhere.
+//! Removes boilerplate from the lines of a preview: URLs of links, menus, and offers to read the message elsewhere.
 //!
 //! A line of HTML has the marks of [`html::for_preview`](crate::html::for_preview). A phrase counts only beside a link, so that a
 //! person can still write it.
 
 use crate::html::{CELL, LINK_END, LINK_START};
 
-/// Characters of the longest line that can be boilerplate, without its addresses.
+/// The longest line that can be boilerplate, in characters and without its URLs.
 const MAX_CHARACTERS: usize = 200;
-/// Words of the longest link in a menu.
+/// The most words that a link in a menu may have.
 const MAX_MENU_WORDS: usize = 3;
-/// Words of the longest label, such as "Open this in your web browser". A longer text is a sentence.
+/// The most words in a label, such as "Open this in your web browser". A longer text is a sentence.
 const MAX_LABEL_WORDS: usize = 6;
 
-/// Boilerplate if it is in the text of a link, and the line is a label or has one of [`ABOUT_THE_MESSAGE`].
+/// Phrases that mark a line as boilerplate if they are in the text of a link, and the line is a label or has one of
+/// [`ABOUT_THE_MESSAGE`].
 const LINK_TEXTS: &str = "in browser,in a browser,in your browser,web browser,view online,read online,web version,online version,\
     web view,read in app,unsubscribe,im browser,webversion,web-version,onlineversion,online-version,webansicht,seitenansicht,\
     browseransicht,online ansehen,online lesen,version en ligne,version web,voir en ligne,navigateur,navegador,versión web,\
@@ -20,7 +21,7 @@ const LINK_TEXTS: &str = "in browser,in a browser,in your browser,web browser,vi
 /// Parts of words by which a sentence about the message itself differs from a person's sentence about a web page.
 const ABOUT_THE_MESSAGE: &str = "mail,newsletter,message,images,click here,nachricht,darstellung,klicken sie,courriel,cliquez,correo,\
     mensaje,boletín,mensagem,messaggio,bericht,nieuwsbrief,メール,رسالة";
-/// Boilerplate if the line has a link, or an address follows it.
+/// Phrases that mark a line as boilerplate if it has a link, or a URL follows it.
 const PHRASES: &str = "view in browser,view it in your browser,\
     view this newsletter,view this post on,view the message online,view as a web,read this newsletter,\
     trouble viewing,trouble reading this,not displaying correctly,not displaying properly,can't see this email,no images?,\
@@ -36,12 +37,12 @@ const PHRASES: &str = "view in browser,view it in your browser,\
 const REQUESTS: &str = "view this email,view this e-mail,view this message,read this email";
 const ELSEWHERE: &str = "browser,online,web,click,images,html,properly,correctly";
 
-/// What becomes of the addresses in a line.
+/// What becomes of the URLs in a line of a preview.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Addresses {
-    /// They are left out, except for the host of one within a sentence.
+    /// URLs are left out, except for the host of a URL within a sentence.
     Removed,
-    /// For a message that has nothing else.
+    /// URLs are kept, for a message that has no other text.
     Kept,
 }
 
@@ -85,7 +86,7 @@ fn link_texts(line: &str) -> impl Iterator<Item = &str> {
     links.filter_map(|link| link.split(LINK_END).next())
 }
 
-/// Several short links, and no other words.
+/// Whether a line is a navigation menu: several short links, and no other words.
 fn is_menu(line: &str) -> bool {
     let is_entry =
         |text: &str| text.split_whitespace().count() <= MAX_MENU_WORDS && find_address(text).is_none();

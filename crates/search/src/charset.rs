@@ -15,18 +15,18 @@ use encoding_rs::{Encoding, ISO_8859_15, UTF_8, WINDOWS_1252};
 
 use self::unicode::ByteOrder;
 
-/// What a label stands for.
+/// The character set that a charset label stands for.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Charset {
     /// UTF-8 or ASCII: what programs write when they do not know their text.
     Utf8,
-    /// Without an order, the text shows it.
+    /// UTF-16. If the label names no byte order, it is detected from the text.
     Utf16(Option<ByteOrder>),
     Utf32(Option<ByteOrder>),
     Utf7,
     /// ISO-2022-JP, -KR, -CN and their variants.
     Iso2022,
-    /// RFC 1843
+    /// HZ, a 7-bit encoding of Chinese. RFC 1843
     Hz,
     /// An older character set of the WHATWG's Encoding Standard.
     Legacy(&'static Encoding),
@@ -77,7 +77,7 @@ impl Charset {
         }
     }
 
-    /// The character set of a text that has this label.
+    /// The character set that a text really has, if its label names this one.
     fn corrected(self, bytes: &[u8]) -> Self {
         match (self, Encoding::for_bom(bytes)) {
             (Self::Utf32(_), _) => self,

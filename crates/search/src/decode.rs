@@ -9,7 +9,7 @@ use message::{
 pub use crate::charset::DecodedText;
 use crate::{charset::Charset, transfer::TransferDecoder, words};
 
-/// Bytes at the beginning of an HTML document in which its label is looked for.
+/// Bytes at the beginning of an HTML document in which its charset label is looked for.
 const MAX_HTML_HEAD: usize = 2048;
 
 /// Text in a named character set; `None` if the name is unknown.
@@ -67,7 +67,7 @@ fn html_charset(html: &[u8]) -> Option<Charset> {
     let mut words = rest.split(|byte| b"=\"'/>; \t\r\n".contains(byte));
     let label = words.by_ref().skip(1).find(|word| !word.is_empty())?;
 
-    // A label that could be read as ASCII is not in UTF-16.
+    // Ignore a label such as UTF-16: a document whose label could be read as ASCII is not in UTF-16.
     Charset::labelled(label).filter(|charset| matches!(charset, Charset::Legacy(_)))
 }
 
@@ -99,7 +99,7 @@ pub fn parameter(parameters: &[Parameter], name: &str) -> Option<String> {
             bytes.extend_from_slice(piece.value);
             continue;
         }
-        // Some programs repeat the label in each piece.
+        // Some programs repeat the charset label in each piece.
         let labelled = split_label(piece.value).filter(|(named, _)| bytes.is_empty() || label == Some(named));
         label = label.or(labelled.map(|(named, _)| named));
         percent_decode(labelled.map_or(piece.value, |(_, rest)| rest), &mut bytes);
@@ -169,9 +169,9 @@ fn percent_decode(mut text: &[u8], out: &mut Vec<u8>) {
 /// The value of a Date field, in seconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SentDate {
-    /// The moment.
+    /// The moment in UTC, in seconds since 1970.
     pub utc: i64,
-    /// What the sender's clock showed.
+    /// The sender's local time, counted in seconds since 1970 as if it were UTC.
     pub local: i64,
 }
 

@@ -11,14 +11,14 @@ use crate::{
     text::{fold, is_text},
 };
 
-/// Octets of one message's documents that are read: what an [`Extractor`] takes, in base64 with line breaks.
+/// The most encoded bytes of one message's documents that are read: what an [`Extractor`] takes, in base64 with line breaks.
 pub(crate) const MAX_ENCODED_OCTETS: usize = document_text::MAX_INPUT / 5 * 7;
-/// Different words of one message's documents. A table of numbers would exceed what the index takes of a message, and then
-/// each search would have to read it again.
+/// The most distinct words that are indexed from one message's documents. A table of numbers would exceed what the index takes of a
+/// message, and then each search would have to read the message again.
 pub(crate) const MAX_WORDS: usize = 20_000;
 
 const EXTENSIONS: [&str; 7] = ["pdf", "docx", "xlsx", "pptx", "odt", "ods", "odp"];
-/// How the subtypes of their media types begin.
+/// Prefixes of the media subtypes of the documents whose text is extracted.
 const SUBTYPES: [&str; 4] = [
     "pdf",
     "x-pdf",
@@ -26,7 +26,7 @@ const SUBTYPES: [&str; 4] = [
     "vnd.oasis.opendocument.",
 ];
 
-/// Many clients call every file `application/octet-stream`, so the name counts too.
+/// Whether a part is a PDF or office file. Many clients call every file `application/octet-stream`, so the file name counts too.
 pub(crate) fn is_document(part: &MimePart) -> bool {
     if part.kind != PartKind::Leaf || is_text(part) {
         return false;

@@ -44,7 +44,7 @@ const BLOCKS: [&str; 23] = [
     "tr",
     "ul",
 ];
-/// Octets of the longest character reference.
+/// The longest HTML character reference, in bytes.
 const MAX_REFERENCE: usize = 33;
 
 /// Elements that have no end tag.
@@ -55,7 +55,7 @@ pub(crate) const LINK_START: char = '\u{1}';
 pub(crate) const LINK_END: char = '\u{2}';
 pub(crate) const CELL: char = '\u{3}';
 
-/// What a document is read as. Comments and the content of [`HIDDEN`] elements are left out.
+/// A token of an HTML document. Comments and the content of [`HIDDEN`] elements are left out.
 enum Piece<'a> {
     Text(&'a str),
     /// Any tag, from after its `<`. Unless the element is inline, `Start` or `End` follows.
@@ -163,7 +163,8 @@ impl HiddenElement {
             self.depth = self.depth_after(element, is_end);
         }
 
-        // `read` skips the end tag of a style sheet, which Outlook hides with a style.
+        // An element whose end tag never comes must not begin hidden text. `read` skips the end tag of a style sheet, which Outlook
+        // hides with a style.
         let has_end = !is_one_of(&VOID, element) && !is_one_of(&HIDDEN, element);
         if self.depth == 0 && !is_end && has_end && sheet.hides(tag) {
             element.clone_into(&mut self.name);
@@ -171,7 +172,8 @@ impl HiddenElement {
         }
     }
 
-    /// Paragraphs, cells, rows and items need no end tag: the next one ends them, and so does the end of their table or list.
+    /// The nesting depth after a tag. Paragraphs, cells, rows and items need no end tag: the next one ends them, and so does the end
+    /// of their table or list.
     fn depth_after(&self, element: &str, is_end: bool) -> usize {
         if self.name.eq_ignore_ascii_case("p") {
             return usize::from(!is_one_of(&BLOCKS, element));
@@ -218,7 +220,7 @@ impl Lines {
         }
     }
 
-    /// A link comes in several pieces if it has a character reference or an inline element.
+    /// Appends text that belongs to a link. A link comes in several pieces if it has a character reference or an inline element.
     fn add_link(&mut self, text: &str) {
         if self.text.ends_with(LINK_END) {
             self.text.pop();

@@ -25,21 +25,22 @@ use crate::decode;
 /// A message without a limit of its own may grow to twice its size, and by this many bytes more.
 const EXTRA_BYTES: usize = 64 << 10;
 
-/// Keys identify their owner, and encrypted text cannot be searched.
+/// Media types that cannot be sent from a mask: keys identify their owner, and encrypted text cannot be searched for addresses.
 const PROTECTED_TYPES: [&str; 4] = [
     "multipart/encrypted",
     "application/pkcs7-mime",
     "application/x-pkcs7-mime",
     "application/pgp-keys",
 ];
-/// A signature identifies the author. That of an attached message is somebody else's, such as the shop's.
+/// The media types of signatures, which identify the author. The signature of an attached message is somebody else's, such as the
+/// shop's.
 const SIGNATURE_TYPES: [&str; 4] = [
     "multipart/signed",
     "application/pgp-signature",
     "application/pkcs7-signature",
     "application/x-pkcs7-signature",
 ];
-/// The header fields of an answer that mail programs fill from the original.
+/// The header fields of a reply that mail programs fill from the original.
 const ECHOING_FIELDS: [&[u8]; 6] = [
     b"subject",
     b"thread-topic",
@@ -132,13 +133,13 @@ impl Masking {
         }
     }
 
-    /// The masked address.
+    /// The masked address that replaces the real ones.
     #[must_use]
     pub const fn mask(&self) -> &EmailAddress {
         &self.mask
     }
 
-    /// A text without the real addresses.
+    /// The text with each real address replaced by the mask.
     #[must_use]
     pub fn text(&self, text: &str) -> String {
         Finder::new(self).text(text)
@@ -147,7 +148,8 @@ impl Masking {
     /// A message or MIME entity without the real addresses. Parts that have none stay as they are.
     ///
     /// # Errors
-    /// Why the addresses cannot be hidden, in words for the author. A message must not grow to much more than twice its size.
+    /// Fails with an explanation for the author if the addresses cannot be hidden. A message must not grow to much more than twice
+    /// its size.
     pub fn message(&self, message: &[u8]) -> Result<Vec<u8>, &'static str> {
         self.message_within(message, 2 * message.len() + EXTRA_BYTES)
             .map_err(MaskingError::reason)
@@ -175,13 +177,13 @@ impl Masking {
         Finder::new(self).occurs_in_message(original, |_| true)
     }
 
-    /// Whether an answer has one of the real addresses in a place where it may repeat the original, such as a quote.
+    /// Whether a reply has one of the real addresses in a place where it may repeat the original, such as a quote.
     #[must_use]
     pub fn is_repeated_in(&self, answer: &[u8]) -> bool {
         Finder::new(self).occurs_in_message(answer, |name| ECHOING_FIELDS.contains(&name))
     }
 
-    /// Whether an answer has one of the real addresses in text that it marks as a quote.
+    /// Whether a reply has one of the real addresses in text that it marks as a quote.
     #[must_use]
     pub fn is_quoted_in(&self, answer: &[u8]) -> bool {
         let finder = Finder::new(self);
@@ -278,8 +280,8 @@ impl Finder<'_> {
         Ok(masked)
     }
 
-    /// Searches all parts, and those fields of the message's own header whose names are `wanted`. A message that is too
-    /// complex to be searched may have an address.
+    /// Searches all parts, and those fields of the message's own header whose names are `wanted`. A message that is too complex to be
+    /// searched counts as having an address.
     fn occurs_in_message(&self, message: &[u8], wanted: impl Fn(&[u8]) -> bool) -> bool {
         let structure = Structure::of(message);
         if structure.is_truncated {
@@ -319,7 +321,7 @@ impl Finder<'_> {
         let mut replaced = Vec::with_capacity(text.len());
         let mut copied = 0;
         for place in places {
-            // Nothing lies between two places that overlap.
+            // If this match overlaps the previous one, there is no text between them to copy.
             replaced.extend_from_slice(text.get(copied..place.start).unwrap_or_default());
             replaced.extend_from_slice(mask.as_bytes());
             copied = place.end;

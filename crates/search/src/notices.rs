@@ -7,10 +7,10 @@ use crate::html::{CELL, LINK_END, LINK_START};
 
 /// Words that may stand before a warning.
 const ALARMS: &str = "caution,warning,attention,notice,achtung,vorsicht,warnung,precaución,atención";
-/// Warnings if punctuation or the end of the paragraph follows them.
+/// Labels that count as a warning if punctuation or the end of the paragraph follows them.
 const LABELS: &str = "external,external email,external mail,external message,external sender,externe email,externer absender,\
     email externe,expéditeur externe,correo externo";
-/// How the other warnings begin.
+/// The beginnings of warnings about external senders that are whole sentences.
 const WARNINGS: &str = "you don't often get email from,some people who received this message don't often get email from,\
     this email originated from outside,this email originated outside,this message originated from outside,\
     this message originated outside,this email is from an external,this message is from an external,this is an external email,\
@@ -29,9 +29,9 @@ const REASONS: &str = "you are receiving this,you're receiving this,you received
 const SUBSCRIPTION: &str =
     "subscri,signed up,opted in,opt out,newsletter,abmeld,abbestell,abonn,désinscri,suscri";
 
-/// Characters of a line of plain text that may have been broken because the next word did not fit.
+/// The lengths, in characters, at which a line of plain text may have been wrapped because the next word did not fit.
 const FULL_LINE: std::ops::RangeInclusive<usize> = 60..=80;
-/// Lines of the longest notice.
+/// The most lines that a notice may have.
 const MAX_LINES: usize = 8;
 
 /// Whether a paragraph may go on in the next line.
@@ -39,7 +39,7 @@ const MAX_LINES: usize = 8;
 pub(crate) enum Wrapping {
     /// HTML: each line is a paragraph.
     None,
-    /// Plain text.
+    /// Plain text: the sender may have wrapped a paragraph over several lines.
     BySender,
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn skip<'a, 't>(lines: &'a [&'t str], wrapping: Wrapping) -> Option<&
     }
 }
 
-/// The first paragraph in the spelling of the phrases, and the lines after it.
+/// The first paragraph, normalised for comparison with the phrases, and the lines after it.
 fn first_paragraph<'a, 't>(lines: &'a [&'t str], wrapping: Wrapping) -> Option<(String, &'a [&'t str])> {
     let goes_on = |line: &str| {
         wrapping == Wrapping::BySender

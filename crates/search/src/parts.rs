@@ -4,18 +4,18 @@ use message::structure::{MimePart, PartKind};
 
 use crate::decode;
 
-/// Indexes of parts.
+/// The parts of a message by their role, as indexes into its list of parts.
 #[derive(Debug, Default)]
 pub struct BodyLists {
     /// What a reader who prefers plain text is shown.
     pub text: Vec<usize>,
     /// What a reader who prefers HTML is shown.
     pub html: Vec<usize>,
-    /// What is not shown in both.
+    /// The attachments: parts that are not shown in both the plain text and the HTML body.
     pub attachments: Vec<usize>,
 }
 
-/// Where the algorithm is in the tree.
+/// The context of the current parts in the MIME tree, while the parts are sorted.
 #[derive(Clone, Copy)]
 struct Surroundings<'p> {
     /// The subtype of the multipart.
@@ -50,7 +50,7 @@ pub fn children(parts: &[MimePart], index: usize) -> Vec<usize> {
     Vec::from_iter(inside.filter_map(|(child, part)| (part.depth == parent.depth + 1).then_some(child)))
 }
 
-/// Folding can leave a tab in a name, which a new Email must not have.
+/// The file name of a part, for an Email object. Folding can leave a tab in a name, which a new Email must not have.
 #[must_use]
 pub fn name(part: &MimePart) -> Option<String> {
     decode::file_name(part).map(|name| name.replace(char::is_control, " "))
@@ -77,7 +77,8 @@ impl BodyLists {
         lists
     }
 
-    /// `parseStructure` of the RFC. The depth is at most [`message::structure::MAX_DEPTH`].
+    /// Sorts sibling parts into the lists, as `parseStructure` of RFC 8621 §4.1.4 does. The depth is at most
+    /// [`message::structure::MAX_DEPTH`].
     fn add<'p>(&mut self, parts: &'p [MimePart], siblings: &[usize], mut at: Surroundings<'p>) {
         let (texts, htmls) = (self.text.len(), self.html.len());
         for (position, &index) in siblings.iter().enumerate() {

@@ -13,12 +13,12 @@ use crate::{
 
 /// Octets at the beginning of a message in which [`preview`] should look for text.
 pub const PREVIEW_SOURCE_OCTETS: u64 = 128 << 10;
-/// RFC 8970 §3.3
+/// The longest preview, in characters. RFC 8970 §3.3
 const PREVIEW_CHARACTERS: usize = 200;
-/// Newsletters fill their previews with it, because it looks like a space and is none.
+/// The blank Braille character. Newsletters pad their previews with it, because it looks like a space but is not one.
 const BRAILLE_BLANK: char = '\u{2800}';
 
-/// Words by which the line above a quote is known if it has no address.
+/// Words such as "wrote" that identify the attribution line above a quote if it has no address.
 const WROTE: [&str; 12] = [
     "wrote",
     "writes",
@@ -35,12 +35,12 @@ const WROTE: [&str; 12] = [
 ];
 /// The fields in the header of a message that Outlook and others quote without marks.
 const QUOTED_FIELDS: &str = "From,Sent,Date,To,Subject,Von,Gesendet,Datum,De,Envoyé,Enviado,Enviado el,Fecha,От,Отправлено,差出人,送信日時,من,تم الإرسال";
-/// Fields that a quoted header has, and the plan of a journey with its "From", "To" and "Date" lacks.
+/// Field names that a quoted mail header has, but a travel itinerary with its "From", "To" and "Date" lacks.
 const FIELDS_OF_MAIL: &str = "Sent,Subject,Cc,Gesendet,Betreff,Envoyé,Objet,Enviado,Enviado el,Asunto,Assunto,Отправлено,Тема,送信日時,件名,تم الإرسال,الموضوع";
 /// The lines of a quoted header among which one of [`FIELDS_OF_MAIL`] is looked for.
 const QUOTED_HEADER_LINES: usize = 6;
 
-/// What a preview shows besides the author's own visible words. Each is tried only if those before it leave the preview empty.
+/// The fallbacks for a preview without the author's own visible words. Each is tried only if those before it leave the preview empty.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum StandIn {
     Nothing,
@@ -145,7 +145,7 @@ fn shown_first(parts: &mut Vec<MimePart>) {
     parts.extend(keyed.into_iter().map(|(_, part)| part));
 }
 
-/// So many characters of a message. Unlike [`preview`], it leaves out only the lines that begin with `>`.
+/// The first `limit` characters of a message's text. Unlike [`preview`], it leaves out only the lines that begin with `>`.
 pub fn first_words(beginning: &[u8], limit: usize) -> String {
     of_first_text(
         beginning,
@@ -223,7 +223,8 @@ fn own_lines(text: &str, quotes: Quotes) -> Vec<&str> {
     let mut is_in_quote = false;
 
     while let Some((number, line)) = lines.next() {
-        // Of a forward without a comment, the quoted message is the point.
+        // In a forward without a comment, the quoted message is the content, so a quoted header ends the preview only after some
+        // text.
         let ends_reply = has_text && begins_quoted_header(all.get(number..).unwrap_or_default());
         if ends_reply
             || line.starts_with("-----BEGIN PGP MESSAGE")
@@ -265,7 +266,7 @@ pub(crate) fn begins_quoted_header(lines: &[&str]) -> bool {
     first.contains('@') || header.any(|line| is_field(line, FIELDS_OF_MAIL))
 }
 
-/// `names` are separated by commas.
+/// Whether a line begins a header field with one of the `names`, which are separated by commas.
 fn is_field(line: &str, names: &str) -> bool {
     line.split_once(':')
         .is_some_and(|(name, _)| names.split(',').any(|known| known == name.trim_end()))
@@ -285,7 +286,7 @@ pub(crate) fn remove_attribution(lines: &mut Vec<&str>) {
         return;
     };
 
-    // Programs break a long one after the date, or before the address.
+    // Mail clients wrap a long attribution line after the date, or before the address.
     if !has_date(last) {
         lines.pop_if(|line| has_date(line) && !line.ends_with(['.', '!', '?']));
     }

@@ -160,7 +160,7 @@ pub fn without_quotes(text: &str) -> String {
             break;
         }
 
-        // An mbox file has put the sign before a line that begins with "From ".
+        // A line that begins with `>From ` is not a quote: an mbox file has escaped it.
         if line.trim_start().starts_with('>') && !line.starts_with(">From ") {
             remove_attribution(&mut own);
             if own.last() != Some(&QUOTE_MARK) {

@@ -4,7 +4,8 @@ use message::{Structure, structure::MimePart};
 
 use crate::decode;
 
-/// Whether a part may be such a signature. Old programs do not say whether it is signed or encrypted. RFC 8551 §3.10
+/// Whether a part may be an opaque signature, which has the message inside. Old programs do not say whether it is signed or
+/// encrypted. RFC 8551 §3.10
 #[must_use]
 pub fn may_be_opaque(part: &MimePart) -> bool {
     match part.media.as_str() {
@@ -37,7 +38,7 @@ pub fn content(part: &MimePart, body: &[u8]) -> Option<Vec<u8>> {
     (is_field || first_line.is_empty()).then_some(content)
 }
 
-/// The same for a message that is signed as a whole.
+/// The MIME entity inside a message that is signed as a whole with an opaque signature, from the message's beginning.
 #[must_use]
 pub fn unwrap_message(beginning: &[u8]) -> Option<Vec<u8>> {
     let top = Structure::of(beginning).parts.into_iter().next()?;

@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{decode, documents, html, signed, without_accents};
 
-/// Octets of headers and text parts that are searched in one message.
+/// The most bytes of headers and text parts that are searched in one message.
 pub(crate) const MAX_TEXT_OCTETS: usize = 4 << 20;
-/// Octets at the beginning of a message that are kept while its structure is scanned. It is read a second time if it has text
-/// after them.
+/// Octets at the beginning of a message that are kept while its structure is scanned. The message is read a second time if it has
+/// text after them.
 pub(crate) const KEPT_OCTETS: usize = 1 << 20;
 
 /// Where a key is searched.
@@ -36,7 +36,7 @@ pub enum Scope {
 /// A string to search for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TextKey {
-    /// Where.
+    /// The part of the message in which the string is searched.
     pub scope: Scope,
     pub(crate) folded: String,
     ignores_accents: bool,
@@ -52,7 +52,7 @@ impl TextKey {
         }
     }
 
-    /// The same, but `Jurgen` and `Jürgen` find each other.
+    /// Like [`Self::new`], but ignoring accents: `Jurgen` and `Jürgen` find each other.
     pub fn ignoring_accents(scope: Scope, string: &str) -> Self {
         Self {
             scope,
@@ -78,7 +78,7 @@ pub struct Text {
     pub(crate) header: String,
     pub(crate) part_headers: String,
     pub(crate) file_names: String,
-    /// One line for all of them.
+    /// The text of all attached documents, in one line.
     pub(crate) documents: String,
     pub(crate) body: String,
     document_work: usize,
@@ -122,7 +122,7 @@ impl Text {
         let mut text = Self::default();
         let mut attached = text.add_parts(&parts, &pieces, true);
 
-        // What is signed once more inside stays closed, so that a message cannot multiply the work.
+        // Nested signatures are not unwrapped, so that a message cannot multiply the work.
         let wrapped = parts
             .iter()
             .zip(pieces.as_chunks().0)
@@ -156,7 +156,7 @@ impl Text {
                 Some(PartKind::Message(_)) => add_fields(header, &mut self.body),
                 _ => add_fields(header, &mut self.part_headers),
             }
-            // In its field the name may be in pieces and percent-encoded.
+            // Add the decoded file name: in its header field, the name may be in pieces and percent-encoded.
             if let Some(name) = decode::file_name(part) {
                 add_folded(&name, &mut self.file_names);
                 self.file_names.push('\n');
@@ -171,7 +171,7 @@ impl Text {
         attached
     }
 
-    /// The bytes that were inflated or interpreted for its documents, which can be far more than the message has.
+    /// The bytes that were inflated or interpreted for the message's documents, which can be far more than the message has.
     pub const fn document_work(&self) -> usize {
         self.document_work
     }
@@ -200,7 +200,7 @@ impl Text {
         }
     }
 
-    /// The date in its header.
+    /// The date in the message's Date field.
     pub fn date(&self) -> Option<decode::SentDate> {
         decode::date(self.fields().find(|(name, _)| *name == "DATE")?.1.as_bytes())
     }
@@ -236,7 +236,7 @@ fn searched_ranges(parts: &[MimePart]) -> Vec<Range<usize>> {
     ranges.collect()
 }
 
-/// `message` is for the reports of delivery and disposition.
+/// Whether a part is searched as text. The type `message` is included for delivery and disposition reports.
 pub(crate) fn is_text(part: &MimePart) -> bool {
     part.kind == PartKind::Leaf && matches!(part.media.main(), "text" | "message")
 }
@@ -325,7 +325,7 @@ fn add_folded(mut text: &str, out: &mut String) {
             } else if is_space(character) {
                 add_space(out);
             } else if out.len() > 4 * MAX_TEXT_OCTETS {
-                // Some characters decompose into 18.
+                // Stop at the size limit: a single character can decompose into 18.
                 return;
             } else if !is_invisible(character) {
                 out.extend(character.to_uppercase());
@@ -343,7 +343,8 @@ fn ascii_length(text: &[u8]) -> usize {
     in_blocks + rest.iter().take_while(|byte| byte.is_ascii()).count()
 }
 
-/// Works in two passes that use vector instructions. A branch at the end of each word would take most of the time of a search.
+/// Appends folded ASCII text. It works in two passes that use vector instructions. A branch at the end of each word would take most
+/// of the time of a search.
 fn add_folded_ascii(ascii: &str, out: &mut String) {
     static TWO_SPACES: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new("  "));
 

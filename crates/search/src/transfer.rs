@@ -2,9 +2,9 @@
 
 use message::structure::Encoding;
 
-/// Spaces at the end of a quoted-printable line that are removed.
+/// The most spaces at the end of a quoted-printable line that are removed.
 const MAX_PADDING: usize = 1000;
-/// Bytes of a line of uuencode, and of the text before its line `begin`.
+/// The size limit in bytes for a line of uuencode, and for the text before its line `begin`.
 const MAX_UUENCODED: usize = 1000;
 
 /// The state between two chunks.
@@ -12,11 +12,11 @@ const MAX_UUENCODED: usize = 1000;
 pub enum TransferDecoder {
     /// Changes nothing.
     Binary,
-    /// With the bits that do not fill an octet yet, and their number.
+    /// Base64, with the bits that do not fill a byte yet, and their number.
     Base64(u16, u8),
-    /// With the octets whose meaning depends on the next ones.
+    /// Quoted-printable, with the held bytes whose meaning depends on the next ones.
     QuotedPrintable(Vec<u8>),
-    /// Not in the standard, but written by old programs and scripts.
+    /// Uuencode, which is not in the standard, but written by old programs and scripts.
     Uuencode(Uudecoder),
 }
 
@@ -39,7 +39,7 @@ enum UuencodedSection {
 }
 
 impl TransferDecoder {
-    /// `None` if the encoding is unknown.
+    /// The decoder for a transfer encoding; `None` if the encoding is unknown.
     pub const fn new(encoding: &Encoding) -> Option<Self> {
         match encoding {
             Encoding::Other(_) if encoding.is_uuencode() => Some(Self::Uuencode(Uudecoder::new())),
@@ -117,7 +117,8 @@ impl Uudecoder {
         }
     }
 
-    /// A line has its length, then four characters for three bytes. It never gives more bytes than it has.
+    /// Decodes a line of uuencode. A line has its length, then four characters for three bytes. It never gives more bytes than it
+    /// has.
     fn end_line(&mut self, out: &mut Vec<u8>) {
         let line = std::mem::take(&mut self.held);
         if line.trim_ascii_end() == b"end" {
@@ -138,7 +139,7 @@ impl Uudecoder {
     }
 }
 
-/// Takes four characters at once where it can, and else one.
+/// Decodes base64, four characters at once where it can, and otherwise one by one.
 fn decode_base64(mut text: &[u8], bits: &mut u16, count: &mut u8, out: &mut Vec<u8>) {
     while let Some((first, rest)) = text.split_first() {
         if *count == 0
@@ -185,7 +186,7 @@ fn base64(octet: u8, bits: &mut u16, count: &mut u8) -> Option<u8> {
     Some((*bits >> *count) as u8)
 }
 
-/// Copies the text between escapes and line ends at once.
+/// Decodes quoted-printable. It copies the text between escapes and line ends at once.
 fn decode_quoted_printable(mut text: &[u8], held: &mut Vec<u8>, out: &mut Vec<u8>) {
     while let Some((first, rest)) = text.split_first() {
         if !held.is_empty() || *first == b'=' || first.is_ascii_whitespace() {
@@ -194,7 +195,7 @@ fn decode_quoted_printable(mut text: &[u8], held: &mut Vec<u8>, out: &mut Vec<u8
             continue;
         }
 
-        // Spaces at its end are padding if a line end follows.
+        // Spaces at the end of this run of text are padding if a line end follows.
         let end = memchr::memchr2(b'=', b'\n', text).unwrap_or(text.len());
         let plain = text.split_at(end).0.trim_ascii_end();
         out.extend_from_slice(plain);

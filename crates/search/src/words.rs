@@ -5,19 +5,20 @@ use message::structure::Encoding;
 
 use crate::{charset::Charset, decode::body, transfer::TransferDecoder};
 
-/// `=?label?encoding?data?=`
+/// An encoded word of RFC 2047: `=?label?encoding?data?=`.
 struct EncodedWord<'w> {
     label: &'w [u8],
     is_base64: bool,
     data: &'w [u8],
 }
 
-/// Adjacent words with one label. They are decoded together, because programs split text in the middle of a character.
+/// Adjacent encoded words with the same charset label. They are decoded together, because programs split text in the middle of a
+/// character.
 struct WordRun<'w> {
     label: &'w [u8],
     charset: Charset,
     bytes: Vec<u8>,
-    /// As the last word has left it.
+    /// The state of the base64 decoder after the last word.
     base64: TransferDecoder,
 }
 
@@ -82,7 +83,7 @@ impl<'w> EncodedWord<'w> {
         ))
     }
 
-    /// Whether it has padding that does not fit its length, as the end of base64 that began in the word before.
+    /// Whether the word's padding does not fit its length, which shows that it ends base64 that began in the previous word.
     fn is_tail(&self) -> bool {
         self.data.ends_with(b"=") && !self.data.len().is_multiple_of(4)
     }

@@ -5,10 +5,11 @@ use encoding_rs::{Encoding, WINDOWS_1252};
 
 use super::DecodedText;
 
-/// Bytes from which a character set is guessed.
+/// The most bytes that are sampled to guess a character set.
 const MAX_SAMPLE: usize = 2048;
 
-/// UTF-8 if it is that, or else the character set in which it looks most like a language.
+/// Decodes a text without a usable label: as UTF-8 if it is valid, or else in the character set in which it looks most like a
+/// language.
 pub(super) fn decode(bytes: &[u8], is_cut: bool) -> DecodedText {
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let valid = match str::from_utf8(bytes) {
@@ -35,7 +36,8 @@ pub(super) fn decode(bytes: &[u8], is_cut: bool) -> DecodedText {
     }
 }
 
-/// Another reading of bytes that their label has turned into `text` with many errors, if there is one without any.
+/// Tries another character set for bytes that their label has decoded to `text` with many errors. `None` unless one decodes without
+/// errors.
 pub(super) fn instead_of(text: &str, bytes: &[u8]) -> Option<DecodedText> {
     let errors = text.matches(char::REPLACEMENT_CHARACTER).count();
     let foreign = text.chars().filter(|character| !character.is_ascii()).count();
@@ -59,7 +61,7 @@ fn is_mostly_utf8(bytes: &[u8]) -> bool {
     characters > errors
 }
 
-/// UTF-8 into which a program has pasted Western text, such as the footer of a list.
+/// Decodes UTF-8 into which a program has pasted text in a Western code page, such as the footer of a list.
 fn mixed(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -69,9 +71,9 @@ fn mixed(bytes: &[u8]) -> String {
     text
 }
 
-/// Only words with 8-bit bytes count, so that a name is read alike by itself and in its whole field.
+/// Guesses the encoding of a text. Only words with 8-bit bytes count, so that a name is read alike by itself and in its whole field.
 fn detect(bytes: &[u8]) -> &'static Encoding {
-    // These bytes are never a part of a longer character.
+    // Split at ASCII spaces and punctuation below `@`, which are never a part of a multi-byte character.
     let words = bytes.split(|byte| *byte < b'@' && !byte.is_ascii_digit());
     let words = words.filter(|word| shows_language(word));
     let sample = Vec::from_iter(

@@ -14,7 +14,7 @@ const SHIFT_IN: u8 = 0x0f;
 #[derive(Clone, Copy)]
 enum Table {
     Ascii,
-    /// In this encoding a character has a prefix and so many bytes with the high bit.
+    /// A set that is decoded with this encoding. In it, a character has this prefix, and then this many bytes with the high bit set.
     Shifted(&'static Encoding, &'static [u8], usize),
     /// CNS 11643 and other sets of two bytes for which there is no table.
     Unknown,
@@ -31,7 +31,7 @@ pub(super) fn is_used_in(bytes: &[u8]) -> bool {
 
 pub(super) fn decode(mut bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
-    // G0, G1 and G2 of ISO 2022. Windows shifts to katakana without selecting them.
+    // The character sets G0, G1 and G2 of ISO 2022. G1 starts as katakana, because Windows shifts to it without selecting it first.
     let [mut normal, mut shifted, mut single] = [Table::Ascii, KATAKANA, Table::Unknown];
     let mut is_shifted = false;
 
@@ -70,7 +70,7 @@ pub(super) fn decode(mut bytes: &[u8]) -> String {
     }
 }
 
-/// RFC 1843
+/// Decodes HZ, a 7-bit encoding of Chinese. RFC 1843
 pub(super) fn hz(mut bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     let mut table = Table::Ascii;

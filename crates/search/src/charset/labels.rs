@@ -10,7 +10,7 @@ use yore::code_pages::{
 
 use super::{Charset, unicode::ByteOrder};
 
-/// Bytes of the longest label.
+/// The longest charset label, in bytes.
 const MAX_LABEL: usize = 64;
 
 /// What stands before the number of a code page.
@@ -30,7 +30,7 @@ const CODE_PAGE_PREFIXES: [&str; 12] = [
 ];
 
 impl Charset {
-    /// `None` for an unknown label. Case, punctuation, quotes and the prefix `x-` do not count.
+    /// The character set that a label names. `None` for an unknown label. Case, punctuation, quotes and the prefix `x-` do not count.
     pub(crate) fn labelled(label: &[u8]) -> Option<Self> {
         if label.eq_ignore_ascii_case(b"utf-8") {
             return Some(Self::Utf8);
@@ -64,7 +64,7 @@ impl Charset {
     }
 }
 
-/// What browsers do not know, or read otherwise than mail clients.
+/// The character sets whose labels browsers do not know, or interpret differently from mail clients.
 fn of_mail(name: &str) -> Option<Charset> {
     Some(match name {
         "usascii" | "ascii" | "ascii7" | "us" | "csascii" | "ansix341968" | "ansix341986" | "iso646us"
@@ -131,7 +131,7 @@ fn synonym(name: &str) -> Option<&'static str> {
     })
 }
 
-/// By the numbers of Microsoft and IBM.
+/// The character set with this code page number of Microsoft or IBM.
 fn code_page(number: u32) -> Option<Charset> {
     Some(match number {
         367 | 646 | 20127 | 65001 => Charset::Utf8,

@@ -12,7 +12,8 @@ pub(crate) enum ByteOrder {
     Little,
 }
 
-/// Without a mark or a label, the zeros of ASCII characters show the order. Windows writes the low byte first.
+/// Decodes UTF-16. Without a byte order mark or a label, the zero bytes of ASCII characters show the order. Windows writes the low
+/// byte first.
 pub(super) fn utf16(bytes: &[u8], labelled: Option<ByteOrder>) -> String {
     let (units, rest) = bytes.as_chunks::<2>();
     let zeros = |position: usize| units.iter().filter(|unit| unit.get(position) == Some(&0)).count();
@@ -51,7 +52,7 @@ pub(super) fn utf32(bytes: &[u8], labelled: Option<ByteOrder>) -> String {
         .collect()
 }
 
-/// RFC 2152. Exchange writes its reports in it.
+/// Decodes UTF-7 (RFC 2152), in which Exchange writes its reports.
 pub(super) fn utf7(mut bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     while let Some((&byte, rest)) = bytes.split_first() {

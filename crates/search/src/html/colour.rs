@@ -7,7 +7,7 @@ use super::{
     paint::MIN_OPACITY,
 };
 
-/// Two colours look the same if no channel differs by more.
+/// Two colours look the same if no RGB channel differs by more than this.
 const MAX_SAME_CHANNEL: f32 = 8.5 / 255.0;
 
 /// The named colours of CSS, each with its digits. "grey" is looked up as "gray".
@@ -54,7 +54,7 @@ pub(super) enum Colour {
 impl Colour {
     pub(super) const WHITE: Self = Self::Rgb([1.0; 3]);
 
-    /// `value` is in lower case.
+    /// Parses a CSS colour. `value` must be in lower case.
     pub(super) fn parse(value: &str) -> Self {
         let parsed = match value {
             "transparent" | "none" => Some(Self::Transparent),
@@ -101,7 +101,7 @@ impl Colour {
         Self::of_digits(DIGITS_BY_NAME.get(name.replace("grey", "gray").as_str())?)
     }
 
-    /// One or two digits for each of red, green, blue and optionally the opacity.
+    /// Parses a hexadecimal colour: one or two digits for each of red, green, blue and optionally the opacity.
     fn of_digits(digits: &str) -> Option<Self> {
         let (width, highest) = match digits.len() {
             3 | 4 => (1, 15.0),
@@ -118,7 +118,7 @@ impl Colour {
         ))
     }
 
-    /// Such as `rgb(255, 255, 255)`, `rgba(0, 0, 0, 0)` or `hsl(0 0% 100%)`.
+    /// Parses a colour function such as `rgb(255, 255, 255)`, `rgba(0, 0, 0, 0)` or `hsl(0 0% 100%)`.
     fn of_function(value: &str) -> Option<Self> {
         let (name, arguments) = functions(value).next()?;
         let [first, second, third, rest @ ..] = arguments.as_slice() else {
@@ -155,7 +155,7 @@ fn share(value: &str, highest: f32) -> Option<f32> {
     Some((number / whole).clamp(0.0, 1.0))
 }
 
-/// The hue is in degrees. CSS Color 4 §7.1
+/// Converts HSL to RGB. The hue is in degrees. CSS Color 4 §7.1
 fn rgb_of_hsl(hue: f32, saturation: f32, lightness: f32) -> [f32; 3] {
     let reach = saturation * lightness.min(1.0 - lightness);
     [0.0_f32, 8.0, 4.0].map(|shift| {

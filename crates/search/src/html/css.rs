@@ -21,7 +21,8 @@ pub(super) fn decoded_attribute(mut value: &str) -> String {
     (decoded + value).to_ascii_lowercase()
 }
 
-/// Also without the marks of an HTML comment, in which Word wraps its style sheets. A comment separates words.
+/// A style sheet without its CSS comments, and without the marks of an HTML comment, in which Word wraps its style sheets. A comment
+/// separates words.
 pub(super) fn without_comments(mut sheet: &str) -> String {
     let mut rules = String::new();
     while let Some((before, comment)) = sheet.split_once("/*") {
@@ -52,7 +53,7 @@ pub(super) fn unescaped(text: &str) -> String {
     (plain + text).to_ascii_lowercase()
 }
 
-/// The number and the unit, which may be empty.
+/// Splits a CSS length into its number and its unit, which may be empty.
 pub(super) fn split_length(value: &str) -> Option<(f32, &str)> {
     let number = value.trim_end_matches(|it: char| it.is_ascii_alphabetic() || it == '%');
     Some((number.parse().ok()?, value.split_at(number.len()).1))

@@ -28,7 +28,7 @@ pub(super) struct Style {
     visibility: Option<Effect>,
     max_height: Option<Effect>,
     overflow: Option<Effect>,
-    // Previews do not look at the following properties.
+    // This and the following properties only count for the visible text of a message. Previews ignore them.
     height: Option<Effect>,
     width: Option<Effect>,
     opacity: Option<Effect>,
@@ -54,7 +54,7 @@ impl Effect {
     }
 }
 
-/// Declarations with `!important` win over all others, wherever those stand.
+/// The declarations that apply to an element. Declarations with `!important` win over all others, wherever those stand.
 #[derive(Clone, Copy, Default)]
 struct Cascade {
     normal: Style,
@@ -87,7 +87,7 @@ impl Cascade {
 }
 
 impl Style {
-    /// Both arguments are in lower case.
+    /// Applies one CSS declaration. Both arguments must be in lower case.
     fn declare(&mut self, property: &str, value: &str) {
         let hides = Some(Effect::Hides);
         let shows = Some(Effect::Shows);
@@ -173,7 +173,8 @@ fn hides_by_geometry(property: &str, value: &str) -> bool {
 /// The rules of the `style` elements of a document.
 #[derive(Default)]
 pub(super) struct StyleSheet {
-    /// By selector, in lower case. Only the forms `element`, `.class`, `#id`, `element.class` and `element#id` are ever looked up.
+    /// The declarations by selector, in lower case. Only the forms `element`, `.class`, `#id`, `element.class` and `element#id` are
+    /// ever looked up.
     rules: HashMap<String, Cascade>,
 }
 

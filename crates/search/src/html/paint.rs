@@ -18,7 +18,7 @@ pub(super) const MIN_OPACITY: f32 = 0.05;
 const MAX_SHIFT: f32 = 500.0;
 /// The largest width or height, in pixels, that a reader's window is assumed to have.
 const MAX_WINDOW_SIZE: f32 = 4000.0;
-/// The keywords of `font-size` that set a size have one of these in them.
+/// Every keyword of `font-size` that sets a size contains one of these words.
 const FONT_SIZE_WORDS: [&str; 4] = ["small", "medium", "large", "initial"];
 /// Text cannot be read if it is scaled by less than this factor.
 const MIN_SCALE: f32 = MIN_FONT_SIZE / USUAL_FONT_SIZE;
@@ -122,7 +122,7 @@ pub(super) fn is_beyond_window(offset: &str) -> bool {
 /// How the text of an element is painted, with what the element inherits.
 #[derive(Clone, Copy)]
 pub(super) struct Paint {
-    /// No element inside can undo this.
+    /// Whether the element is hidden in a way that no element inside it can undo.
     is_removed: bool,
     /// Whether the element is in a closed `details`, and not in its `summary`.
     pub(super) is_folded: bool,

@@ -2,7 +2,7 @@
 
 use super::{BLOCKS, HIDDEN, Lines, Piece, VOID, hiding::StyleSheet, is_one_of, name, paint::Paint, read};
 
-/// Open elements that are remembered, as in browsers. The limit keeps the search for the start of an element short.
+/// The most open elements that are remembered, as in browsers. The limit keeps the search for the start of an element short.
 const MAX_DEPTH: usize = 512;
 
 /// What a person can read of an HTML document.

@@ -1,7 +1,7 @@
 //! Takes the addresses of a mask's owner out of the parts of a message.
 //!
-//! Only an address that stands in a text in one piece is replaced. One that is found in any other way refuses the message: more
-//! rewriting would damage mail, and would still miss the next encoding.
+//! Only an address that stands in a text in one piece is replaced. If an address is found in any other form, the message is refused:
+//! more rewriting would damage mail, and would still miss the next encoding.
 
 use message::{
     compose::base64_lines,
@@ -27,7 +27,7 @@ const KEY_ARMOR: &str = "-----BEGIN PGP PUBLIC KEY";
 const FILE_LINK: &[u8] = b"/dav/public/files/";
 
 impl Finder<'_> {
-    /// A part with its header, which is masked already.
+    /// Masks the body of a part that has no children. Returns it with its header, which is masked already.
     pub(super) fn leaf(
         &self,
         part: &MimePart,
@@ -51,7 +51,7 @@ impl Finder<'_> {
             self.replace(&content, Match::WholeAddress, room)?
         };
         let shown = shown_text(part, &masked);
-        // The quote of a signed text cannot be told from the author's own words in HTML.
+        // In HTML only keys are refused, because a quoted signed text cannot be told from the author's own words there.
         let armor = if is_html(part) { KEY_ARMOR } else { ARMOR };
         if shown.lines().any(|line| line.starts_with(armor)) {
             return Err(PROTECTED);
@@ -119,7 +119,7 @@ impl Finder<'_> {
             return Err(PROTECTED);
         }
 
-        // Outlook's files have their texts in UTF-16.
+        // Search a copy without NUL bytes too, because Outlook's files have their texts in UTF-16.
         let narrow = Vec::from_iter(content.iter().copied().filter(|byte| *byte != 0));
         for text in [content, &narrow] {
             if self.occurs_in(text) || self.find(text, Match::Anywhere).next().is_some() {
@@ -139,7 +139,7 @@ fn is_html(part: &MimePart) -> bool {
     part.media.as_str() == "text/html"
 }
 
-/// iCalendar and vCard fold their lines anywhere, also within an address.
+/// Whether a part has folded lines. iCalendar and vCard fold their lines anywhere, also within an address.
 fn has_folds(part: &MimePart) -> bool {
     matches!(
         part.media.as_str(),
@@ -177,7 +177,7 @@ fn shown_text(part: &MimePart, content: &[u8]) -> String {
     if !deletes_spaces.is_some_and(|value| value.eq_ignore_ascii_case("yes")) {
         return text;
     }
-    // RFC 3676 §4.2
+    // Join the lines of format=flowed text, which end with a space. RFC 3676 §4.2
     let mut joined = String::with_capacity(text.len());
     for (number, piece) in text.split(" \r\n").enumerate() {
         let unquoted = piece.trim_start_matches('>');
@@ -190,7 +190,7 @@ fn shown_text(part: &MimePart, content: &[u8]) -> String {
     joined
 }
 
-/// A part whose content is encoded anew.
+/// Rebuilds a part with new content, encoded in base64.
 fn in_base64(header: &[u8], content: &[u8]) -> Vec<u8> {
     let mut entity = Vec::new();
     for field in split_header(header) {

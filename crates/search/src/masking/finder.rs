@@ -1,7 +1,7 @@
 //! Finds the addresses of a mask's owner in a text.
 //!
-//! There is no list of them: tags, patterns, alias domains and catch-alls make it endless. Each address in the text is put to the
-//! lookup that delivery uses.
+//! These addresses cannot be listed, because tags, patterns, alias domains and catch-alls make them endless. So each address in the
+//! text is checked with the lookup that delivery uses.
 
 use std::{
     cell::{Cell, RefCell},
@@ -17,7 +17,7 @@ use super::Masking;
 
 /// How `@` is written in text, in a URL and in HTML.
 const AT_SIGNS: [&str; 6] = ["@", "%40", "&#64;", "&#064;", "&#x40;", "&commat;"];
-/// What comes before an id that only looks like an address.
+/// Texts that precede an id that only looks like an address, such as a Content-ID.
 const ID_LABELS: [&str; 4] = ["cid:", "uid:", "message-id: <", "start=\"<"];
 /// Bytes before a local part that are looked at, because they may begin an escape.
 const CONTEXT_BYTES: usize = 2;
@@ -25,11 +25,11 @@ const CONTEXT_BYTES: usize = 2;
 const MAX_LOCAL_BYTES: usize = 128;
 const MAX_DOMAIN_BYTES: usize = 255;
 const ESCAPE: u8 = 0x1b;
-/// Places after an at sign at which a domain is tried to end.
+/// The most positions after an at sign that are tried as the end of a domain.
 const MAX_DOMAIN_ENDS: usize = 8;
-/// Addresses that are looked up for one message.
+/// The most addresses that are looked up for one message.
 const MAX_LOOKUPS: usize = 100_000;
-/// From this character on, scripts have no spaces between words, so a letter before an address is no part of it.
+/// From this Unicode code point on, writing systems have no spaces between words, so a letter before an address is no part of it.
 const FIRST_UNSPACED: char = '\u{2e80}';
 
 /// Whether an address leads to the owner of a mask.
@@ -48,16 +48,16 @@ pub enum Ownership {
 pub trait OwnAddresses: Send + Sync + RefUnwindSafe {
     /// Whether any address in a domain can lead to the owner.
     fn has_domain(&self, domain: &DomainName) -> bool;
-    /// Whether one address does. May block.
+    /// Whether one address leads to the owner of the mask. May block the thread.
     fn ownership(&self, address: &EmailAddress) -> Ownership;
 }
 
-/// Where an address counts as found.
+/// The rule for where in a text an address counts as found.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Match {
-    /// Not at the end of somebody else's address, as `ann@` is in `joann@`.
+    /// Only a whole address counts, not the end of somebody else's address, as `ann@` is in `joann@`.
     WholeAddress,
-    /// Also behind other characters, as in an id. Catch-alls do not count here.
+    /// An address also counts directly after other characters, as in an id. Catch-alls do not count here.
     Anywhere,
 }
 
@@ -67,7 +67,7 @@ type Occurrence = (Vec<u8>, DomainName, Match);
 /// The search of one message. It remembers its answers, because a message repeats its addresses.
 pub(super) struct Finder<'m> {
     masking: &'m Masking,
-    /// The length of the owner's local part, if the occurrence is of one.
+    /// Cached lookups: for each occurrence of one of the owner's addresses, the length of its local part and the kind of ownership.
     known: RefCell<HashMap<Occurrence, Option<(usize, Ownership)>>>,
     lookups: Cell<usize>,
 }
@@ -99,7 +99,7 @@ impl<'m> Finder<'m> {
         self.find(text, Match::WholeAddress).next().is_some()
     }
 
-    /// Whether a `mailto:` link has one of the owner's addresses, in whatever escapes. Its subject and body become those of an answer.
+    /// Whether a `mailto:` link has one of the owner's addresses, in whatever escapes. Its subject and body become those of a reply.
     pub(super) fn occurs_in_link(&self, text: &[u8]) -> bool {
         let text = String::from_utf8_lossy(text).to_ascii_lowercase();
         text.split("mailto:").skip(1).any(|rest| {
@@ -123,7 +123,8 @@ impl<'m> Finder<'m> {
                 .enumerate()
                 .find_map(|(number, (domain_bytes, domain))| {
                     let (local_bytes, ownership) = self.own_local_part(before, domain, rule)?;
-                    // Any name can begin with the domain of a catch-all by chance.
+                    // Accept a shorter domain only for a named address: any host name can begin with the domain of a catch-all by
+                    // chance.
                     let is_match = number == 0 || ownership == Ownership::Named;
                     is_match.then_some(at - local_bytes..at + sign.len() + domain_bytes)
                 })
@@ -248,7 +249,7 @@ fn address_of<'t>(local: &'t [u8], domain: &DomainName) -> Option<(&'t str, Emai
     ))
 }
 
-/// RFC 5322 §3.2.3, with the dot and with UTF-8.
+/// Whether a byte can be part of a local part: `atext` of RFC 5322 §3.2.3, a dot, or UTF-8.
 fn is_local_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || !byte.is_ascii() || b".!#$%&'*+-/=?^_`{|}~".contains(&byte)
 }
@@ -256,9 +257,9 @@ fn is_local_byte(byte: u8) -> bool {
 /// Whether the text before a local part does not make it the end of another address.
 const fn may_begin_address(before: &[u8]) -> bool {
     match before {
-        // Escapes of URLs, of iCalendar and of ISO-2022-JP.
+        // An address may begin at the start, or after an escape of a URL, of iCalendar or of ISO-2022-JP.
         [] | [.., b'%', _, _] | [.., b'\\', b'n'] | [.., ESCAPE, b'(', _] => true,
-        // The letters with accents in UTF-8.
+        // After an accented letter in UTF-8, the text would be the end of a longer local part.
         [.., 0xc3..=0xc9, 0x80..=0xbf] => false,
         [.., last, b'.' | b'-' | b'_'] | [.., last] => !last.is_ascii_alphanumeric(),
     }

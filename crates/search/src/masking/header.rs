@@ -52,8 +52,8 @@ const PERSONAL_FIELDS: [&str; 11] = [
     "Jabber-ID",
     "X-PGP-Key",
 ];
-/// Header fields that are also removed from attached messages. A public key has the real address, and a delivery may have named one
-/// that the account has given up since.
+/// Header fields that are also removed from attached messages. A public key has the real address, and a delivery may have named an
+/// address that the account has given up since.
 const REMOVED_FIELDS: [&str; 4] = ["Autocrypt", "OpenPGP", "Delivered-To", WRITER_FIELD];
 /// Header fields that a milter may have signed the message with. Such a signature fits only the real From, so guesses could be
 /// tested against it.
@@ -64,7 +64,7 @@ const SIGNATURE_FIELDS: [&str; 5] = [
     "ARC-Message-Signature",
     "ARC-Authentication-Results",
 ];
-/// Some mail programs make an id by putting a number directly before the address.
+/// Header fields with ids. Some mail programs make an id by putting a number directly before the address.
 const ID_FIELDS: [&str; 4] = ["Message-ID", "In-Reply-To", "References", "Content-ID"];
 
 /// Whose header is masked.
@@ -118,7 +118,7 @@ impl Finder<'_> {
         }
     }
 
-    /// A field of addresses without their names, if one of the owner's addresses is anywhere in it.
+    /// Rewrites an address field without display names, if one of the owner's addresses is anywhere in it.
     fn bare_addresses(&self, name: &str, value: &[u8]) -> Option<String> {
         let mask = self.mask().to_string();
         let listed = field_addresses(name.as_bytes(), value.trim_ascii());
