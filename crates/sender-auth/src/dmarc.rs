@@ -11,23 +11,23 @@ use crate::dns::{is_within, lookup, normal_name};
 use crate::{AuthResult, Dkim, Dns, DnsFailure, RecordType, Spf};
 use record::{PolicyRecord, TreeWalk, last_labels};
 
-/// Domains of an ambiguous From whose policies are looked up.
+/// The most domains of an ambiguous From whose policies are looked up.
 const MAX_NAMED_DOMAINS: usize = 4;
 
-/// What is to be done with a message, from the mildest on.
+/// What a domain's DMARC policy asks to be done with a failing message, from the mildest to the strictest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Policy {
-    /// Nothing.
+    /// Take no action.
     #[default]
     None,
-    /// Treat it as suspicious.
+    /// Treat the message as suspicious.
     Quarantine,
-    /// Refuse it.
+    /// Refuse the message.
     Reject,
 }
 
 impl Policy {
-    /// As in a record.
+    /// The policy as it is written in a DMARC record.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -40,11 +40,11 @@ impl Policy {
 /// The result of DMARC.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Dmarc {
-    /// `PermError` if From is missing, or can be read as different domains.
+    /// The result of the check. It is `PermError` if From is missing, or can be read as different domains.
     pub outcome: AuthResult,
     /// The domain in From; empty if there is none, and perhaps after `PermError`.
     pub domain: String,
-    /// What is asked for this message: `None` except after `Fail` and `PermError`.
+    /// The policy that applies to this message: `None` except after `Fail` and `PermError`.
     pub policy: Policy,
     /// What is wrong with From.
     pub reason: Option<&'static str>,
@@ -73,12 +73,12 @@ fn names_no_domain(from: &[&[u8]]) -> bool {
         return addresses.iter().all(|it| it.domain().name().is_none());
     }
 
-    // Decoding can show an address, and can hide one.
+    // Check both the decoded and the raw value: decoding encoded words can reveal an address, and can hide one.
     !may_name_domain(&search::decode::header_value(value))
         && !may_name_domain(&String::from_utf8_lossy(value))
 }
 
-/// Also with the characters that look like an at sign or a dot.
+/// Whether a text could be read as naming a domain, also with characters that only look like an at sign or a dot.
 fn may_name_domain(text: &str) -> bool {
     let behind_at = text
         .split_once(['@', '\u{fe6b}', '\u{ff20}'])
@@ -94,7 +94,8 @@ pub(crate) struct Author {
 }
 
 impl Author {
-    /// Takes the values of all From fields. The error is the result of DMARC if that depends on neither SPF nor DKIM.
+    /// Finds the author's domain and its policy, from the values of all From fields. The error holds the final DMARC result if that
+    /// depends on neither SPF nor DKIM.
     pub(crate) async fn find(dns: &impl Dns, from: &[&[u8]]) -> Result<Self, Dmarc> {
         let Some(domain) = author_domain(from) else {
             if names_no_domain(from) {
@@ -112,7 +113,7 @@ impl Author {
         })
     }
 
-    /// The record of the domain, else of its organizational domain, else of its public suffix. RFC 9989 §4.10.1
+    /// Finds the DMARC record of the domain, else of its organizational domain, else of its public suffix. RFC 9989 §4.10.1
     async fn discover(dns: &impl Dns, domain: &str) -> Result<Self, AuthResult> {
         let TreeWalk {
             records,
@@ -146,7 +147,7 @@ impl Author {
         )
     }
 
-    /// RFC 9989 §5.3
+    /// Computes the DMARC result from the results of SPF and DKIM. RFC 9989 §5.3
     pub(crate) async fn evaluate(self, dns: &impl Dns, spf: &Spf, dkim: &[Dkim]) -> Dmarc {
         let by_spf = self
             .aligns(dns, spf.outcome, &spf.domain, self.record.is_spf_strict)
@@ -221,8 +222,8 @@ impl Author {
     }
 }
 
-/// Mail programs disagree about the author of such a message, so it never passes and is always suspicious. It is to be
-/// rejected if a domain that it names says so.
+/// The DMARC result for a message with an ambiguous From. Mail clients disagree about its author, so it never passes and is always
+/// suspicious. It is to be rejected if a domain that it names says so.
 async fn ambiguous(dns: &impl Dns, from: &[&[u8]]) -> Dmarc {
     let mut dmarc = Dmarc {
         outcome: AuthResult::PermError,

@@ -4,11 +4,11 @@ use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 use message::DomainName;
 
-/// Octets of a name without its final dot. RFC 1035 §2.3.4
+/// The longest domain name in bytes, without its final dot. RFC 1035 §2.3.4
 pub(crate) const MAX_NAME: usize = 253;
 const MAX_LABEL: usize = 63;
 
-/// What is looked up.
+/// The type of DNS record that is looked up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RecordType {
     /// Text.
@@ -51,7 +51,7 @@ pub trait Dns: Sync {
     ) -> impl Future<Output = Result<DnsRecords, DnsFailure>> + Send;
 }
 
-/// A name that DNS cannot express does not exist.
+/// Looks up a name. A name that DNS cannot express is reported as nonexistent.
 pub(crate) async fn lookup(dns: &impl Dns, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
     if name.len() > MAX_NAME
         || name
@@ -78,7 +78,8 @@ pub(crate) fn texts(records: &[DnsRecord]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// A name from a sender in lower case and A-labels; empty if it is none. The result is safe in header fields, XML and logs.
+/// A name from a sender in lower case and A-labels; empty if it is not a valid domain name. The result is safe in header fields, XML
+/// and logs.
 pub(crate) fn normal_name(name: &str) -> String {
     let name = name.strip_suffix('.').unwrap_or(name);
     if name.len() <= MAX_NAME
@@ -127,18 +128,18 @@ pub struct Zone {
 }
 
 impl Zone {
-    /// With one more record.
+    /// Returns the zone with this record added.
     pub fn add(mut self, name: &str, record: DnsRecord) -> Self {
         self.names.entry(name.to_owned()).or_default().push(record);
         self
     }
 
-    /// With one more TXT record.
+    /// Returns the zone with this TXT record added.
     pub fn text(self, name: &str, text: &str) -> Self {
         self.add(name, DnsRecord::Text(text.into()))
     }
 
-    /// With a name whose lookups fail, except for the types that it has records of.
+    /// Returns the zone with a name whose lookups fail, except for the types that it has records of.
     pub fn failing(mut self, name: &str) -> Self {
         self.failing.push(name.to_owned());
         self

@@ -34,7 +34,7 @@ pub async fn authenticate(
     let message = message.finish();
     let header = message.header();
     let (mut dmarc, mut dkim, others) = decide_dmarc(dns, &spf, &header, now).await;
-    // Reports are not counted for reports, or two servers would report to each other for ever.
+    // A message that is itself a report is not counted in DMARC reports, or two servers would report to each other for ever.
     if dmarc.outcome == AuthResult::Pass
         && header
             .values("subject")
@@ -62,7 +62,8 @@ pub async fn check_dmarc(dns: &impl Dns, spf: &Spf, message: MessageVerifier, no
     dmarc
 }
 
-/// Returns the result, those of the signatures that matter to it, and the other signatures, which are not verified yet.
+/// Returns the DMARC result, the results of the DKIM signatures that matter to it, and the other signatures, which are not verified
+/// yet.
 async fn decide_dmarc<'h>(
     dns: &impl Dns,
     spf: &Spf,

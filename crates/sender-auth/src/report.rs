@@ -21,14 +21,15 @@ use xml::{element, leaves};
 pub struct ReportEntry {
     /// The domain whose policy applied.
     pub domain: String,
-    /// That policy, as XML.
+    /// The published DMARC policy of the domain, as XML.
     pub policy: String,
     /// The XML of a `record` after its `count`. Messages of a client with the same text are counted together.
     pub results: String,
 }
 
 impl ReportEntry {
-    /// `applied` is what was done with the message because of DMARC. `None` if no report is wanted.
+    /// The report entry for a checked message. `applied` is what was done with the message because of DMARC. `None` if no report is
+    /// wanted.
     pub fn of(checked: &Authentication, applied: Policy) -> Option<Self> {
         let Authentication { spf, dkim, dmarc, .. } = checked;
         let record = dmarc
@@ -97,18 +98,18 @@ fn published(record: &PolicyRecord) -> String {
     element("policy_published", &values)
 }
 
-/// Who reports about which time.
+/// The metadata of an aggregate report: who reports, and about which period.
 #[derive(Debug, Clone, Copy)]
 pub struct ReportMetadata<'a> {
     /// The name of this host.
     pub submitter: &'a str,
     /// An address for questions.
     pub contact: &'a str,
-    /// The same if the report is sent again.
+    /// The id of the report. It stays the same if the report is sent again.
     pub id: &'a str,
-    /// The first second.
+    /// The first second of the reporting period.
     pub begin: Timestamp,
-    /// The last second.
+    /// The last second of the reporting period.
     pub end: Timestamp,
 }
 
@@ -155,7 +156,8 @@ pub async fn destinations(dns: &impl Dns, domain: &str) -> Result<Vec<EmailAddre
     }
 }
 
-/// Another organization must agree to get the reports, and may name another address of the same domain. RFC 9990 §4
+/// Checks a report address outside the domain. Another organization must agree to get the reports, and may name another address of
+/// the same domain. RFC 9990 §4
 async fn verify_destination(
     dns: &impl Dns,
     domain: &str,

@@ -17,11 +17,11 @@ pub enum AuthResult {
     None,
     /// The domain has authorised the message.
     Pass,
-    /// It has not.
+    /// The domain has not authorised the message.
     Fail,
-    /// It has probably not (SPF).
+    /// The domain has probably not authorised the message (SPF).
     SoftFail,
-    /// It does not say (SPF).
+    /// The domain makes no statement about the sender (SPF).
     Neutral,
     /// A DNS lookup has failed.
     TempError,
@@ -30,7 +30,7 @@ pub enum AuthResult {
 }
 
 impl AuthResult {
-    /// As in the header field.
+    /// The result as it is written in Authentication-Results.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -59,13 +59,13 @@ impl From<DnsFailure> for AuthResult {
 /// What is known about the sender of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Authentication {
-    /// For the return path.
+    /// The SPF result for the return path.
     pub spf: Spf,
-    /// For each signature, those that matter to DMARC first.
+    /// The DKIM result for each signature, those that matter to DMARC first.
     pub dkim: Vec<Dkim>,
-    /// For the ARC chain: none, pass or fail. It has no effect on DMARC.
+    /// The result for the ARC chain: none, pass or fail. It has no effect on DMARC.
     pub arc: AuthResult,
-    /// For the author.
+    /// The DMARC result for the domain in From.
     pub dmarc: Dmarc,
 }
 
@@ -126,7 +126,7 @@ impl Authentication {
     }
 }
 
-/// `spf=pass dkim=pass dmarc=pass arc=none`
+/// Writes a summary such as `spf=pass dkim=pass dmarc=pass arc=none`.
 impl fmt::Display for Authentication {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let best = self

@@ -6,7 +6,7 @@ use message::Timestamp;
 use crate::dns::{normal_name, records, texts};
 use crate::{AuthResult, Dns, RecordType};
 
-/// Records of a selector that are tried. There should be only one. RFC 6376 §3.6.2.2
+/// The most key records of a selector that are tried. There should be only one. RFC 6376 §3.6.2.2
 const MAX_KEYS: usize = 3;
 
 /// The result for one signature.
@@ -18,7 +18,7 @@ pub struct Dkim {
     pub domain: String,
     /// The name of the key; empty if it is malformed.
     pub selector: String,
-    /// Why it did not pass.
+    /// Why the signature did not pass.
     pub reason: Option<&'static str>,
 }
 
@@ -54,7 +54,7 @@ pub(crate) async fn verify(
     }
 }
 
-/// Every error is a failure, also one of DNS. RFC 8617 §5.2.1
+/// Verifies the ARC chain. Every error makes it fail, even a DNS error. RFC 8617 §5.2.1
 pub(crate) async fn verify_chain(dns: &impl Dns, header: &SignedHeader<'_>, now: Timestamp) -> AuthResult {
     let Some(signatures) = header.arc_signatures() else {
         return AuthResult::Fail;

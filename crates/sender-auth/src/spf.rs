@@ -12,21 +12,21 @@ use crate::{AuthResult, Dns, DnsFailure, DnsRecord, RecordType, reverse_name};
 use macros::MacroString;
 use record::{Mechanism, Prefixes, SpfRecord};
 
-/// Terms that need DNS. This and the next two: RFC 7208 §4.6.4
+/// The most SPF terms that need a DNS lookup. RFC 7208 §4.6.4 sets this and the next two limits.
 const MAX_DNS_TERMS: u8 = 10;
-/// Terms whose lookup finds nothing.
+/// The most SPF terms whose DNS lookup finds nothing.
 const MAX_VOID_LOOKUPS: u8 = 2;
-/// Names from MX or PTR records whose addresses are looked up for a term.
+/// The most names from MX or PTR records whose addresses are looked up for a term.
 const MAX_HOSTS: usize = 10;
-/// Octets of an explanation: it must fit into an SMTP reply.
+/// The longest explanation, in bytes. It must fit into an SMTP reply.
 const MAX_EXPLANATION: usize = 300;
 
 /// Who sends a message.
 #[derive(Debug, Clone, Copy)]
 pub struct Client<'a> {
-    /// The address that is connected.
+    /// The IP address of the connected client.
     pub address: IpAddr,
-    /// Its name in EHLO.
+    /// The client's name in EHLO.
     pub helo: &'a str,
     /// The return path without angle brackets; may be empty.
     pub sender: &'a str,
@@ -43,7 +43,7 @@ pub struct Spf {
     pub outcome: AuthResult,
     /// The domain; empty if the client has named none.
     pub domain: String,
-    /// Whether it is the name in EHLO, because the return path is empty.
+    /// Whether `domain` is the name in EHLO, because the return path is empty.
     pub is_helo: bool,
     /// The domain's own words about a failure, in printable ASCII.
     pub explanation: Option<String>,
@@ -75,25 +75,25 @@ pub async fn check_spf(dns: &impl Dns, client: &Client<'_>) -> Spf {
     }
 }
 
-/// The error is `TempError` or `PermError`, and ends the evaluation.
+/// The result of one step of the SPF evaluation. The error is `TempError` or `PermError`, and ends the evaluation.
 type Step<T> = Result<T, AuthResult>;
 
 struct Evaluation<'a, D> {
     dns: &'a D,
     client: &'a Client<'a>,
-    /// IPv4 if that of the client is mapped. RFC 7208 §5
+    /// The client's IP address; an IPv4-mapped address is converted to IPv4. RFC 7208 §5
     address: IpAddr,
     local: &'a str,
     sender_domain: &'a str,
     terms: u8,
     void_lookups: u8,
-    /// Looked up once, when they are needed.
+    /// The client's validated reverse DNS names. They are looked up once, when first needed.
     client_names: Option<Vec<String>>,
     explanation: Option<String>,
 }
 
 impl<D: Dns> Evaluation<'_, D> {
-    /// RFC 7208 §4
+    /// Evaluates the SPF record of a domain: the function `check_host()` of RFC 7208 §4.
     async fn check_host(&mut self, domain: &str, explains: bool) -> Step<AuthResult> {
         if !domain.contains('.') {
             return Ok(AuthResult::None);
@@ -135,7 +135,7 @@ impl<D: Dns> Evaluation<'_, D> {
         })
     }
 
-    /// RFC 7208 §5
+    /// Whether the client matches an SPF mechanism. RFC 7208 §5
     async fn matches(&mut self, mechanism: &Mechanism<'_>, domain: &str) -> Step<bool> {
         Ok(match mechanism {
             Mechanism::All => true,
@@ -206,7 +206,7 @@ impl<D: Dns> Evaluation<'_, D> {
         Ok(self.is_among(&records(self.dns, host, self.address_type()).await?, prefixes))
     }
 
-    /// The reverse names of the client that lead back to it. Errors of DNS are ignored here. RFC 7208 §5.5
+    /// The client's reverse DNS names that resolve back to its address. Errors of DNS are ignored here. RFC 7208 §5.5
     async fn client_names(&mut self) -> &[String] {
         if self.client_names.is_none() {
             let answer = records(self.dns, &reverse_name(self.address), RecordType::Ptr).await;
@@ -223,7 +223,7 @@ impl<D: Dns> Evaluation<'_, D> {
         self.client_names.as_deref().unwrap_or_default()
     }
 
-    /// After any error there is no explanation. RFC 7208 §6.2
+    /// Fetches the domain's explanation for a failure. After any error there is no explanation. RFC 7208 §6.2
     async fn explain(&mut self, name: &MacroString<'_>, domain: &str) -> Option<String> {
         let name = shortened(&self.expand(name, domain).await);
         let answer = records(self.dns, &name, RecordType::Txt).await.ok()?;
@@ -233,7 +233,7 @@ impl<D: Dns> Evaluation<'_, D> {
         macros::is_printable(&text).then(|| text.chars().take(MAX_EXPLANATION).collect())
     }
 
-    /// RFC 7208 §7.2
+    /// Expands the SPF macros in a text. RFC 7208 §7.2
     async fn expand(&mut self, text: &MacroString<'_>, domain: &str) -> String {
         if text.uses(b'p') {
             self.client_names().await;

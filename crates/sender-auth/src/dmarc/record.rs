@@ -6,20 +6,21 @@ use percent_encoding::percent_decode_str;
 use crate::dns::{records, texts};
 use crate::{Dns, DnsFailure, Policy, RecordType};
 
-/// Labels of the second name of a walk, which so takes at most eight lookups.
+/// The most labels in the second name of a DNS tree walk, so that a walk takes at most eight lookups.
 const MAX_PARENT_LABELS: usize = 7;
-/// Addresses for reports that are read of a record.
+/// The most report addresses that are read from a DMARC record.
 const MAX_ADDRESSES: usize = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PolicyRecord {
-    /// Where it is published, without `_dmarc`.
+    /// The domain that publishes the record, without `_dmarc`.
     pub(crate) domain: String,
-    /// Without valid policies it counts as `p=none` if it asks for reports, and otherwise not at all.
+    /// Whether the record applies. A record without valid policies counts as `p=none` if it asks for reports, and is otherwise
+    /// ignored.
     pub(crate) is_usable: bool,
     pub(crate) policy: Policy,
     pub(crate) for_subdomains: Policy,
-    /// For subdomains that do not exist.
+    /// The policy for subdomains that do not exist (tag `np`).
     pub(crate) for_missing: Policy,
     pub(crate) is_dkim_strict: bool,
     pub(crate) is_spf_strict: bool,
@@ -29,14 +30,14 @@ pub(crate) struct PolicyRecord {
 }
 
 impl PolicyRecord {
-    /// The record of exactly this domain. Two count as none.
+    /// Looks up the DMARC record of exactly this domain. Two records count as none.
     pub(crate) async fn of(dns: &impl Dns, domain: &str) -> Result<Option<Self>, DnsFailure> {
         let answer = records(dns, &format!("_dmarc.{domain}"), RecordType::Txt).await?;
         let mut found = texts(&answer).filter_map(|text| Self::parse(domain, text));
         Ok(found.next().filter(|_| found.next().is_none()))
     }
 
-    /// Unknown and malformed tags are ignored.
+    /// Parses a DMARC record. Unknown and malformed tags are ignored.
     pub(crate) fn parse(domain: &str, text: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(text);
         let tags = text.split(';').map(|tag| tag.split_once('=').unwrap_or_default());
@@ -76,7 +77,7 @@ impl PolicyRecord {
             for_missing,
             is_dkim_strict: is("adkim", "s"),
             is_spf_strict: is("aspf", "s"),
-            // `pct=0` is how records that were written for RFC 7489 say the same.
+            // `t=y` is the test mode. Records that were written for RFC 7489 express it as `pct=0`.
             is_testing: is("t", "y") || is("pct", "0"),
             is_public_suffix: (is("psd", "y") || is("psd", "n")).then(|| is("psd", "y")),
             report_to,
@@ -94,9 +95,9 @@ pub fn report_address(uri: &str) -> Option<EmailAddress> {
     EmailAddress::parse(&address).ok()
 }
 
-/// What is published for a domain and those above it.
+/// The DMARC records of a domain and of its parent domains.
 pub(crate) struct TreeWalk {
-    /// That of the longest name first. They end where a lookup has failed.
+    /// The records, that of the longest name first. The list ends where a lookup has failed.
     pub(crate) records: Vec<PolicyRecord>,
     /// The organizational domain. RFC 9989 §4.10.2
     pub(crate) organization: Result<String, DnsFailure>,

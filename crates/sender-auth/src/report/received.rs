@@ -10,11 +10,11 @@ use search::transfer::TransferDecoder;
 
 use crate::{dmarc::author_domain, dns::normal_name};
 
-/// Octets of a decompressed report: about 15,000 records.
+/// The largest decompressed report, in bytes: about 15,000 records.
 const MAX_XML: usize = 8 << 20;
-/// Characters that are kept of an id.
+/// The most characters that are kept of a report's id.
 pub(super) const MAX_ID: usize = 128;
-/// Octets of a message in which its subject or the name of its file is expected.
+/// How many bytes at the beginning of a message are searched for the subject or file name of a report.
 const BEGINNING: usize = 16 << 10;
 
 /// What a report says. Anybody can write one: check who sent it.
@@ -22,18 +22,18 @@ const BEGINNING: usize = 16 << 10;
 pub struct ReceivedReport {
     /// The domain in From of the mail.
     pub reporter: String,
-    /// The id that the reporter gave it.
+    /// The id that the reporter gave the report.
     pub id: String,
-    /// The domain that it is about.
+    /// The domain that the report is about.
     pub domain: String,
-    /// The beginning of its period.
+    /// The beginning of the reporting period.
     pub begin: Timestamp,
     /// Messages that passed and that failed, by the address that sent them.
     pub sources: BTreeMap<IpAddr, (u64, u64)>,
 }
 
 impl ReceivedReport {
-    /// Whether a message that begins with these octets may have one, or a report about TLS.
+    /// Whether a message that begins with these octets may carry a DMARC report or a TLS report.
     pub fn is_possible(beginning: &[u8]) -> bool {
         static SIGNS: LazyLock<[memmem::Finder<'_>; 4]> = LazyLock::new(|| {
             [
@@ -112,11 +112,12 @@ fn attachment(message: &[u8]) -> Option<Vec<u8>> {
     Some(file)
 }
 
-/// The first octets decide about the format: media types are often wrong. Of a zip archive only the first file is read.
+/// Decompresses a report. The first octets decide about the format: media types are often wrong. Of a zip archive only the first file
+/// is read.
 fn unpack(file: &[u8]) -> Option<Vec<u8>> {
     let (content, is_deflated) = match file {
         [0x1f, 0x8b, 8, flags, ..] => (after_gzip_fields(*flags, file.get(10..)?)?, true),
-        // The local header has the method at 8, and the lengths of the name and of extra fields at 26 and 28.
+        // A zip archive: its local header has the method at offset 8, and the lengths of the name and of extra fields at 26 and 28.
         [b'P', b'K', 3, 4, ..] => (
             file.get(30 + number(file, 26)? + number(file, 28)?..)?,
             number(file, 8)? != 0,

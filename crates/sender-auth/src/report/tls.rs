@@ -8,13 +8,13 @@ use serde_json::Value;
 use super::received::{MAX_ID, reporter_and_file};
 use crate::dns::normal_name;
 
-/// Bytes of an unpacked report. Usual ones have less than 2 KiB.
+/// The largest unpacked report, in bytes. Usual ones have less than 2 KiB.
 const MAX_JSON: usize = 1 << 20;
-/// Policies of a report that are read.
+/// The most policies of a report that are read.
 const MAX_POLICIES: usize = 32;
-/// Causes of failures that are kept for a domain.
+/// The most causes of failures that are kept for a domain.
 const MAX_CAUSES: usize = 4;
-/// Characters of a result type.
+/// The most characters that are kept of a result type.
 const MAX_RESULT: usize = 40;
 
 /// What a report says. Anybody can write one: check who sent it.
@@ -23,23 +23,23 @@ const MAX_RESULT: usize = 40;
 pub struct TlsReport {
     /// The domain in From of the mail.
     pub reporter: String,
-    /// The id that the reporter gave it.
+    /// The id that the reporter gave the report.
     pub id: String,
-    /// The beginning of its period.
+    /// The beginning of the reporting period.
     pub begin: Timestamp,
-    /// By the domain of the policy. For DANE, that may be the name of a mail server.
+    /// The session counts, by the domain of the policy. For DANE, that may be the name of a mail server.
     pub domains: BTreeMap<String, TlsSessions>,
 }
 
-/// The sessions for one domain. One that was measured against two policies counts twice.
+/// The counts of TLS sessions for one domain. A session that was measured against two policies counts twice.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TlsSessions {
-    /// Those that succeeded.
+    /// The number of successful TLS sessions.
     pub passed: u64,
-    /// Those of them that were measured against an MTA-STS policy.
+    /// The number of successful sessions that were checked against an MTA-STS policy.
     pub passed_mta_sts: u64,
-    /// Those that failed.
+    /// The number of failed TLS sessions.
     pub failed: u64,
     /// The first few causes, by result type and mail server. Both have only the characters of a host name.
     pub failures: BTreeMap<(String, String), u64>,
@@ -123,7 +123,7 @@ fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Limited, so that sums cannot overflow.
+/// Reads a count from a report. It is capped, so that sums cannot overflow.
 fn count(value: &Value, pointer: &str) -> u64 {
     let number = value
         .pointer(pointer)

@@ -2,7 +2,7 @@
 
 use quick_xml::escape::partial_escape;
 
-/// Elements that have only text.
+/// Writes XML elements that have only text, from their names and values.
 pub(super) fn leaves(values: &[(&str, &str)]) -> String {
     let mut xml = String::new();
     for (name, text) in values {

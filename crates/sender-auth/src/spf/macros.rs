@@ -2,10 +2,10 @@
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// Octets of a text with macros. This also bounds what it expands to.
+/// The longest text with macros, in bytes. This also bounds what it expands to.
 const MAX_TEXT: usize = 1024;
 
-/// What a macro in upper case escapes. RFC 3986 §2.3
+/// The characters that a macro in upper case percent-encodes. RFC 3986 §2.3
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -34,7 +34,7 @@ pub(super) fn is_printable(text: &str) -> bool {
 }
 
 impl<'a> MacroString<'a> {
-    /// An explanation, or the value of an unknown modifier.
+    /// Parses an explanation, or the value of an unknown modifier.
     pub(super) fn text(mut text: &'a str) -> Option<Self> {
         if text.len() > MAX_TEXT || !is_printable(text) {
             return None;
@@ -61,7 +61,7 @@ impl<'a> MacroString<'a> {
         Some(Self(pieces))
     }
 
-    /// A name. It ends with a macro or a top-level label, and lacks the macros that are for explanations.
+    /// Parses a domain name with macros. It ends with a macro or a top-level label, and lacks the macros that are for explanations.
     pub(super) fn domain(text: &'a str) -> Option<Self> {
         let name = Self::text(text)?;
         let ends_well = match name.0.last()? {
@@ -77,7 +77,7 @@ impl<'a> MacroString<'a> {
             .any(|piece| matches!(piece, Piece::Macro(it) if it.letter.eq_ignore_ascii_case(&letter)))
     }
 
-    /// `value` gets letters in lower case.
+    /// Expands the macros. `value` returns the value for a macro letter, which it is given in lower case.
     pub(super) fn expand(&self, value: impl Fn(u8) -> String) -> String {
         self.0.iter().fold(String::new(), |out, piece| match piece {
             Piece::Literal(text) => out + text,

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use super::macros::MacroString;
 use crate::{AuthResult, DnsRecord, dns::texts};
 
-/// Octets of a record. RFC 7208 §3.4 recommends at most 450.
+/// The longest SPF record, in bytes. RFC 7208 §3.4 recommends at most 450.
 const MAX_RECORD: usize = 8192;
 
 #[derive(Default)]
