@@ -8,14 +8,14 @@ use crate::{Checked, matching::Steps};
 
 pub(crate) const UNICODE: &str = "i;unicode-casemap";
 
-/// The characters that stand for one character. Some have 18.
+/// The characters into which one character is folded. Some characters decompose into 18.
 fn parts(character: char) -> impl Iterator<Item = char> {
     DecomposingNormalizerBorrowed::new_nfkd()
         .normalize_iter(iter::once(character))
         .map(|part| single(part.to_uppercase()).unwrap_or(part))
 }
 
-/// Only simple mappings count, so ß is not SS.
+/// The only character of a case mapping; `None` if it has several. Only simple mappings count, so ß is not SS.
 fn single(mut characters: impl Iterator<Item = char>) -> Option<char> {
     characters.next().filter(|_| characters.next().is_none())
 }
@@ -67,20 +67,21 @@ pub(crate) fn fold_pattern(pattern: &str) -> String {
 
 /// The bytes that `?` matches at the beginning of a folded text: a character with its accents.
 pub(crate) fn first_letter(folded: &[u8]) -> usize {
-    /// No letter of a language has more, and the cost of a step stays bounded.
+    /// The longest letter with its accents, in bytes. No letter of a language has more, and the cost of a step stays bounded.
     const MAX_LETTER_BYTES: usize = 16;
 
     let beginning = folded.get(..MAX_LETTER_BYTES).unwrap_or(folded);
     let text = beginning.utf8_chunks().next().map_or("", |chunk| chunk.valid());
     let classes = CanonicalCombiningClassMapBorrowed::new();
-    // The vowels and final consonants of a decomposed Hangul syllable have the class 0.
+    // The vowels and final consonants of a decomposed Hangul syllable have the combining class 0, so they are listed separately.
     let continues = |it| classes.get_u8(it) != 0 || matches!(it, '\u{1160}'..='\u{11ff}');
 
     let next = text.char_indices().skip(1).find(|(_, it)| !continues(*it));
     next.map_or(text.len().max(1), |(at, _)| at)
 }
 
-/// Moves places from the folded text to the original. The first is the whole text, and the others are in order.
+/// Translates byte ranges in the folded text to ranges in the original. The first range is the whole text, and the others are in
+/// order.
 pub(crate) fn unfold(places: &mut [Range<usize>], original: &str) {
     let Some((whole, others)) = places.split_first_mut() else {
         return;

@@ -11,13 +11,13 @@ use crate::{
     values::{one_line, with_crlf},
 };
 
-/// Octets of the value of a composed field. Longer ones are cut.
+/// The longest value of a composed field, in bytes. Longer ones are cut.
 const MAX_VALUE_OCTETS: usize = 4096;
-/// Octets of a value or a line that is not encoded: with a name it must stay below 998. RFC 5322 §2.1.1
+/// The longest value or line, in bytes, that is not encoded: with a name it must stay below 998. RFC 5322 §2.1.1
 const MAX_PLAIN_OCTETS: usize = 800;
-/// Identifiers that a reply takes from References.
+/// The most Message-IDs that a reply takes from References.
 const MAX_REFERENCES: usize = 20;
-/// Octets of a header that is returned with a rejection.
+/// The most bytes of a header that are returned with a rejection.
 const MAX_RETURNED_OCTETS: usize = 16 << 10;
 
 /// A field with unstructured text.
@@ -146,7 +146,7 @@ pub(crate) fn rejection(
         format!("Content-Type: message/{kind}\r\n\r\n{report}"),
         text_entity("rfc822-headers", &String::from_utf8_lossy(header)),
     ];
-    // No text contains its own digest.
+    // The boundary is a digest of the parts, so it cannot occur in them.
     let boundary = digest(&parts.each_ref().map(String::as_str));
     let parts = parts.map(|part| format!("\r\n--{boundary}\r\n{part}")).concat();
     format!(

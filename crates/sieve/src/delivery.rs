@@ -1,4 +1,4 @@
-//! What a run is given, and what it returns.
+//! The input of a run of Sieve scripts (the delivery and the account), and its result (the plan).
 
 use std::{net::IpAddr, ops::Range, sync::Arc};
 
@@ -23,17 +23,17 @@ pub struct Delivery<'d> {
     pub private_fields: &'d [u8],
     /// The other header fields, without the empty line.
     pub header: &'d [u8],
-    /// The size of the message.
+    /// The size of the message, in bytes.
     pub octets: u64,
-    /// The time.
+    /// The current time.
     pub now: Timestamp,
-    /// Whether a filter has found it to be junk: `keep` means the Junk mailbox, and it gets no reply.
+    /// Whether a filter has found the message to be junk: `keep` means the Junk mailbox, and the sender gets no reply.
     pub is_junk: bool,
     /// Whether a reply to the return path reaches the one who sent the message.
     pub is_sender_genuine: bool,
 }
 
-/// What a run asks only when it needs it. An implementation that cannot answer must not use the plan.
+/// The account data that a run of scripts looks up on demand. An implementation that cannot answer must not use the plan.
 pub trait AccountAccess {
     /// A script to include, or why it is invalid.
     fn script(&mut self, name: &str) -> Option<Result<Arc<Script>, String>>;
@@ -63,7 +63,7 @@ pub trait AccountAccess {
     /// Asks for permission to send one message.
     ///
     /// # Errors
-    /// Why it cannot be sent.
+    /// Fails with the reason if the message may not be sent.
     fn permit_sending(&mut self, to: &EmailAddress) -> Result<(), String>;
 
     /// A script of the server to include, or why it is invalid.
@@ -122,23 +122,23 @@ pub struct Circumstances {
 /// The result of virus scanners. Of several, the greatest counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum VirusScan {
-    /// None has seen the message.
+    /// No virus scanner has seen the message.
     #[default]
     Untested,
-    /// It has no known virus.
+    /// The message has no known virus.
     Clean,
-    /// It has one.
+    /// The message has a virus.
     Infected,
 }
 
 /// All effects of a delivery.
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// Each names another mailbox. Those with the same header follow each other, the unedited ones first.
+    /// The copies to store, each in a different mailbox. Copies with the same header follow each other, the unedited ones first.
     pub stored: Vec<StoredCopy>,
     /// Mail to send.
     pub sent: Vec<Outgoing>,
-    /// What later runs must know.
+    /// The vacation replies and duplicate ids that must be recorded for later runs.
     pub remembered: Vec<Remembered>,
     /// Whether the message is refused. The report is in `sent`.
     pub is_rejected: bool,
@@ -170,7 +170,7 @@ pub(crate) fn sent_note(mail_name: &str) -> String {
 pub struct StoredCopy {
     /// The mailbox, which is created if it is missing.
     pub mailbox: MailboxName,
-    /// The special use that it is created with.
+    /// The special use that the mailbox gets if it is created.
     pub special_use: Option<SpecialUse>,
     /// Flags and keywords.
     pub flags: Flags,
@@ -181,27 +181,27 @@ pub struct StoredCopy {
 /// Mail that a script sends.
 #[derive(Debug)]
 pub struct Outgoing {
-    /// Its recipient.
+    /// The recipient of the mail.
     pub to: EmailAddress,
-    /// Its content.
+    /// The content of the mail.
     pub content: OutgoingContent,
 }
 
 /// The content of mail that a script sends.
 #[derive(Debug)]
 pub enum OutgoingContent {
-    /// The body of the message, from its sender.
+    /// A redirect: the body of the original message is sent on, with its original sender.
     Redirect {
         /// All header fields.
         header: Vec<u8>,
-        /// Whether the script has changed them.
+        /// Whether the script has changed the header fields.
         is_edited: bool,
     },
     /// A new message, with `<>` as return path.
     Composed {
-        /// Its author, whose domain signs it.
+        /// The author of the message, whose domain signs it.
         from: EmailAddress,
-        /// All of it but Message-ID.
+        /// The whole message, except for its Message-ID.
         text: String,
     },
 }
@@ -209,10 +209,10 @@ pub enum OutgoingContent {
 /// A sender that was answered, or a message that was seen.
 #[derive(Debug)]
 pub struct Remembered {
-    /// What identifies it within the account.
+    /// The digest that identifies the sender or message within the account.
     pub digest: String,
-    /// When it is forgotten.
+    /// When this record expires.
     pub expires: Timestamp,
-    /// Whether the plan depends on its being unknown.
+    /// Whether the plan depends on this record not existing yet.
     pub is_new: bool,
 }

@@ -12,7 +12,7 @@ use search::decode::{header_value, parameter};
 
 use crate::Delivery;
 
-/// Names each account that has redirected a message.
+/// The header field that names each account that has redirected a message.
 pub(crate) const REDIRECTED_FROM: &str = "X-Sieve-Redirected-From";
 
 #[derive(Clone)]
@@ -51,7 +51,7 @@ impl<'d> Field<'d> {
         header_value(&self.unfolded())
     }
 
-    /// The addresses in it. An author is read as the checks of DMARC and of a user's sender address read it, if they can.
+    /// The addresses in this field. An author field is parsed in the same way as for DMARC and the sender check, where that succeeds.
     pub(crate) fn addresses(&self) -> Vec<Address> {
         let value = self.unfolded();
         let mut list = Vec::from_iter(address_list(&value).iter().filter_map(Address::of_header));
@@ -59,7 +59,7 @@ impl<'d> Field<'d> {
         if (self.is("From") || self.is("Sender"))
             && let Some(authors) = authors::read(&value)
         {
-            // Where both readings agree, the domain stays as it is written, which may be in Unicode.
+            // Where the strict and the lenient parser agree, the domain stays as it is written, which may be in Unicode.
             let shown = Vec::from_iter(list.into_iter().filter_map(|it| Some((it.parse()?, it))));
             let as_written =
                 |author: &EmailAddress| Some(shown.iter().find(|(parsed, _)| parsed == author)?.1.clone());
@@ -85,7 +85,7 @@ impl<'d> Field<'d> {
         }
     }
 
-    /// The decoded values of those parameters that it has.
+    /// The decoded values of the named parameters that this field has.
     pub(crate) fn parameters(&self, names: &[String]) -> Vec<String> {
         // Any field is read as Content-Disposition, so that a script sees the file names that mail clients are shown.
         let value = self.unfolded();
@@ -134,7 +134,7 @@ impl Address {
         })
     }
 
-    /// Whether it can be split into a local part and a domain.
+    /// Whether the address can be split into a local part and a domain.
     pub(crate) fn has_parts(&self) -> bool {
         !self.local.is_empty() && !self.domain.is_empty() && !self.domain.contains('@')
     }
@@ -209,7 +209,7 @@ impl<'d> Header<'d> {
         })
     }
 
-    /// RFC 3834 §5
+    /// Whether Auto-Submitted marks the message as automatic. RFC 3834 §5
     pub(crate) fn is_automatic(&self) -> bool {
         self.has_word("Auto-Submitted", |word| word != "no")
     }

@@ -22,7 +22,7 @@ type Choice = &'static [Tag];
 pub(crate) struct Signature<K> {
     pub(crate) kind: K,
     pub(crate) name: &'static str,
-    /// Empty for the base language.
+    /// The extension that the command or test belongs to; empty for the base language.
     pub(crate) extension: &'static str,
     pub(crate) tags: &'static [Choice],
     /// The name and the form of each positional argument. One is optional if its name ends with `?`.
@@ -80,7 +80,7 @@ pub(crate) fn with_implied(extensions: &[String]) -> impl Iterator<Item = String
 
 /// [`Command`] or [`Test`].
 pub(crate) trait Kind: Copy {
-    /// Stands for one that is not in the table.
+    /// The value for a command or test that is not in the table.
     const UNKNOWN: Self;
 }
 

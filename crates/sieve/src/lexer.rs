@@ -6,7 +6,7 @@ use crate::{Checked, Error, values::with_crlf};
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Token {
-    /// In lower case, as a tag is.
+    /// An identifier, in lower case like a tag.
     Identifier(String),
     Tag(String),
     Number(u64),

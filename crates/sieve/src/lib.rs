@@ -27,9 +27,9 @@ pub use delivery::{
 pub use references::References;
 pub use run::{run, run_stages};
 
-/// Octets of a script.
+/// The largest script, in bytes.
 pub const MAX_SCRIPT_OCTETS: usize = 256 * 1024;
-/// Addresses to which one delivery is redirected.
+/// The most addresses to which one delivery is redirected.
 pub const MAX_REDIRECTS: usize = 4;
 
 /// The name under which the rules of an account run. The flags that they add are on each copy, whatever later scripts set.
@@ -73,7 +73,7 @@ pub const EXTENSIONS: &[&str] = &[
     "virustest",
 ];
 
-/// A valid script.
+/// A Sieve script that has been parsed and checked.
 #[derive(Debug)]
 pub struct Script {
     commands: Vec<parser::Node>,
@@ -81,10 +81,10 @@ pub struct Script {
 }
 
 impl Script {
-    /// Checks all that does not depend on a message. Included scripts are looked up when it runs.
+    /// Parses a script, and checks all that does not depend on a message. Included scripts are looked up when it runs.
     ///
     /// # Errors
-    /// The first mistake.
+    /// Fails with the first mistake in the script.
     pub fn compile(source: &str) -> Result<Self, Error> {
         parser::parse(source)
     }
@@ -94,7 +94,7 @@ impl Script {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {text}")]
 pub struct Error {
-    /// Where it is, from 1.
+    /// The line of the mistake, counted from 1.
     pub line: u32,
     /// What is wrong, on one line.
     pub text: String,
@@ -102,7 +102,7 @@ pub struct Error {
 
 impl Error {
     fn new(line: u32, text: impl AsRef<str>) -> Self {
-        /// Errors quote scripts and messages.
+        /// The longest error text, in bytes. It is limited because errors quote scripts and messages.
         const MAX_ERROR_OCTETS: usize = 400;
         Self {
             line,

@@ -6,7 +6,7 @@ use crate::{Checked, casemap::UNICODE};
 
 pub(crate) const NUMERIC: &str = "i;ascii-numeric";
 
-/// Steps of a run. A step is about the work on one octet.
+/// The most steps that one run of scripts may take. A step is about the work on one octet.
 const MAX_STEPS: usize = 20_000_000;
 /// Octets that are copied or searched for a substring in one step.
 pub(crate) const OCTETS_PER_STEP: usize = 16;

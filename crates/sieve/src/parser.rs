@@ -14,7 +14,7 @@ use crate::{
     values::{Syntax, decode_characters, is_identifier, is_reference, substitute},
 };
 
-/// Blocks and tests within each other. RFC 5228 §2.10.7 asks for 15 of each.
+/// The deepest nesting of blocks and tests. RFC 5228 §2.10.7 asks for 15 of each.
 const MAX_NESTING: usize = 32;
 
 /// A command or a test.
@@ -23,7 +23,7 @@ pub(crate) struct Node<K = Command> {
     pub(crate) kind: K,
     pub(crate) line: u32,
     pub(crate) arguments: Arguments,
-    /// Empty if the script has required all that it uses.
+    /// The extensions that `ihave` must have enabled for this node. Empty if the script has required all that it uses.
     pub(crate) needs: Vec<Need>,
     pub(crate) tests: Vec<Node<Test>>,
     pub(crate) block: Vec<Node>,
@@ -32,9 +32,9 @@ pub(crate) struct Node<K = Command> {
 /// An extension that `ihave` must have enabled when a node runs.
 #[derive(Debug)]
 pub(crate) struct Need {
-    /// `None` if this server has no such extension.
+    /// The name of the extension; `None` if this server has no such extension.
     pub(crate) extension: Option<&'static str>,
-    /// The error if it is not enabled.
+    /// The error message for the case that the extension is not enabled.
     pub(crate) why: String,
 }
 
@@ -72,7 +72,7 @@ impl Arguments {
         self.list(name).first().map(String::as_str)
     }
 
-    /// A string that is empty if it is absent.
+    /// The string argument with this name; empty if it is absent.
     pub(crate) fn text(&self, name: &str) -> &str {
         self.get(name).unwrap_or_default()
     }
@@ -121,9 +121,9 @@ struct Parser<'s> {
     token: Token,
     line: u32,
     required: BTreeSet<String>,
-    /// From then on, whether an extension may be used is checked when the script runs.
+    /// Whether the parser has passed an `ihave`. From then on, whether an extension may be used is checked when the script runs.
     is_after_ihave: bool,
-    /// Those of the node that is being read.
+    /// The extensions that the node being parsed needs at run time.
     needs: Vec<Need>,
     /// The names of the loops around the current command.
     loops: Vec<Option<String>>,
@@ -244,7 +244,7 @@ impl Parser<'_> {
         Ok(node)
     }
 
-    /// A name with its arguments.
+    /// Parses the name of a command or test, with its arguments.
     fn node<K: Kind>(&mut self, table: &[Signature<K>], what: &str, depth: usize) -> Result<Node<K>, Error> {
         let line = self.line;
         let error = |why| Error::new(line, why);
@@ -279,7 +279,7 @@ impl Parser<'_> {
         })
     }
 
-    /// Ends before a tag that the signature does not have.
+    /// Parses the tagged arguments. It stops before a tag that the signature does not have.
     fn tags<K>(&mut self, signature: &Signature<K>) -> Result<Arguments, Error> {
         let mut arguments = Arguments::default();
         while let Token::Tag(written) = &self.token {
@@ -350,7 +350,7 @@ impl Parser<'_> {
                 *text = decode_characters(text)?;
             }
             if !self.has_references(text)? {
-                // Extensions add values to these, so an unknown one is checked again when it is used.
+                // Extensions add values to these kinds of strings, so an unknown one is checked again when it is used.
                 let is_extensible =
                     matches!(syntax, Syntax::Comparator | Syntax::EnvelopePart | Syntax::Method);
                 if self.is_after_ihave && is_extensible && syntax.check(text).is_err() {

@@ -11,12 +11,12 @@ pub struct References {
     pub mailboxes: BTreeSet<String>,
     /// The scripts of the server that must exist.
     pub global_scripts: BTreeSet<String>,
-    /// Where it may send mail or notifications, as written.
+    /// The addresses to which the script may send mail or notifications, as written.
     pub recipients: BTreeSet<String>,
 }
 
 impl Script {
-    /// What it refers to in any of its branches.
+    /// What the script refers to in any of its branches.
     #[must_use]
     pub fn references(&self) -> References {
         let mut found = References::default();

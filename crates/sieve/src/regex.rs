@@ -9,9 +9,9 @@ use regex_lite::{Regex, RegexBuilder};
 
 use crate::{Checked, casemap::other_case, matching::Case};
 
-/// Bytes of a compiled regular expression.
+/// The size limit of a compiled regular expression, in bytes.
 const MAX_REGEX_BYTES: usize = 64 << 10;
-/// Groups of a regular expression: each state of a search has the positions of all.
+/// The most groups in a regular expression. It is limited because each state of a search stores the positions of all groups.
 const MAX_REGEX_GROUPS: usize = 32;
 
 const CLASSES: [&str; 14] = [
@@ -63,7 +63,7 @@ fn rewrite(pattern: &str, case: Case) -> Checked<String> {
                 open_groups += 1;
                 writer.out.push('(');
             }
-            // Without an opening parenthesis it is an ordinary character.
+            // Without an opening parenthesis `)` is an ordinary character.
             ')' if open_groups == 0 => writer.out += "\\)",
             ')' => {
                 open_groups -= 1;
@@ -84,7 +84,7 @@ struct Rewriter<'p> {
 /// What stands between brackets.
 enum Member {
     Character(char),
-    /// As `regex_lite` writes it.
+    /// A character class, in the syntax of `regex_lite`.
     Class(String),
 }
 
@@ -107,7 +107,7 @@ impl<'p> Rewriter<'p> {
         Ok(taken)
     }
 
-    /// A character outside of brackets. `regex_lite` ignores the case of ASCII letters only.
+    /// Writes a character outside of brackets. `regex_lite` ignores the case of ASCII letters only.
     fn letter(&mut self, character: char) {
         if self.case == Case::Unicode && !character.is_ascii() {
             self.out.extend(['[', character, other_case(character), ']']);
@@ -144,7 +144,7 @@ impl<'p> Rewriter<'p> {
     fn range(&mut self, first: char, last: char) {
         self.write_range(first, last);
 
-        // Such as а-я and А-Я.
+        // Add the range in the other case if it has the same length, such as а-я and А-Я.
         let length = |first, last| u32::from(last).checked_sub(u32::from(first));
         let [other_first, other_last] = [first, last].map(other_case);
         if self.case == Case::Unicode
@@ -215,7 +215,7 @@ impl<'p> Rewriter<'p> {
 
 /// Whether a `]` follows that no other bracket has opened, as in `[^\]]` but not in `[/\]`.
 fn closes_bracket(rest: Chars<'_>) -> bool {
-    /// Keeps the time linear for a pattern full of such escapes.
+    /// How many characters are searched ahead. The limit keeps the time linear for a pattern full of `\]`.
     const MAX_LOOKAHEAD: usize = 128;
 
     let mut rest = rest.take(MAX_LOOKAHEAD);

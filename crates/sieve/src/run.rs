@@ -22,13 +22,13 @@ use crate::{
 };
 use variables::{Scope, Variables};
 
-/// Scripts that run within each other.
+/// The deepest nesting of included scripts.
 const MAX_INCLUDE_DEPTH: usize = 8;
-/// Times that a run looks for a script to include.
+/// The most times that one run looks up a script to include.
 const MAX_INCLUDES: usize = 64;
-/// Steps for each command and test.
+/// The steps that are charged for each command and test.
 const NODE_STEPS: usize = 100;
-/// Steps for each question to the account, which may read from a disk.
+/// The steps that are charged for each lookup in the account, which may read from a disk.
 const LOOKUP_STEPS: usize = 20_000;
 
 /// Runs named scripts one after the other, with one implicit keep; `stop` ends all of them. If one fails, the plan is that of no
@@ -69,11 +69,11 @@ pub fn run_stages(
     }
 }
 
-/// What follows a command.
+/// How execution continues after a command.
 #[derive(PartialEq, Eq)]
 enum Flow {
     Next,
-    /// Out of the loop with this name, or of the innermost.
+    /// Break out of the loop with this name, or out of the innermost loop.
     Break(Option<String>),
     Return,
     Stop,
@@ -86,20 +86,20 @@ struct Run<'r> {
     variables: Variables,
     /// The extensions that `ihave` has enabled in the current script.
     enabled: BTreeSet<String>,
-    /// The current script, after those that have included it.
+    /// The stack of running scripts: the current script last, after those that have included it.
     running: Vec<String>,
     /// The names in all `include` commands so far.
     included: Vec<String>,
     header: Header<'r>,
     /// How many commands have changed the header.
     edits: usize,
-    /// The size of the message with these changes.
+    /// The size of the message in bytes, including the edits of its header.
     octets: u64,
     body: Option<body::Body>,
     parts: parts::Parts,
     circumstances: Option<Circumstances>,
     special_mailboxes: Option<Vec<(SpecialUse, MailboxName)>>,
-    /// What [the rules](crate::RULES_NAME) have added, with spaces.
+    /// The flags that [the rules](crate::RULES_NAME) have added, separated by spaces.
     flags_of_rules: String,
     plan: Plan,
     /// Whether the implicit keep is cancelled.
@@ -141,7 +141,7 @@ impl<'r> Run<'r> {
         }
     }
 
-    /// Fails with the number of a stage and a note.
+    /// Runs the stages of scripts in order. If a script fails, returns the number of its stage and a note.
     fn stages(&mut self, stages: &[&[(String, Arc<Script>)]]) -> Result<(), (usize, String)> {
         for (stage, scripts) in stages.iter().enumerate() {
             if scripts.is_empty() {
@@ -244,7 +244,7 @@ impl<'r> Run<'r> {
     }
 }
 
-/// A global script and a personal one may have the same name. RFC 6609 §3.2
+/// The name under which an included script is tracked. A global script and a personal one may have the same name. RFC 6609 §3.2
 fn included_name(arguments: &Arguments) -> String {
     let name = arguments.text("script");
     if arguments.has("global") {

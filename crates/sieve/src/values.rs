@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::{Checked, EXTENSIONS, casemap, date, matching};
 
-/// Octets of the name of a variable or a header field.
+/// The longest name of a variable or a header field, in bytes.
 const MAX_NAME_OCTETS: usize = 128;
 
 /// What a string must be.
@@ -35,7 +35,7 @@ pub(crate) enum Syntax {
 }
 
 impl Syntax {
-    /// Whether it must be known when the script is compiled.
+    /// Whether the string must be known when the script is compiled.
     pub(crate) const fn is_constant(self) -> bool {
         matches!(
             self,
@@ -117,7 +117,7 @@ pub(crate) fn is_reference(name: &str) -> bool {
     name.split('.').all(is_part) && name.split_once('.').is_none_or(|(space, _)| is_identifier(space))
 }
 
-/// Replaces each `${…}` with what a function appends. It stays if the function returns false.
+/// Replaces each `${…}` with what a function appends. The text `${…}` stays if the function returns false.
 pub(crate) fn substitute(
     text: &str,
     mut replace: impl FnMut(&str, &mut Vec<u8>) -> Checked<bool>,

@@ -16,11 +16,11 @@ use crate::{
     values::{flag, is_among},
 };
 
-/// Mailboxes into which one message is filed.
+/// The most mailboxes into which one message is filed.
 const MAX_MAILBOXES: usize = 16;
-/// Where IMAP shows shared mailboxes, so that an own one would be hidden.
+/// The prefix under which IMAP shows shared mailboxes. A user's own mailbox with this prefix would be hidden.
 const OTHER_USERS: &str = "Other Users";
-/// Commands that change the header.
+/// The most commands that may change the header in one run.
 const MAX_EDITS: usize = 64;
 /// Fields that prevent loops. Attempts to delete them are ignored. RFC 5293 §6
 const PROTECTED: &[&str] = &["Received", "Auto-Submitted", REDIRECTED_FROM];

@@ -11,7 +11,7 @@ use crate::{
     regex,
 };
 
-/// Where the match variables are in a text.
+/// The byte ranges of the match variables in a text.
 type Places = Vec<Range<usize>>;
 
 /// The first value that matches a key, with the places of the match variables in it if the match type sets them.
@@ -69,7 +69,7 @@ fn folded<'t>(text: &'t str, case: Case, steps: &mut Steps) -> Checked<Cow<'t, [
     })
 }
 
-/// What orders the leading digits as a number of any size. A text without them is infinite.
+/// A sort key that orders the leading digits of a text as a number of any size. A text without leading digits counts as infinite.
 fn number(text: &str) -> (bool, usize, &str) {
     let digits = text
         .split(|it: char| !it.is_ascii_digit())
@@ -80,7 +80,7 @@ fn number(text: &str) -> (bool, usize, &str) {
 }
 
 fn search(pattern: &str, case: Case, text: &str, steps: &mut Steps) -> Checked<Option<Places>> {
-    // Not kept with the script, because it can be thousands of times as large as its source.
+    // The compiled expression is not kept with the script, because it can be thousands of times as large as its source.
     let (regex, size) = regex::compile(pattern, case)?;
     steps.add(size + 16 * pattern.len() + text.len().saturating_mul(size / 64))?;
     Ok(regex.captures(text).map(|groups| {

@@ -23,11 +23,11 @@ use crate::{
 
 /// How long `duplicate` remembers a message by default.
 const DUPLICATE_SECONDS: u64 = 7 * 86_400;
-/// How long it does at most.
+/// The longest time for which `duplicate` remembers a message, in seconds.
 const MAX_DUPLICATE_SECONDS: u64 = 30 * 86_400;
-/// Identifiers that one run remembers.
+/// The most identifiers that `duplicate` remembers in one run.
 const MAX_REMEMBERED: usize = 8;
-/// Steps for each octet that is parsed into a list, which also bounds the memory of such lists.
+/// The steps that are charged for each byte that is parsed into a list, which also bounds the memory of such lists.
 pub(super) const PARSE_STEPS: usize = 8;
 
 impl<'r> Run<'r> {
@@ -147,7 +147,7 @@ impl<'r> Run<'r> {
         Ok(fields)
     }
 
-    /// RFC 5228 §5.7, RFC 5703 §4.1
+    /// The values that the test `header` compares. RFC 5228 §5.7, RFC 5703 §4.1
     fn header_values(&mut self, arguments: &Arguments) -> Checked<Vec<String>> {
         let mut values = Vec::new();
         for field in self.fields(arguments)? {
@@ -171,7 +171,7 @@ impl<'r> Run<'r> {
         Ok(values)
     }
 
-    /// With `:anychild`, one part must have all of them. RFC 5703 §4.3
+    /// The test `exists`. With `:anychild`, one part must have all the named fields. RFC 5703 §4.3
     fn has_fields(&mut self, arguments: &Arguments) -> Checked<bool> {
         let names = arguments.list("fields");
         for number in self.tested_parts(arguments)? {
@@ -193,12 +193,12 @@ impl<'r> Run<'r> {
         };
         match address {
             Some(address) => address_part(arguments, &Address::of(address), self.account.tag_separators()),
-            // Each part of `<>` is empty, and it does not count. RFC 5228 §5.4, RFC 5231 §4.2
+            // Each address part of the null sender `<>` is empty, and `:count` does not count it. RFC 5228 §5.4, RFC 5231 §4.2
             None => (!arguments.has("count")).then(String::new),
         }
     }
 
-    /// It sets no match variables. RFC 5173 §6
+    /// The test `body`. It sets no match variables. RFC 5173 §6
     fn search_body(&mut self, arguments: &Arguments) -> Checked<bool> {
         let body = self.body.get_or_insert_with(|| Body::new(self.account.message()));
         self.steps
@@ -236,7 +236,7 @@ impl<'r> Run<'r> {
         }))
     }
 
-    /// RFC 8579 §3
+    /// The test `specialuse_exists`. RFC 8579 §3
     fn has_special_uses(&mut self, arguments: &Arguments) -> Checked<bool> {
         let (wanted, attributes) = (
             arguments.get("mailbox").map(|name| self.mailbox(name)),
@@ -249,7 +249,7 @@ impl<'r> Run<'r> {
             .all(|attribute| self.mailboxes_for(SpecialUse::parse(attribute)).any(is_wanted)))
     }
 
-    /// RFC 7352 §3
+    /// The test `duplicate`. RFC 7352 §3
     fn is_duplicate(&mut self, arguments: &Arguments) -> Checked<bool> {
         let id = arguments.get("uniqueid").map(str::to_owned);
         let id = id
@@ -304,7 +304,7 @@ pub(super) fn select(
     ))
 }
 
-/// Only `:all` matches a malformed address. RFC 5228 §2.7.4, RFC 5233 §4
+/// The part of an address that a test compares. Only `:all` matches a malformed address. RFC 5228 §2.7.4, RFC 5233 §4
 fn address_part(arguments: &Arguments, address: &Address, separators: &str) -> Option<String> {
     let Some(tag) = ["localpart", "domain", "user", "detail"]
         .into_iter()

@@ -37,7 +37,8 @@ impl Run<'_> {
         self.compare_result(arguments, result)
     }
 
-    /// A message that was not tested has the value 0, and the count 0.
+    /// Compares the result of `spamtest` or `virustest` with the keys. A message that was not tested has the value 0, and the count
+    /// 0.
     fn compare_result(&mut self, arguments: &Arguments, mut result: Option<u8>) -> Checked<bool> {
         if !arguments.has("count") {
             result.get_or_insert(0);
@@ -68,7 +69,7 @@ impl Run<'_> {
                 .remote_ip
                 .map(|ip| ip.to_string())
                 .unwrap_or_default(),
-            // The name in EHLO is the only one that is kept, and a client can give any.
+            // The client's host name is reported as empty: only the name in EHLO is kept, and a client can give any.
             "remote-host" => String::new(),
             _ => return Ok(false),
         };

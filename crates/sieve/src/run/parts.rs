@@ -23,7 +23,7 @@ use crate::{
     parser::{Arguments, Node},
 };
 
-/// Bytes of a part that `extracttext` decodes. HTML can have long style sheets before its first word.
+/// The most bytes of a part that `extracttext` decodes. HTML can have long style sheets before its first word.
 const MAX_EXTRACTED_BYTES: u64 = 128 << 10;
 
 #[derive(Default)]
@@ -31,12 +31,13 @@ pub(super) struct Parts {
     all: Option<Vec<MimePart>>,
     headers: BTreeMap<usize, Header<'static>>,
     texts: BTreeMap<usize, String>,
-    /// The part of the innermost loop.
+    /// The number of the part that the innermost `foreverypart` loop is visiting.
     current: Option<usize>,
 }
 
 impl Run<'_> {
-    /// The outermost loop begins with the message itself. An inner one visits the parts within the current part.
+    /// Runs a `foreverypart` loop. The outermost loop begins with the message itself. An inner one visits the parts within the
+    /// current part.
     pub(super) fn for_every_part(&mut self, node: &Node) -> Result<Flow, Error> {
         let error = |why| Error::new(node.line, why);
         let outer = self.parts.current;
@@ -137,7 +138,7 @@ impl Run<'_> {
 }
 
 impl Parts {
-    /// Nothing for the message itself, whose header scripts can edit.
+    /// The header of a part that has been read. `None` for the message itself, whose header scripts can edit.
     pub(super) fn header(&self, number: usize) -> Option<&Header<'static>> {
         self.headers.get(&number)
     }

@@ -18,9 +18,9 @@ use crate::{
     values::{Mailto, address, is_among},
 };
 
-/// Scripts that may redirect a message one after the other.
+/// The most times that a message may be redirected by scripts, one after the other.
 const MAX_REDIRECT_HOPS: usize = 5;
-/// Recipients of the notifications of one delivery.
+/// The most recipients of the notifications of one delivery.
 const MAX_NOTIFICATIONS: usize = 4;
 const DAY_SECONDS: u64 = 86_400;
 /// Days in which a sender gets one vacation reply, by default and at most.
@@ -37,7 +37,7 @@ const LIST_FIELDS: [&str; 7] = [
     "List-Owner",
     "List-Archive",
 ];
-/// Local parts of programs.
+/// Local parts that show a sender to be a program, which gets no automatic reply.
 const PROGRAMS: &[&str] = &[
     "mailer-daemon",
     "listserv",
@@ -56,7 +56,7 @@ pub(super) struct Requests {
     rejection: Option<(String, bool)>,
     vacation: Option<Vacation>,
     notifications: Vec<Outgoing>,
-    /// For mail to a mask: the values with an address that `set` has had, before the expansion of variables.
+    /// For mail to a masked address: the values of `set` commands that contain an address, before the expansion of variables.
     set_values: BTreeSet<String>,
 }
 
@@ -118,7 +118,7 @@ impl<'r> Run<'r> {
         earlier.map_or(Ok(()), |_| Err("the message is rejected twice".into()))
     }
 
-    /// RFC 5429 §2.4
+    /// Fails if a rejection is combined with an action that it excludes. RFC 5429 §2.4
     pub(super) fn check_rejection(&self) -> Checked {
         let is_accepted =
             self.has_vacation || !self.plan.stored.is_empty() || !self.requests.redirects.is_empty();
@@ -128,7 +128,7 @@ impl<'r> Run<'r> {
         }
     }
 
-    /// Of several scripts in a row, the first one's reply is sent.
+    /// Records a `vacation` action. If several scripts in a row ask for a reply, that of the first is sent.
     pub(super) fn request_vacation(&mut self, arguments: &Arguments, written: &Arguments) -> Checked {
         if mem::replace(&mut self.has_vacation, true) {
             return Err("vacation is used twice".into());
@@ -137,7 +137,8 @@ impl<'r> Run<'r> {
             true => ("mime", compose::given_entity(arguments.text("reason"))?),
             false => ("text", compose::text_entity("plain", arguments.text("reason"))),
         };
-        // Before the expansion of variables, or each subject could get a reply of its own. RFC 5230 §4.2
+        // Compute the handle from the arguments before the expansion of variables, or each subject could get a reply of its own.
+        // RFC 5230 §4.2
         let own = compose::digest(&[
             kind,
             written.text("subject"),
@@ -416,7 +417,7 @@ impl<'r> Run<'r> {
             ));
         }
         let from = from.unwrap_or_else(|| self.account.answer_sender(self.delivery));
-        // The name belongs to the address that a mask hides.
+        // Leave out the display name in a masked reply: it belongs to the address that a mask hides.
         let written = if self.account.masking().is_some() {
             ""
         } else {

@@ -17,19 +17,19 @@ use crate::{
     values::{flag, is_among, is_reference, substitute},
 };
 
-/// Variables of a script, and global ones. RFC 5229 §6 asks for 128.
+/// The most variables of a script, and the most global ones. RFC 5229 §6 asks for 128.
 const MAX_VARIABLES: usize = 256;
-/// Characters of a value; more are cut off. RFC 5229 §6 asks for 4000.
+/// The most characters in a value; more are cut off. RFC 5229 §6 asks for 4000.
 const MAX_VALUE_CHARACTERS: usize = 4096;
-/// Match variables, with `${0}`.
+/// The most match variables, including `${0}`.
 const MAX_MATCH_VARIABLES: usize = 33;
-/// Octets that variables add to the arguments of one command.
+/// The most bytes that variables may add to the arguments of one command.
 const MAX_EXPANDED_OCTETS: usize = 256 << 10;
 
 /// The variable with the flags for `keep` and `fileinto`. No script can name it.
 pub(super) const INTERNAL_FLAGS: &str = "global.";
 
-/// RFC 3986 §2.3
+/// The characters that the modifier `:encodeurl` percent-encodes. RFC 3986 §2.3
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
