@@ -13,7 +13,7 @@ const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
 const FIELD_0: u8 = 0xa0;
 
-/// Of one sequence or set, and so also the certificates of a signature.
+/// The most elements in one ASN.1 sequence or set, and so also the most certificates in a signature.
 const MAX_ELEMENTS: usize = 32;
 
 /// A value, with and without its tag and length.
@@ -38,7 +38,7 @@ pub(crate) enum SignerId<'a> {
     KeyIdentifier(&'a [u8]),
 }
 
-/// The content inside of a signature. Of a signature that is cut off, it is as much as there is.
+/// The content inside of a signature. If the signature is cut off, returns as much content as there is.
 #[must_use]
 pub fn content(signature: &[u8]) -> Option<Vec<u8>> {
     let fields = enter(SEQUENCE, typed_content(&SIGNED_DATA, signature)?)?;

@@ -33,7 +33,7 @@ pub struct Authorities {
 /// What a signature proves.
 #[derive(Debug)]
 pub enum Verdict {
-    /// Nothing: it is unreadable, lacks its certificate, or has a weak or unknown algorithm.
+    /// The signature proves nothing: it is unreadable, lacks its certificate, or has a weak or unknown algorithm.
     NotChecked,
     /// The content is not what was signed.
     Broken,
@@ -45,22 +45,22 @@ pub enum Verdict {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Signer {
-    /// The email addresses among its alternative names. Authorities do not vouch for one that is only in the subject.
+    /// The email addresses among the certificate's alternative names. Authorities do not vouch for one that is only in the subject.
     pub addresses: Vec<String>,
-    /// The name of its issuer.
+    /// The name of the certificate's issuer.
     pub issuer: Option<String>,
-    /// Whether an authority vouches for it.
+    /// Whether an authority vouches for the certificate.
     pub trust: Trust,
 }
 
 /// The result for the chain of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// It leads to one of the authorities, and allows signing mail.
+    /// The chain leads to one of the authorities, and allows signing mail.
     Trusted,
-    /// It was not valid at the given time.
+    /// The certificate was not valid at the given time.
     Expired,
-    /// Anything else.
+    /// The chain is not trusted, for any reason other than expiry.
     Untrusted,
 }
 
@@ -117,7 +117,7 @@ fn check(signature: &[u8], content: &[u8], authorities: &Authorities, at: UnixTi
         is_named(&certificate, &data.signer).then_some((encoded, certificate))
     })?;
 
-    // The library would call the signature of a short key wrong.
+    // Do not check RSA keys below 2048 bits: the library would report a correct signature of such a key as wrong.
     if matches!(certificate.public_key().parsed(), Ok(PublicKey::RSA(key)) if key.key_size() < 2048) {
         return None;
     }
@@ -165,7 +165,7 @@ fn is_named(certificate: &X509Certificate<'_>, id: &SignerId<'_>) -> bool {
     }
 }
 
-/// `None` if that cannot be told.
+/// Whether the signature matches the content; `None` if that cannot be determined.
 fn is_intact(data: &SignedData<'_>, signer: &EndEntityCert<'_>, content: &[u8]) -> Option<bool> {
     let algorithms = Algorithms::of(data)?;
     let attributes = data.signed_attributes();
@@ -191,7 +191,7 @@ fn is_intact(data: &SignedData<'_>, signer: &EndEntityCert<'_>, content: &[u8]) 
     None
 }
 
-/// RFC 8550 §4.4.2
+/// Whether the key usage of a certificate allows signing. RFC 8550 §4.4.2
 fn may_sign(certificate: &X509Certificate<'_>) -> bool {
     match certificate.key_usage() {
         Ok(Some(usage)) => usage.value.digital_signature() || usage.value.non_repudiation(),
@@ -200,7 +200,8 @@ fn may_sign(certificate: &X509Certificate<'_>) -> bool {
     }
 }
 
-/// The library ignores the key usage of authorities. After an error here it tries the other paths.
+/// Checks that each issuer in a path may sign certificates, because the library ignores the key usage of authorities. After an error
+/// here it tries the other paths.
 fn check_issuers(path: &VerifiedPath<'_>) -> Result<(), Error> {
     if !path
         .intermediate_certificates()
