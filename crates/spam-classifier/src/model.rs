@@ -4,23 +4,23 @@ use std::collections::HashMap;
 
 use crate::Tokens;
 
-/// A model with fewer good messages gives no verdict.
+/// A model with fewer good messages than this gives no verdict.
 pub const MIN_HAM: u32 = 30;
-/// The same for spam.
+/// A model with fewer spam messages than this gives no verdict.
 pub const MIN_SPAM: u32 = 10;
-/// A model is computed from so many of the newest messages of each class.
+/// A model is computed from at most this many of the newest messages of each class.
 pub const MAX_OF_CLASS: usize = 4000;
 
-/// A model that has learned fewer good newsletters takes them for spam.
+/// A model that has learned fewer good newsletters than this tends to take newsletters for spam.
 const MIN_NEWSLETTERS: usize = 20;
-/// Tokens of a model, of 12 octets each. Ordinary mail stays below that.
+/// The most tokens in a model. Each takes 12 bytes. Ordinary mail stays below this limit.
 const MAX_KNOWN: usize = 250_000;
-/// The probability of an unknown token, and as how many messages it counts.
+/// The prior: the spam probability of an unknown token, and its strength as a number of messages.
 const PRIOR: f64 = 0.52;
 const PRIOR_STRENGTH: f64 = 0.1;
-/// Tokens whose probability is nearer to 0.5 are not combined.
+/// Tokens whose spam probability is nearer to 0.5 than this are left out of the chi-square combination.
 const MIN_DEVIATION: f64 = 0.3;
-/// The range of the score of the counts. The lower end limits what spam gains from added good words.
+/// The range of the score that the token counts (chi-square) give. The lower end limits what spam gains from added good words.
 const MIN_COUNTS_SCORE: f64 = -2.0;
 const MAX_COUNTS_SCORE: f64 = 4.0;
 const LEARNING_RATE: f64 = 8.0;
@@ -37,7 +37,7 @@ pub(crate) struct TokenStatistics {
 /// What was learned from some messages.
 #[derive(Debug, PartialEq)]
 pub struct Model {
-    /// By ascending hash.
+    /// The statistics of each token, sorted by the token's hash.
     tokens: Vec<(u32, TokenStatistics)>,
     bias: f64,
     ham: u32,
@@ -94,7 +94,7 @@ impl Model {
         })
     }
 
-    /// The memory that it takes.
+    /// The memory that the model takes, in bytes.
     pub fn octets(&self) -> usize {
         size_of::<Self>() + size_of_val(self.tokens.as_slice())
     }
@@ -152,7 +152,8 @@ pub(crate) fn sigmoid(x: f64) -> f64 {
 }
 
 /// How many messages of a class the model of the server takes from each account, so that none has more than 1 % of them.
-/// `of_operator` are there in any case, and `offered` is what each account has.
+/// `of_operator` is the number of the operator's messages, which are always included, and `offered` is the number that each account
+/// has.
 pub fn contribution_limit(of_operator: usize, offered: &[usize]) -> usize {
     let total = |limit: usize| of_operator + offered.iter().map(|count| limit.min(*count)).sum::<usize>();
     (1..=MAX_OF_CLASS / 100)

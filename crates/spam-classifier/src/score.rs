@@ -11,13 +11,13 @@ use crate::{
 const THRESHOLD: f64 = 0.5;
 /// A score that is this near to the threshold is uncertain.
 const MARGIN: f64 = 2.5;
-/// The weight of the server's model beside that of an account, and alone.
+/// The weight of the server's model when it is combined with an account's model, and when it is used alone.
 const SERVER_WEIGHT: f64 = 0.25;
 const SERVER_WEIGHT_ALONE: f64 = 0.5;
-/// Tokens that an explanation names in each direction.
+/// The most tokens that an explanation names for spam, and the most that it names against.
 const CLUES: usize = 5;
 
-/// The higher, the more a message is like spam.
+/// A spam score: the higher it is, the more the message is like spam.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub struct Score(pub f64);
 
@@ -41,22 +41,23 @@ impl Score {
 /// The models that judge the mail of an account.
 #[derive(Clone, Debug, Default)]
 pub struct Classifier {
-    /// Its own.
+    /// The model that was trained on the account's own mail.
     pub account: Option<Arc<Model>>,
-    /// That of the server.
+    /// The model of the whole server.
     pub server: Option<Arc<Model>>,
 }
 
 /// A token that has moved a score.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Clue {
-    /// Its hash.
+    /// The hash of the token.
     pub hash: u32,
-    /// Such as `'refinance' in the subject`.
+    /// A description of the token, such as `'refinance' in the subject`.
     pub what: String,
-    /// What it adds to the score.
+    /// What the token adds to the score.
     pub weight: f64,
-    /// In how many junk and other messages the account has seen it. The counts of the server are about the mail of others.
+    /// In how many junk and other messages the account has seen the token. The server's counts are not shown, because they are about
+    /// the mail of others.
     counts: Option<(u16, u16)>,
 }
 

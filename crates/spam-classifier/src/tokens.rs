@@ -15,19 +15,19 @@ use crate::words::{is_in_capitals, links, parents, words};
 
 /// Octets at the beginning of a message that are examined.
 pub const MAX_MESSAGE_OCTETS: usize = 1 << 20;
-/// Tokens of a message. This limits the harm of a dictionary that is learned as spam.
+/// The most tokens that are taken from one message. This limits the harm of a dictionary that is learned as spam.
 pub const MAX_TOKENS: usize = 1000;
-/// Octets of the text of one part, and of all parts.
+/// The most bytes of text that are examined in one part, and in all parts together.
 const MAX_PART_OCTETS: usize = 64 << 10;
 const MAX_TEXT_OCTETS: usize = 256 << 10;
-/// Characters of a header field.
+/// The most characters of a header field that are examined.
 const MAX_FIELD_CHARACTERS: usize = 1024;
-/// Of a longer word only the length counts.
+/// The longest word, in bytes, that becomes a token. Of a longer word only the length counts.
 const MAX_WORD_OCTETS: usize = 24;
-/// Characters of a token that an explanation shows.
+/// The most characters of a token that an explanation shows.
 const MAX_SHOWN_CHARACTERS: usize = 60;
 
-/// Stands among the hashes of a newsletter. It is not a token: models count it, and give it no weight.
+/// A marker among the token hashes that identifies a newsletter. It is not a token: models count it, and give it no weight.
 const NEWSLETTER: u32 = 0;
 
 /// The hashes of the tokens of a message: ascending, and at most [`MAX_TOKENS`].
@@ -61,7 +61,7 @@ impl Tokens {
         self.0.strip_prefix(&[NEWSLETTER]).unwrap_or(&self.0)
     }
 
-    /// The form in which they are stored.
+    /// Encodes the token hashes for storage.
     pub fn encode(&self) -> Vec<u8> {
         self.0.iter().flat_map(|hash| hash.to_le_bytes()).collect()
     }
@@ -104,7 +104,7 @@ impl TokenKind {
         }
     }
 
-    /// A token in words, without control characters.
+    /// Describes a token for people, without control characters.
     pub(crate) fn describe(self, text: &str) -> String {
         let shown = text
             .chars()
@@ -166,7 +166,7 @@ impl Sample {
         Self::of(&lines.join(&b"\r\n"[..]), false)
     }
 
-    /// The hashes of its tokens.
+    /// The hashes of the message's tokens.
     pub fn tokens(&self) -> Tokens {
         let hashes = self.found.iter().map(|(hash, ..)| *hash);
         hashes.chain(self.is_newsletter.then_some(NEWSLETTER)).collect()
@@ -195,7 +195,7 @@ struct DecodedMessage {
     is_author_proven: bool,
     /// What a reader sees of all text parts.
     text: String,
-    /// The same with HTML tags, for links.
+    /// The text of all text parts including HTML tags, in which links are found.
     source: String,
 }
 

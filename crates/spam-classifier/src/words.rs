@@ -42,7 +42,7 @@ fn is_in_word(character: char) -> bool {
     character.is_alphanumeric() && !is_unspaced(character)
 }
 
-/// Thai, Lao, Burmese, Khmer, Japanese and Chinese.
+/// Whether a character belongs to a script without spaces between words: Thai, Lao, Burmese, Khmer, Japanese or Chinese.
 const fn is_unspaced(character: char) -> bool {
     matches!(character as u32, 0xe00..=0xeff | 0x1000..=0x109f | 0x1780..=0x17ff | 0x3040..=0x9fff | 0x2_0000..=0x3_ffff)
 }
@@ -51,7 +51,7 @@ const fn is_unspaced(character: char) -> bool {
 pub(crate) fn links(text: &str) -> impl Iterator<Item = &str> {
     let mut end = 0;
     memchr::memmem::find_iter(text.as_bytes(), b"://").filter_map(move |at| {
-        // No octet is examined twice.
+        // Skip a match inside the previous link, so that no byte is examined twice.
         let rest = text.get(at + 3..).filter(|_| at >= end)?;
         let is_in_link = |octet: &u8| octet.is_ascii_graphic() && !b"\"'<>()".contains(octet);
         let length = rest.bytes().take(MAX_LINK_OCTETS).take_while(is_in_link).count();
