@@ -93,7 +93,7 @@ const DISCUSSION_FIELDS: [&str; 3] = ["mailing-list", "x-mailing-list", "x-beent
 /// Beginnings of the names of fields from services that forward the mail of an alias. They add List-Unsubscribe to every message.
 const ALIAS_FIELDS: [&str; 2] = ["x-simplelogin-", "x-anonaddy-"];
 
-/// How the names of programs in which people write begin, in User-Agent or X-Mailer.
+/// The name prefixes, in User-Agent or X-Mailer, of mail clients in which people write by hand.
 const MAIL_PROGRAMS: &[&str] = &[
     "thunderbird",
     "mozilla",
@@ -142,11 +142,11 @@ const SUBJECT_PREFIXES: &str = "re,fw,fwd,aw,wg,sv,vs,vb,vl,antw,doorst,r,i,rif,
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Category {
-    /// Also what answers the user's mail, such as a bounce, and all that is in doubt.
+    /// Mail from people. It includes automatic answers to the user's mail, such as bounces, and all mail that is in doubt.
     People,
-    /// One text for many subscribers.
+    /// Mail that sends one text to many subscribers.
     Newsletters,
-    /// What a program has written for one recipient.
+    /// Mail that a program has written for one recipient.
     Notifications,
 }
 
@@ -154,7 +154,7 @@ pub enum Category {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Relation {
-    /// Nothing that the server knows of.
+    /// The server knows of no relation between them.
     Stranger,
     /// The sender is a colleague, has been written to, or answers a message of the recipient.
     Correspondent,
@@ -163,7 +163,7 @@ pub enum Relation {
 }
 
 impl Category {
-    /// In the order of the tabs.
+    /// All categories, in the order of the inbox's tabs.
     pub const ALL: [Self; 3] = [Self::People, Self::Newsletters, Self::Notifications];
 
     /// The category of a message with this header section, which begins with the Return-Path of its delivery.
@@ -203,7 +203,7 @@ impl Category {
         }
     }
 
-    /// Its name in the preferences and in JMAP.
+    /// The category's name in the preferences and in JMAP.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -213,7 +213,7 @@ impl Category {
         }
     }
 
-    /// The keyword that its messages have. Those of people have none.
+    /// The IMAP keyword that marks the messages of this category. Mail from people has none.
     #[must_use]
     pub const fn keyword(self) -> Option<&'static str> {
         match self {
@@ -239,9 +239,9 @@ impl Category {
 }
 
 struct Header {
-    /// Names and values, in lower case.
+    /// The names and values of the header fields, in lower case.
     fields: Vec<(Vec<u8>, String)>,
-    /// Decoded, and in lower case.
+    /// The subject, decoded and in lower case.
     subject: String,
     author: Option<EmailAddress>,
     /// The local part of `author` in lower case; empty without one.
@@ -299,12 +299,13 @@ impl Header {
         endings.any(|words| names.iter().any(|name| first_words_spell(words, name)))
     }
 
-    /// RFC 3834 §5
+    /// Whether Auto-Submitted marks the message as automatic. RFC 3834 §5
     fn is_automatic(&self) -> bool {
         self.value("auto-submitted").starts_with("auto-")
     }
 
-    /// A bounce, an out-of-office reply, or a notice of this server, such as a reminder. The user must not miss these.
+    /// Whether the message is a bounce, an out-of-office reply, or a notice of this server, such as a reminder. The user must not
+    /// miss these.
     fn is_answer_of_server(&self) -> bool {
         self.value("auto-submitted").starts_with("auto-replied")
             || self.value("content-type").starts_with("multipart/report")
@@ -318,14 +319,15 @@ impl Header {
         senders.iter().any(|sender| Some(sender.lookup_key()) != author)
     }
 
-    /// Newsletters have List-Id and List-Unsubscribe too, but no address to post to. RFC 2369 §3.4
+    /// Whether the message comes from a discussion list. Newsletters have List-Id and List-Unsubscribe too, but no address to post
+    /// to. RFC 2369 §3.4
     fn is_of_discussion_list(&self) -> bool {
         self.value("list-post").contains("mailto:") || self.has_any(&DISCUSSION_FIELDS)
     }
 
     /// Whether a person has written the message, whatever a relay or a list has added to it.
     fn is_written_by_hand(&self) -> bool {
-        // Calendars send a person's invitations so, and older lists their posts.
+        // Calendars send a person's invitations with another address in Sender, and so do older lists with their posts.
         let is_passed_on = self.has_other_sender() && !self.has_any(&CAMPAIGN_FIELDS);
 
         // Programs that send in bulk name themselves in X-Mailer, so User-Agent also marks a mail program that is not listed.

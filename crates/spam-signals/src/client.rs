@@ -9,12 +9,12 @@ use crate::{Letter, Report, Signal, domains, is_same_site};
 /// The name that DNS has for the address of a client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ReverseName {
-    /// It was not looked up, or DNS has failed.
+    /// The reverse DNS name was not looked up, or the lookup has failed.
     #[default]
     Unknown,
-    /// None leads back to the address.
+    /// The client has no reverse DNS name that resolves back to its address.
     Missing,
-    /// In lower case.
+    /// The forward-confirmed reverse DNS name, in lower case.
     Confirmed(String),
 }
 
@@ -23,9 +23,9 @@ pub enum ReverseName {
 pub struct Arrival {
     /// The address of the client.
     pub client: Option<IpAddr>,
-    /// Its name in DNS.
+    /// The client's reverse DNS name.
     pub name: ReverseName,
-    /// Its name in EHLO.
+    /// The client's name in EHLO.
     pub helo: Option<String>,
     /// Whether the result of SPF is `fail` or `softfail`.
     pub has_failed_spf: bool,
@@ -33,7 +33,7 @@ pub struct Arrival {
     pub proven_domains: Option<Vec<String>>,
     /// The addresses of the envelope, in lower case.
     pub recipients: Vec<String>,
-    /// When it has arrived.
+    /// When the message has arrived.
     pub at: Option<Timestamp>,
 }
 
@@ -52,7 +52,7 @@ impl Arrival {
     }
 }
 
-/// Whether an address is one of the internet. Others are printers, or proxies behind which the real client is unknown.
+/// Whether an address is a public one. Clients with other addresses are printers, or proxies behind which the real client is unknown.
 #[must_use]
 pub fn is_public(address: IpAddr) -> bool {
     match address.to_canonical() {
@@ -74,7 +74,7 @@ pub(crate) fn examine(letter: &Letter, arrival: &Arrival, report: &mut Report) {
     };
     report.add_if(arrival.name == ReverseName::Missing, Signal::NoReverseName);
 
-    // Some large senders number their servers so, but they can prove who they are.
+    // Some large senders also name their servers after the IP address, but they can prove who they are.
     let is_unproven = !report.is_author_proven;
     report.add_if(
         is_unproven && arrival.client.is_some_and(|client| is_made_of(name, client)),

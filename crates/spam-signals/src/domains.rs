@@ -6,10 +6,10 @@ use unicode_security::skeleton;
 const FREE_MAIL: &str = "126 163 aliyun aol daum foxmail freenet gmail gmx googlemail hanmail hotmail icloud inbox laposte libero live \
     mail msn naver outlook proton protonmail qq rambler rediffmail rocketmail seznam sina sohu tutanota web yahoo yandex yeah ymail zoho zohomail";
 
-/// The same for the domains of their servers, if those are others.
+/// The first labels of the domains that the servers of free mailbox providers use, where those differ from their mail domains.
 const PROVIDER_HOSTS: &str = "apple google kakao me";
 
-/// Endings that cost next to nothing, and that few good senders have.
+/// Top-level domains that cost next to nothing, and that few good senders have.
 const CHEAP_ENDINGS: &str = "bid bond buzz cam cf cfd click club cyou date download fun ga gq guru icu loan ml monster pw quest racing rest \
     sbs site stream tk top trade vip website win work xyz";
 
@@ -18,7 +18,7 @@ const ANONYMOUS_HOSTS: &str = "000webhostapp.com appspot.com bit.do bit.ly cutt.
     firebasestorage.googleapis.com glitch.me ipfs.io is.gd ow.ly r2.dev rb.gy rebrand.ly s.id shorturl.at storage.googleapis.com t.ly \
     tiny.cc tinyurl.com web.app weebly.com wixsite.com workers.dev";
 
-/// Letters of a name from which one that differs in a letter is no coincidence.
+/// From this length on, a name that differs from another in one letter is taken for an imitation, not a coincidence.
 const DISTINCTIVE_LETTERS: usize = 6;
 
 fn has(list: &str, word: &str) -> bool {
@@ -85,7 +85,7 @@ pub fn looks_like(domain: &str, own: &str) -> bool {
         return true;
     }
 
-    // The same name in another country is mostly the same organisation.
+    // The same name under another country's top-level domain mostly belongs to the same organisation.
     let [name, own_name] = [&domain, &own].map(|it| it.split('.').next().unwrap_or_default());
     name != own_name
         && own_name.chars().count() >= DISTINCTIVE_LETTERS

@@ -22,7 +22,7 @@ pub fn letter_of_file(file: &[u8]) -> Letter {
     examiner.finish()
 }
 
-/// The signals of such a file, without those that need the directory or DNS.
+/// The signals of a message in a file, without those that need the directory or DNS.
 #[must_use]
 pub fn report_of_file(file: &[u8]) -> Report {
     let lines = file.split_inclusive(|octet| *octet == b'\n');
@@ -43,7 +43,7 @@ pub fn report_of_file(file: &[u8]) -> Report {
         }
     }
 
-    // The first of each kind is that of the last server.
+    // Use the topmost field of each kind, which the last server has added.
     for kind in [&b"received-spf"[..], b"authentication-results"] {
         if let Some((_, value)) = checks.iter().find(|(name, _)| name == kind) {
             read_results(value, &mut arrival);
@@ -75,7 +75,7 @@ fn read_received(value: &str, arrival: &mut Arrival) {
     arrival.client = Some(address);
     arrival.helo = Some(helo.to_owned());
     arrival.name = match name.trim().trim_end_matches('.') {
-        // Not every server looks it up.
+        // An empty name means that the server has not looked up the reverse DNS name.
         "" => ReverseName::Unknown,
         "unknown" => ReverseName::Missing,
         name => ReverseName::Confirmed(name.to_owned()),

@@ -2,14 +2,15 @@
 
 use crate::{Letter, Report, Signal, letter::AttachedFile};
 
-/// Programs, scripts of Windows, disk images, documents with macros, and pages that open with the rights of a local file.
+/// The file extensions of dangerous attachments: programs, scripts of Windows, disk images, documents with macros, and pages that
+/// open with the rights of a local file.
 const DANGEROUS: &str = "apk bat chm cmd com cpl dll exe hta jar js jse lnk msi msix pif ps1 reg scr vbe vbs wsf \
     img iso vhd vhdx docm dotm one pptm xlam xll xlsm htm html shtml xhtml";
 const ARCHIVES: &str = "7z ace arj cab gz lzh r00 r01 rar uue xz z zip";
-/// What a file with two endings pretends to be.
+/// The extensions that a file with a double extension, such as `invoice.pdf.zip`, pretends to have.
 const DOCUMENTS: &str = "doc docx jpeg jpg pdf png xls xlsx";
 
-/// Visible characters of a text that hardly says anything.
+/// A text with fewer visible characters than this counts as saying hardly anything.
 const FEW_CHARACTERS: usize = 600;
 
 fn is_among(endings: &str, ending: &str) -> bool {
@@ -31,7 +32,7 @@ pub(crate) fn examine(letter: &Letter, report: &mut Report) {
     }
 }
 
-/// The last one first. Windows ignores dots and spaces at the end of a name.
+/// The extensions of a file name, the last one first. Windows ignores dots and spaces at the end of a name.
 fn endings(name: &str) -> impl Iterator<Item = &str> {
     let (_, endings) = name
         .trim_end_matches(['.', ' '])
@@ -46,13 +47,13 @@ fn is_dangerous_name(name: &str) -> bool {
     let is_disguised =
         is_among(ARCHIVES, last) && endings.next().is_some_and(|before| is_among(DOCUMENTS, before));
 
-    // Apple Mail and Exchange give such names to the text after an attachment.
+    // Apple Mail and Exchange give names like `ATT00001.htm` to the text after an attachment.
     let is_rest_of_text = name.starts_with("att0") && last.starts_with("htm");
-    // This character makes `fdp.exe` read `exe.pdf`.
+    // U+202E (right-to-left override) makes `fdp.exe` read `exe.pdf`.
     is_among(DANGEROUS, last) && !is_rest_of_text || is_disguised || name.contains('\u{202e}')
 }
 
-/// A program under another name, or a zip archive whose first file is encrypted or dangerous. APPNOTE.TXT §4.3.7
+/// Whether a file is a program under another name, or a zip archive whose first file is encrypted or dangerous. APPNOTE.TXT §4.3.7
 fn has_dangerous_content(file: &AttachedFile) -> bool {
     let octets = &file.beginning;
     if !octets.starts_with(b"PK\x03\x04") {

@@ -53,7 +53,7 @@ const TITLES: [&str; 13] = [
     "sgt",
 ];
 
-/// In lower case. Bulk mailers still claim to be these.
+/// The names of obsolete mail clients, in lower case. Bulk mailers still claim to be these.
 const OBSOLETE_PROGRAMS: [&str; 9] = [
     "outlook express",
     "microsoft outlook imo",
@@ -205,7 +205,7 @@ fn examine_subject(letter: &Letter, arrival: &Arrival, report: &mut Report) {
         Signal::RecipientInSubject,
     );
 
-    // The subject of a reply is not its author's.
+    // The subject of a reply was written by somebody else, so the following checks do not apply.
     if letter.is_reply() {
         return;
     }
@@ -239,7 +239,7 @@ fn examine_subject(letter: &Letter, arrival: &Arrival, report: &mut Report) {
     report.signals.extend(phrases::in_greeting(&all_words));
 }
 
-/// Whether it has several words' worth of letters, and all in upper case.
+/// Whether a text has several words' worth of letters, and all in upper case.
 fn is_in_capitals(text: &str) -> bool {
     let capitals = text.chars().filter(|it| it.is_uppercase()).count();
     capitals >= 8 && 2 * capitals > text.chars().count() && !text.contains(char::is_lowercase)

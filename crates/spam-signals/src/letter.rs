@@ -6,11 +6,11 @@ use message::{
 };
 use search::decode;
 
-/// Octets at the beginning of a message in which text is read. The names of attachments are read everywhere.
+/// Text is read only in this many bytes at the beginning of a message. The names of attachments are read everywhere.
 const MAX_KEPT: usize = 128 << 10;
-/// Characters of a header field.
+/// The most characters of a header field that are examined.
 const MAX_FIELD: usize = 512;
-/// Encoded octets at the beginning of an attachment that tell what it is.
+/// How many encoded bytes at the beginning of an attachment are read to detect its type.
 const FILE_BEGINNING: usize = 512;
 
 /// The fields that are read besides those of the envelope.
@@ -63,7 +63,7 @@ impl Examiner {
 pub struct Mailbox {
     /// The display name; empty if there is none.
     pub name: String,
-    /// In lower case. It need not be valid.
+    /// The address in lower case. It need not be valid.
     pub address: String,
 }
 
@@ -93,9 +93,9 @@ impl Mailbox {
 
 /// An attachment.
 pub(crate) struct AttachedFile {
-    /// In lower case.
+    /// The file name, in lower case.
     pub(crate) name: String,
-    /// Empty if it comes late in the message.
+    /// The first bytes of the file. Empty if the file comes late in the message.
     pub(crate) beginning: Vec<u8>,
 }
 
@@ -107,7 +107,7 @@ pub struct Letter {
     /// The value of In-Reply-To.
     pub in_reply_to: String,
     pub(crate) reply_to: Vec<Mailbox>,
-    /// To and Cc.
+    /// The addresses in To and Cc.
     pub(crate) recipients: Vec<Mailbox>,
     pub(crate) subject: String,
     fields: Vec<(&'static str, String)>,
@@ -218,7 +218,7 @@ impl Letter {
         self.author.domain()
     }
 
-    /// Whether it comes through a list to which readers can write. Such lists change From and Reply-To.
+    /// Whether the message comes through a list to which readers can write. Such lists change From and Reply-To.
     #[must_use]
     pub fn is_discussion(&self) -> bool {
         self.field("list-post").is_some_and(|post| post.contains('<'))
@@ -232,7 +232,7 @@ impl Letter {
         !self.in_reply_to.is_empty() || self.field("references").is_some_and(|ids| !ids.is_empty())
     }
 
-    /// Whether all of its text is known, and has fewer characters than this.
+    /// Whether all of the message's text was read, and it has fewer than `characters` characters.
     pub(crate) fn is_shorter_than(&self, characters: usize) -> bool {
         let mut visible = self.text.chars().filter(|it| !it.is_whitespace());
         !self.is_cut && visible.nth(characters).is_none()

@@ -6,13 +6,13 @@ use memchr::memmem;
 
 use crate::{Arrival, Letter, Report, Signal, domains, is_same_site};
 
-/// Links of a message that are examined, and octets of each.
+/// The most links of a message that are examined, and the most bytes of each.
 const MAX_LINKS: usize = 200;
 const MAX_LINK: usize = 512;
 
 /// A link to the web.
 struct Link<'t> {
-    /// In lower case.
+    /// The host of the link, in lower case.
     host: String,
     /// What follows the host.
     path: &'t str,
@@ -44,7 +44,7 @@ impl<'t> Link<'t> {
         }
     }
 
-    /// The host of the link that its text shows, if that is one.
+    /// The host that the link's visible text shows, if that text is itself a URL.
     fn shown_host(&self) -> Option<String> {
         let (_, content) = self.after.split_once('>')?;
         let text = content.split('<').next()?.trim();
@@ -54,7 +54,7 @@ impl<'t> Link<'t> {
 }
 
 impl Letter {
-    /// Those that a reader can follow: in HTML not the addresses of images, fonts and standards.
+    /// The links that a reader can follow. In HTML this excludes the URLs of images, fonts and standards.
     fn links(&self) -> impl Iterator<Item = Link<'_>> {
         let is_html = !self.html.is_empty();
         let source = if is_html { &self.html } else { &self.text };
@@ -72,7 +72,7 @@ impl Letter {
             .map(Link::of)
     }
 
-    /// The registered domains to which its links lead, in the order of their first link.
+    /// The registered domains to which the message's links lead, in the order of their first link.
     #[must_use]
     pub fn linked_sites(&self, most: usize) -> Vec<String> {
         let mut seen = BTreeSet::new();
@@ -116,7 +116,7 @@ pub(crate) fn examine(letter: &Letter, arrival: &Arrival, report: &mut Report) {
             Signal::AnonymousLink,
         );
 
-        // Gateways that check links keep the real one in theirs.
+        // Gateways that rewrite links for checking keep the real host in the path of their own link.
         let is_other =
             |shown: String| !is_same_site(&shown, &link.host) && !path.contains(domains::label(&shown));
         report.add_if(link.shown_host().is_some_and(is_other), Signal::MisleadingLink);

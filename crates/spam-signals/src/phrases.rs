@@ -9,11 +9,11 @@ use aho_corasick::AhoCorasick;
 pub(crate) use self::families::GREETINGS;
 use crate::Signal;
 
-/// Phrases with commas between them, and the signal that any of them gives. One that ends with `*` is the beginning of a word.
+/// Phrases with commas between them, and the signal that any of them gives. A phrase that ends with `*` is the beginning of a word.
 type Family = (Signal, &'static str);
 
 struct Phrases {
-    /// `None` only if the table were too large, which a test excludes.
+    /// The automaton that finds all phrases. `None` only if the table were too large, which a test excludes.
     finder: Option<AhoCorasick>,
     signals: Vec<Signal>,
 }
@@ -43,7 +43,7 @@ impl Phrases {
         }
     }
 
-    /// The signal of each different phrase in plain words.
+    /// The signal of each distinct phrase that occurs in `words`, which [`plain_words`] has normalised.
     fn find(&self, words: &str) -> Vec<Signal> {
         let matches = self
             .finder
@@ -90,7 +90,7 @@ pub(crate) fn plain_words(text: &str) -> String {
     words
 }
 
-/// Most texts need no more, and this is much faster.
+/// The fast path of [`plain_words`] for ASCII text, which most texts are.
 fn plain_ascii_words(text: &str) -> String {
     let mut words = format!(" {text} ").into_bytes();
     for octet in &mut words {

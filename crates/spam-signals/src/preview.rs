@@ -2,17 +2,17 @@
 
 use crate::Letter;
 
-/// Characters of the text, and of anything else.
+/// The most characters that a preview shows of the text, and of any other value.
 const MAX_TEXT: usize = 1000;
 const MAX_LINE: usize = 200;
 const MAX_FILES: usize = 10;
 
-/// Each part is one line.
+/// What may be shown of a suspected message. Each field is one line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preview {
     /// The name and the address in From.
     pub author: String,
-    /// Empty if there is none.
+    /// The subject; empty if there is none.
     pub subject: String,
     /// The beginning of what a reader would see.
     pub text: String,
@@ -21,7 +21,7 @@ pub struct Preview {
 }
 
 impl Letter {
-    /// What may be shown of it.
+    /// A preview of the message that is safe to show, even if the message is spam.
     #[must_use]
     pub fn preview(&self) -> Preview {
         let name = without_links(&line(&self.author.name, MAX_LINE));
@@ -53,7 +53,7 @@ fn line(text: &str, most: usize) -> String {
         .to_owned()
 }
 
-/// Mail clients and terminals make a link of all that looks like one.
+/// Makes the links in a line unusable, because mail clients and terminals turn all that looks like a link into one.
 fn without_links(line: &str) -> String {
     let disarm = |word: &str| {
         let is_name = word

@@ -8,42 +8,43 @@ use crate::Signal;
 
 const FIELD: &str = "X-Angarium-Signals:";
 const REASON: &str = "its signals of spam have";
-/// The name of an entry for a DNS list begins so.
+/// The prefix of a reason's name if the reason is a listing in a DNS list.
 const LISTED: &str = "listed-by-";
-/// Entries of the field that have their sentence. More would not fit before the message.
+/// The most reasons in the header field that get an explanatory sentence. More would not fit into the fields that are put before the
+/// message.
 const MAX_SENTENCES: usize = 12;
 
-/// Tenths of a point.
+/// A spam score of the built-in signals, in tenths of a point.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Points(u32);
 
 impl Points {
-    /// A message with so many is junk.
+    /// A message with at least this many points is junk.
     pub const JUNK: Self = Self(50);
-    /// A model that has seen few newsletters files a message in Junk only if it has so many.
+    /// A model that has seen few newsletters files a message in Junk only if it has at least this many points.
     pub const SUSPICIOUS: Self = Self(30);
-    /// The most that the client and the form give together.
+    /// The most points that the signals about the client and about the message's form give together.
     const FORMAL: Self = Self(45);
 
-    /// So many tenths.
+    /// A score of this many tenths of a point.
     #[must_use]
     pub const fn tenths(tenths: u32) -> Self {
         Self(tenths)
     }
 
-    /// As a number.
+    /// The score in points, as a floating-point number.
     #[must_use]
     pub fn as_f64(self) -> f64 {
         f64::from(self.0) / 10.0
     }
 
-    /// The reason for Junk, as the header and the trail have it.
+    /// Formats this score as the reason for filing a message in Junk, as the header and the trail show it.
     #[must_use]
     pub fn as_reason(self) -> String {
         format!("{REASON} {self} points, and {} mean junk", Self::JUNK)
     }
 
-    /// Whether a reason for Junk is that.
+    /// Whether a reason for Junk is one that [`Self::as_reason`] has written.
     #[must_use]
     pub fn is_reason(text: &str) -> bool {
         text.starts_with(REASON)
@@ -77,24 +78,24 @@ impl fmt::Display for Points {
 /// What the signals say about a message, whoever gets it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// The signals that it has.
+    /// The signals that the message has.
     pub signals: BTreeSet<Signal>,
-    /// The names of the DNS lists that have its client or the host of a link, with their points.
+    /// The names of the DNS lists that list the message's client or the host of a link, with their points.
     pub listings: Vec<(String, Points)>,
     /// Whether SPF or DKIM has proven the domain in From.
     pub is_author_proven: bool,
-    /// Whether it can be unsubscribed from, and is no discussion.
+    /// Whether the message can be unsubscribed from, and is not from a discussion list.
     pub is_newsletter: bool,
 }
 
-/// A signal or a listing.
+/// One reason for a message's score: a signal, or a listing in a DNS list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// Its name in the header.
+    /// The reason's name in the header.
     pub name: String,
-    /// What it adds.
+    /// The points that the reason adds to the score.
     pub points: Points,
-    /// What it means.
+    /// A sentence that explains the reason to users.
     pub sentence: String,
 }
 
@@ -105,12 +106,12 @@ impl fmt::Display for Reason {
 }
 
 impl Report {
-    /// Adds a signal if something is the case.
+    /// Adds `signal` if `is_found` is true.
     pub fn add_if(&mut self, is_found: bool, signal: Signal) {
         self.signals.extend(is_found.then_some(signal));
     }
 
-    /// The sum.
+    /// The total points of the message's signals and listings.
     #[must_use]
     pub fn points(&self) -> Points {
         let sum = |is_formal| {
@@ -130,7 +131,7 @@ impl Report {
         self.warnings().next().is_some()
     }
 
-    /// What they are told.
+    /// The warnings about the message that users are shown.
     pub fn warnings(&self) -> impl Iterator<Item = &'static str> {
         let warnings = self.signals.iter().filter(|signal| signal.is_warning());
         warnings.map(|signal| signal.sentence())
@@ -144,7 +145,7 @@ impl Report {
         }
     }
 
-    /// Warnings first, and then the strongest.
+    /// The reasons for the score: warnings first, and then the strongest.
     #[must_use]
     pub fn reasons(&self) -> Vec<Reason> {
         let mut signals = Vec::from_iter(self.signals.iter().copied());

@@ -12,7 +12,7 @@ macro_rules! signals {
         )+}
 
         impl Signal {
-            /// All of them.
+            /// All signals.
             pub const ALL: &[Self] = &[$(Self::$signal),+];
 
             const fn row(self) -> (&'static str, Points, &'static str) {
@@ -26,18 +26,18 @@ macro_rules! signals {
 
 // The name, tenths of a point, and what users are told. Names are stored with messages, and must not change.
 signals! {
-    // The client
+    // Signals about the client that has sent the message.
     NoReverseName, "no-reverse-name", 30, "The server that sent it has no name.";
     DialUpName, "dial-up-name", 30, "The server that sent it is named after its address, as home connections are.";
     BadGreeting, "bad-greeting", 17, "The server that sent it did not introduce itself with a host name.";
     NoProof, "no-proof", 15, "No domain vouches for it, neither with SPF nor with a signature.";
     SpfFailure, "spf-failure", 11, "The domain of the sender does not list the server that sent it.";
 
-    // The form
+    // Signals about the form of the message.
     NoAuthor, "no-author", 10, "It has no sender address that could be answered.";
     BadDate, "bad-date", 10, "Its date is missing or far off.";
 
-    // The sender
+    // Signals about the sender.
     HiddenRecipients, "hidden-recipients", 20, "It does not show to whom it was sent.";
     ForeignFreeMail, "foreign-free-mail", 29, "It claims to be from a free mailbox, but did not come from that provider.";
     ReplyElsewhere, "reply-elsewhere", 20, "Replies would go to another domain than that of the sender.";
@@ -52,7 +52,7 @@ signals! {
     ObsoleteProgram, "obsolete-program", 30, "It names a mail program that nobody has used for many years.";
     HighPriority, "high-priority", 15, "It marks itself as most important.";
 
-    // The subject
+    // Signals in the subject.
     NoSubject, "no-subject", 19, "It has no subject.";
     FalseReply, "false-reply", 10, "It looks like a reply, but answers no message.";
     SubjectInCapitals, "subject-in-capitals", 24, "Its subject is in capitals.";
@@ -64,7 +64,7 @@ signals! {
     NameAsSubject, "name-as-subject", 21, "Its subject only repeats the sender's name.";
     RecipientInSubject, "recipient-in-subject", 30, "A program has put your address into its subject or into the sender's name.";
 
-    // The text
+    // Signals in the text.
     GreetsNobody, "greets-nobody", 19, "It greets nobody in particular.";
     Millions, "millions", 24, "It speaks of millions of money.";
     ShortHtml, "short-html", 19, "It has only a few words, and no plain text.";
@@ -83,13 +83,13 @@ signals! {
     PersonalData, "personal-data", 23, "It asks for personal data.";
     ManyPhrases, "many-phrases", 11, "It has many phrases that are usual in fraud.";
 
-    // Links
+    // Signals in links.
     RecipientInLink, "recipient-in-link", 15, "A link tells its site your address.";
     MisleadingLink, "misleading-link", 22, "A link leads to another site than it shows.";
     LinkToAddress, "link-to-address", 15, "A link leads to a bare IP address.";
     AnonymousLink, "anonymous-link", 30, "A link is shortened, or leads to free hosting or a throw-away domain.";
 
-    // Attachments
+    // Signals in attachments.
     ArchiveWithFewWords, "archive-with-few-words", 15, "It has an archive as attachment, and hardly any text.";
 
     // Warnings, which users see also in the inbox
@@ -100,31 +100,32 @@ signals! {
 }
 
 impl Signal {
-    /// Its name in the header.
+    /// The signal's name in the header.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.row().0
     }
 
-    /// What it adds.
+    /// The points that the signal adds to a message's score.
     #[must_use]
     pub const fn points(self) -> Points {
         self.row().1
     }
 
-    /// What it means, in ASCII without parentheses and semicolons.
+    /// A sentence that explains the signal to users, in ASCII without parentheses and semicolons.
     #[must_use]
     pub const fn sentence(self) -> &'static str {
         self.row().2
     }
 
-    /// Whether users are told of it even if the message is not junk.
+    /// Whether users are told of the signal even if the message is not junk.
     #[must_use]
     pub fn is_warning(self) -> bool {
         self >= Self::DangerousFile
     }
 
-    /// Whether it is only about the client or the form, which good mail of printers and scripts often gets wrong, too.
+    /// Whether the signal is only about the client or the message's form, which good mail of printers and scripts often gets wrong,
+    /// too.
     pub(crate) fn is_formal(self) -> bool {
         self <= Self::BadDate
     }

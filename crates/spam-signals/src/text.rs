@@ -7,13 +7,13 @@ use crate::{
     phrases::{self, plain_words},
 };
 
-/// Octets of the text that are searched. Fraud comes to its point early, and long good texts have more phrases by chance.
+/// The most bytes of the text that are searched. Fraud comes to its point early, and long good texts have more phrases by chance.
 const MAX_TEXT: usize = 8 << 10;
-/// Octets at its beginning in which a greeting stands.
+/// How many bytes at the beginning of the text are searched for a greeting.
 const GREETING_OCTETS: usize = 200;
-/// Visible characters of a short text.
+/// A text with fewer visible characters than this counts as short.
 const SHORT: usize = 700;
-/// Different phrases of fraud that count as many.
+/// The number of distinct fraud phrases from which a text counts as having many.
 const MANY_PHRASES: usize = 3;
 
 const CURRENCIES: [&str; 14] = [
@@ -47,7 +47,7 @@ pub(crate) fn examine(letter: &Letter, report: &mut Report) {
     );
 }
 
-/// Such as `$ 4 5 million`, `10 500 000 usd` or `usd 8m`, in plain words.
+/// Whether the normalised words name a sum of millions, such as `$ 4 5 million`, `10 500 000 usd` or `usd 8m`.
 fn has_millions(words: &str) -> bool {
     // Splitting into words is slow, and few texts name any currency.
     if !CURRENCIES
@@ -82,7 +82,8 @@ fn names_other_free_mailbox(letter: &Letter, text: &str) -> bool {
             .trim_end_matches('.')
             .to_ascii_lowercase();
 
-        // Reply-To has a signal of its own, and the form of a site names its visitor in both places.
+        // Ignore addresses that the header names too. Reply-To has a signal of its own, and a website's contact form names its
+        // visitor in both places.
         let mut named = letter
             .recipients
             .iter()

@@ -8,7 +8,7 @@ use crate::Signal;
 pub(crate) const GREETINGS: &str = "hi hii hello hey there good day morning evening greeting greetings dear dearest beloved friend my one \
     to you how are attention attn please sir nice hallo guten tag lieber freund bonjour salut cher ami hola saludos buenos dias querido amigo";
 
-/// In the subject.
+/// The phrases that are searched in the subject.
 pub(super) const SUBJECT: &[Family] = &[
     (
         Signal::SubjectUrges,
@@ -37,7 +37,7 @@ pub(super) const SUBJECT: &[Family] = &[
     ),
 ];
 
-/// At the beginning of the text.
+/// The phrases that are searched at the beginning of the text.
 pub(super) const GREETING: &[Family] = &[(
     Signal::GreetsNobody,
     "dear friend, dear good friend, hello friend, my dear, hello dear, hi dear, dearest, dear beloved, dear one, dear \
@@ -48,7 +48,7 @@ pub(super) const GREETING: &[Family] = &[(
          querido amigo, estimado amigo, estimado beneficiario, estimado ganador",
 )];
 
-/// Anywhere in the text.
+/// The phrases that are searched anywhere in the text.
 pub(super) const TEXT: &[Family] = &[
     (
         Signal::Fortune,
