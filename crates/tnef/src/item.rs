@@ -1,4 +1,4 @@
-//! Reads the message in a container: its properties, its recipients and the changed instances of its series. Files are left out.
+//! Reads the message in a TNEF container: its properties, its recipients and the changed instances of its series. Files are left out.
 
 use calendar::MAX_ATTENDEES;
 use mapi::{APPOINTMENT_SETS, Attachment, Content, Item, Properties, Value, bytes::utf16, tag};
@@ -27,7 +27,7 @@ const INTEGER: u16 = 0x0003;
 const BOOLEAN: u16 = 0x000b;
 const TIME: u16 = 0x0040;
 
-/// The names that the attribute has for the classes of meeting messages. MS-OXTNEF
+/// The old names that the attribute for the message class uses for meeting messages. MS-OXTNEF
 const OLD_CLASSES: [(&str, &str); 5] = [
     ("ipm.microsoft schedule.mtgreq", "IPM.Schedule.Meeting.Request"),
     ("ipm.microsoft schedule.mtgcncl", "IPM.Schedule.Meeting.Canceled"),
@@ -39,7 +39,7 @@ const OLD_CLASSES: [(&str, &str); 5] = [
     ("ipm.microsoft schedule.mtgrespn", "IPM.Schedule.Meeting.Resp.Neg"),
 ];
 
-/// The message of a container.
+/// The message of a TNEF container.
 #[derive(Default)]
 pub(crate) struct Message<'a> {
     pub(crate) item: Item,
@@ -70,7 +70,7 @@ impl<'a> Message<'a> {
             }
         }
 
-        // The meaning of the owner depends on the class.
+        // Handle the attribute OWNER last, because its meaning depends on the message class.
         older.sort_by_key(|(id, _)| *id == OWNER);
         for (id, value) in older {
             message.add_attribute(id, value);
@@ -84,7 +84,8 @@ impl<'a> Message<'a> {
         message
     }
 
-    /// The item with its attached messages, but not theirs. Those of a series hold the texts of its changed instances.
+    /// The item with its attached messages, but without the messages attached to those. The attached messages of a series hold the
+    /// texts of its changed instances.
     pub(crate) fn with_attached_messages(mut self) -> Item {
         for mut list in self.attachments {
             let mut properties = Properties::default();
@@ -120,7 +121,7 @@ impl<'a> Message<'a> {
 
     fn add_recipients(&mut self, table: &mut Reader<'a>) -> Option<()> {
         for _ in 0..table.u32()? {
-            // The organizer has a row, too.
+            // The limit allows one row more than there are attendees, because the organizer has a row, too.
             if self.item.recipients.len() > MAX_ATTENDEES {
                 return None;
             }

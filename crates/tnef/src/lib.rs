@@ -16,11 +16,11 @@ pub use self::meeting::{MAX_MEETING_BYTES, is_container, meeting};
 use self::{properties::Properties, reader::Reader};
 
 const SIGNATURE: u32 = 0x223e_9f78;
-/// Files that are listed.
+/// The most files that are listed for one container.
 pub const MAX_FILES: usize = 200;
-/// Attached messages within attached messages.
+/// The deepest nesting of attached messages.
 const MAX_DEPTH: usize = 8;
-/// Octets of a name or media type that are read.
+/// The most bytes of a name or media type that are read.
 const MAX_TEXT_OCTETS: usize = 1024;
 
 /// The ids of attributes, without their types. MS-OXTNEF §2.1.3.2
@@ -30,21 +30,21 @@ const ATTACHMENT_TITLE: u16 = 0x8010;
 const ATTACHMENT_DATA: u16 = 0x800f;
 const ATTACHMENT_PROPERTIES: u16 = 0x9005;
 
-/// A file in a container.
+/// A file in a TNEF container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackedFile {
     /// The name, as the sender has chosen it.
     pub name: Option<String>,
     /// The media type, as the sender has chosen it.
     pub media_type: Option<String>,
-    /// Where its content is in the container.
+    /// The byte range of the file's content in the container.
     pub content: Range<usize>,
 }
 
-/// What a container holds.
+/// What a TNEF container holds.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contents {
-    /// Its files, and those of attached messages.
+    /// The container's files, and those of attached messages.
     pub files: Vec<PackedFile>,
     /// Whether files may be missing, because the container is damaged or exceeds a limit.
     pub is_incomplete: bool,
@@ -133,7 +133,7 @@ struct Attribute<'a> {
 }
 
 impl<'a> Attribute<'a> {
-    /// Level, id, type, length and checksum.
+    /// The smallest attribute, in bytes: level, id, type, length and checksum.
     const MIN_OCTETS: usize = 11;
 
     fn read(reader: &mut Reader<'a>) -> Option<Self> {
@@ -158,13 +158,13 @@ struct Attachment<'a> {
 /// A string that ends with a zero.
 #[derive(Clone, Copy)]
 enum Text<'a> {
-    /// In the code page of its message.
+    /// Text in the code page of its message.
     Legacy(&'a [u8]),
     Utf16(&'a [u8]),
 }
 
 impl Text<'_> {
-    /// `None` if it is empty.
+    /// Decodes the text; `None` if it is empty.
     fn decode(self, code_page: Option<u32>) -> Option<String> {
         let (label, octets) = match self {
             Self::Legacy(octets) => (code_page.map(|number| format!("cp{number}")), octets),

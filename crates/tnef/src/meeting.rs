@@ -1,4 +1,4 @@
-//! The meeting request, cancellation or response in a container.
+//! The meeting request, cancellation or response in a TNEF container (`winmail.dat`).
 
 use std::io;
 
@@ -9,10 +9,11 @@ use search::decode;
 
 use crate::{after_signature, item::Message, reader::Reader};
 
-/// Bytes of an encoded part in which its meeting is looked for. The meeting comes before the files, which may be much larger.
+/// The most bytes of an encoded part in which its meeting is looked for. The meeting comes before the files, which may be much
+/// larger.
 pub const MAX_MEETING_BYTES: u64 = 4 << 20;
 
-/// Whether a part of a mail is a container, by its type or its name.
+/// Whether a part of a mail is a TNEF container, by its type or its name.
 #[must_use]
 pub fn is_container(part: &MimePart) -> bool {
     matches!(
@@ -25,7 +26,7 @@ pub fn is_container(part: &MimePart) -> bool {
 /// `header` and `envelope` are those of its mail.
 ///
 /// # Errors
-/// The meeting cannot be converted faithfully, or is too large.
+/// Fails if the meeting cannot be converted faithfully, or is too large.
 pub fn meeting(container: &[u8], header: &[u8], envelope: &ImapEnvelope) -> io::Result<Option<Component>> {
     let Some(attributes) = after_signature(Reader::new(container)) else {
         return Ok(None);
@@ -44,8 +45,9 @@ pub fn meeting(container: &[u8], header: &[u8], envelope: &ImapEnvelope) -> io::
     mapi::meeting::convert(message.with_attached_messages(), envelope).map(Some)
 }
 
-/// Other mail programs forward a container like any file. Then From and To are not the organizer and the attendees. Outlook writes
-/// one key into the container and the header, but gateways remove such fields. MS-OXCMAIL
+/// Whether a container was made for the mail that carries it. Other mail programs forward a container like any file. Then From and To
+/// are not the organizer and the attendees. Outlook writes one key into the container and the header, but gateways remove such
+/// fields. MS-OXCMAIL
 fn belongs_to_mail(item: &Item, header: &[u8]) -> bool {
     let plain = |text: &str| String::from_iter(text.chars().filter(char::is_ascii_alphanumeric));
     let Some(key) = item.properties.text(tag::CORRELATION_KEY) else {

@@ -8,7 +8,7 @@ const CONTENT: u16 = 0x3701;
 const SHORT_NAME: u16 = 0x3704;
 const LONG_NAME: u16 = 0x3707;
 const MEDIA_TYPE: u16 = 0x370e;
-/// From here on, a GUID and a name or number follow the id.
+/// The first id of a named property. From this id on, a GUID and a name or number follow the id.
 const FIRST_NAMED: u16 = 0x8000;
 
 /// Types whose values have their length before them.
@@ -21,7 +21,7 @@ const MULTIPLE: u16 = 0x1000;
 
 pub(crate) const GUID_OCTETS: usize = 16;
 
-/// Those that describe a file.
+/// The MAPI properties that describe an attached file.
 #[derive(Default)]
 pub(crate) struct Properties<'a> {
     pub(crate) long_name: Option<Text<'a>>,
@@ -120,7 +120,7 @@ fn read_key<'a>(list: &mut Reader<'a>) -> Option<Key<'a>> {
     }
 }
 
-/// The octets of a value of a type with a fixed size. MS-OXCDATA §2.11.1
+/// The padded size in bytes of a value of a type with a fixed size. MS-OXCDATA §2.11.1
 const fn padded_size(kind: u16) -> Option<usize> {
     match kind {
         // Null, integers of 16 and 32 bits, a float, an error code, a boolean.

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// A piece of a container. Its methods return `None` if too little is left.
+/// A piece of a TNEF container. Its methods return `None` if too little is left.
 #[derive(Clone, Copy)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
