@@ -9,7 +9,7 @@ use quick_xml::{
     events::{BytesRef, Event},
 };
 
-/// Bytes of the names of nested elements together.
+/// The longest path of nested element names, in bytes.
 const MAX_PATH: usize = 256;
 
 /// At each end tag, calls `visit` with the path of the element (`/a/b`, without prefixes of namespaces) and the trimmed text
