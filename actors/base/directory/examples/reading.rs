@@ -26,7 +26,7 @@ use store::{
 };
 use tokio::task::JoinSet;
 
-/// Commands that wait for the store at the same time.
+/// The most commands that are proposed to the store concurrently.
 const AT_ONCE: usize = 512;
 
 #[tokio::main]
@@ -37,9 +37,10 @@ async fn main() {
     let dir = PathBuf::from(format!("{}/directory-{accounts}", std::env::temp_dir().display()));
     let config = Config::of(Profile::Development);
     let last = fill(&dir, &config, accounts).await;
-    // Opened again, so that nothing is in the cache of the store.
+    // Open the store again, so that its cache is empty for the measurement.
     let (store, _) = Store::open(&dir, Options::default()).unwrap();
-    let (before, started) = (resident(), Instant::now());
+    let before = resident();
+    let started = Instant::now();
     let mut snapshot = DirectorySnapshot::read(&store.snapshot(), &config);
     println!(
         "{} accounts: read in {:?}",
@@ -86,12 +87,13 @@ async fn fill(dir: &PathBuf, config: &Config, accounts: usize) -> AccountId {
     node.propose(Command::CreateDomain(domain)).await.unwrap();
     let scram = ScramVerifier::create(&Secret::new("secret"), [7; 16], 4096).unwrap();
     let password = Password {
-        // Of Argon2id, with the usual length.
+        // A dummy Argon2id hash of the usual length.
         hash: "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
             .to_owned(),
         scram: Some(scram.to_text()),
     };
-    let (mut proposals, mut last) = (JoinSet::new(), node.ids.id());
+    let mut proposals = JoinSet::new();
+    let mut last = node.ids.id();
     for number in 0..accounts {
         last = node.ids.id();
         let account = CreateAccount {
@@ -112,7 +114,7 @@ async fn fill(dir: &PathBuf, config: &Config, accounts: usize) -> AccountId {
     last
 }
 
-/// Octets of memory that the process uses.
+/// The resident memory of this process, in bytes.
 fn resident() -> usize {
     let pages = fs::read_to_string("/proc/self/statm").unwrap();
     let pages: usize = pages.split(' ').nth(1).unwrap().parse().unwrap();

@@ -34,47 +34,52 @@ use store::{
 
 use crate::{commit, current_snapshot};
 
-/// Roles, tokens, sessions and second factors of all tenants. Copies share what is the same in both.
+/// The roles, tokens, sessions and second factors of all tenants. Clones share their unchanged data.
 #[derive(Clone, Default)]
 pub struct AccessIndex {
-    /// The roles of administrators.
+    /// The role of each account that is an administrator.
     pub roles: HashTrieMapSync<AccountId, Grant>,
-    /// The accounts with a second factor, even if its record is damaged.
+    /// The accounts that have a second factor, even if the factor's record is damaged.
     pub second_factors: HashTrieSetSync<AccountId>,
-    /// Tokens and sessions by id, including those that are not valid.
+    /// All tokens and sessions by id, including those that have expired or are otherwise invalid.
     pub credentials: HashTrieMapSync<String, IndexedCredential>,
 }
 
-/// A token or a session.
+/// A token or a web session, as the snapshot holds it.
 #[derive(Clone)]
 pub struct IndexedCredential {
-    /// Its id.
+    /// The id of the token or session, which is the name of its record.
     pub id: String,
-    /// The tenant in its key.
+    /// The tenant under which the record is stored.
     pub tenant: TenantId,
-    /// Its record.
+    /// The stored token or session, with its role, creator and expiry.
     pub record: StoredCredential,
     uses: Arc<Uses>,
 }
 
-/// The last uses of a credential in this process, in milliseconds; 0 if there was none.
+/// When a credential was last used in this process, in milliseconds since the Unix epoch; 0 if it was not used.
 #[derive(Default)]
 struct Uses {
     any: AtomicU64,
-    /// The parts of a [`RoleUse`]. The proof is written first and read last, so that no use appears with an earlier proof than its own.
+    /// `role_at` and `role_proved` are the two fields of a [`RoleUse`]. `role_proved` is written first and read last, so that a use
+    /// is never paired with an earlier authentication than its own.
     role_at: AtomicU64,
     role_proved: AtomicU64,
 }
 
 impl IndexedCredential {
-    /// When it was last used, here or on another node.
+    /// When the credential was last used, on this node or on another.
     pub fn last_used(&self) -> Option<Timestamp> {
         let millis = self.uses.any.load(Relaxed);
-        let here = (millis > 0).then(|| Timestamp::from_millis(millis));
+        let here = if millis > 0 {
+            Some(Timestamp::from_millis(millis))
+        } else {
+            None
+        };
         here.max(self.record.last_used)
     }
 
-    /// Notes a use in memory, and returns the time of the one before.
+    /// Records a use of the credential in memory, and returns the time of the previous use in this process.
     pub fn touch(&self, now: Timestamp) -> Timestamp {
         Timestamp::from_millis(self.uses.any.swap(now.as_millis(), Relaxed))
     }
@@ -83,13 +88,17 @@ impl IndexedCredential {
     pub(crate) fn administered_here(&self) -> Option<RoleUse> {
         let at = self.uses.role_at.load(SeqCst);
         let proved = self.uses.role_proved.load(SeqCst);
-        (at > 0).then(|| RoleUse {
+        if at == 0 {
+            return None;
+        }
+
+        Some(RoleUse {
             at: Timestamp::from_millis(at),
             proved: Timestamp::from_millis(proved),
         })
     }
 
-    /// Notes in memory that a session uses its administrative role, and returns the use before.
+    /// Records in memory that a session uses its administrative role, and returns the previous use.
     pub fn touch_role(&self, used: RoleUse) -> Option<RoleUse> {
         let before = self.administered_here();
         self.uses.role_proved.store(used.proved.as_millis(), SeqCst);
@@ -97,10 +106,10 @@ impl IndexedCredential {
         before
     }
 
-    /// Deletes it. It is refused when this returns.
+    /// Deletes the token or session. Once this returns, requests with the credential are refused.
     ///
     /// # Errors
-    /// When the store cannot be written.
+    /// Fails if the store cannot be written.
     pub async fn delete(&self, context: &AdminContext) -> Result<(), Problem> {
         let delete = Save::delete(&CREDENTIALS, self.tenant, &self.id);
         commit(context, Command::Save(delete)).await?;
@@ -109,26 +118,27 @@ impl IndexedCredential {
 }
 
 impl AccessIndex {
-    /// Reads everything. Blocks.
+    /// Reads all roles, tokens, sessions and second factors from the store. Does blocking I/O.
     pub(crate) fn read(view: &View) -> Self {
         let mut index = Self::default();
         match read::access::keys(view) {
             Ok(keys) => keys.iter().for_each(|key| index.update(view, key)),
-            Err(why) => {
-                tracing::error!(target: "angarium::directory", %why, "cannot read roles, tokens and second factors");
+            Err(error) => {
+                tracing::error!(target: "angarium::directory", why = %error, "cannot read roles, tokens and second factors");
             }
         }
         index
     }
 
-    /// Reads a record again. One that cannot be read permits nothing. Blocks.
+    /// Re-reads the record of a role, token, session or second factor. A record that cannot be read grants nothing. Does
+    /// blocking I/O.
     pub(crate) fn update(&mut self, view: &View, key: &Key) {
-        if let Err(why) = self.read_again(view, key) {
-            tracing::error!(target: "angarium::directory", %why, "cannot read a role or a token");
+        if let Err(error) = self.reread_record(view, key) {
+            tracing::error!(target: "angarium::directory", why = %error, "cannot read a role or a token");
         }
     }
 
-    fn read_again(&mut self, view: &View, key: &Key) -> Result<(), ReadError> {
+    fn reread_record(&mut self, view: &View, key: &Key) -> Result<(), ReadError> {
         let account = |(_, name): (TenantId, String)| name.parse::<AccountId>().ok();
         if let Some((tenant, id)) = CREDENTIALS.parse(&key.bytes) {
             let known = self.credentials.get(&id);
@@ -164,25 +174,30 @@ impl AccessIndex {
         let sessions = self
             .credentials
             .values()
-            .filter(|it| it.tenant == tenant && it.record.is_session());
+            .filter(|credential| credential.tenant == tenant && credential.record.is_session());
         sessions
-            .filter(|it| account.is_none() || it.record.grant.account() == account)
+            .filter(|credential| account.is_none() || credential.record.grant.account() == account)
             .collect()
     }
 
     /// Forgets the credentials of an erased tenant.
     pub(crate) fn remove_tenant(&mut self, tenant: TenantId) {
-        for credential in self.credentials.clone().values().filter(|it| it.tenant == tenant) {
+        for credential in self
+            .credentials
+            .clone()
+            .values()
+            .filter(|credential| credential.tenant == tenant)
+        {
             self.credentials.remove_mut(&credential.id);
         }
     }
 }
 
-/// Deletes the web sessions and the recovery links of a tenant, or of one of its accounts. They are refused during a suspension; call
-/// this before it ends, so that they do not become valid again.
+/// Deletes the web sessions and recovery links of a tenant, or of one of its accounts. During a suspension these are only refused.
+/// Call this before the suspension ends, so that they do not become valid again.
 ///
 /// # Errors
-/// When the store cannot be written.
+/// Fails if the store cannot be written.
 pub async fn end_sessions(
     context: &AdminContext,
     tenant: TenantId,

@@ -1,4 +1,5 @@
-//! Operations on accounts, and the functions that the first start uses.
+//! The operations on accounts (`account add`, `account delete` and others), and the functions with which other crates create, find
+//! and delete accounts.
 
 use auth::{PasswordHash, ScramVerifier, Secret, VerifierError};
 use config::{AuthConfig, ByteSize};
@@ -46,25 +47,25 @@ use super::{
     tenants::{changed_limits, create, limit_options, limits_in_words, prepare},
 };
 
-/// An account with its usage and limits.
+/// An account as it was read from the store, with its usage and limits.
 #[derive(Clone, Debug)]
 pub struct FoundAccount {
-    /// Its tenant.
+    /// The tenant that the account belongs to.
     pub tenant: TenantId,
-    /// Its id.
+    /// The id of the account, which stays the same when the account is renamed.
     pub id: AccountId,
-    /// Its record.
+    /// The stored account: its address, passwords, identities and suspension.
     pub record: records::Account,
-    /// Its usage and limits.
+    /// The storage usage and quota of the account.
     pub state: AccountState,
 }
 
 /// Whether a new password works with SCRAM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScramSupport {
-    /// It does, or SCRAM is turned off in the configuration.
+    /// The password works with SCRAM, or SCRAM is turned off in the configuration.
     Works,
-    /// It has characters that SASLprep forbids.
+    /// The password has characters that SASLprep (RFC 4013) forbids, so it has no SCRAM verifier.
     Impossible,
 }
 
@@ -78,10 +79,10 @@ impl ScramSupport {
     }
 }
 
-/// Hashes a password, at the cost in the configuration.
+/// Hashes a password on the thread pool, with the cost that the configuration sets.
 ///
 /// # Errors
-/// When it is empty or too long.
+/// Fails if the password is empty or too long.
 pub async fn hash(
     context: &AdminContext,
     password: Secret,
@@ -90,30 +91,31 @@ pub async fn hash(
     context.reads.run(move || hash_with(&auth, &password)).await?
 }
 
-/// The same on a thread that may block.
+/// Hashes a password and computes its SCRAM verifier, like [`hash`], but on the calling thread, which it blocks.
 ///
 /// # Errors
-/// As [`hash`].
+/// Fails if the password is empty or too long.
 pub fn hash_with(auth: &AuthConfig, password: &Secret) -> Result<(records::Password, ScramSupport), Problem> {
     let cost = crate::authenticator::cost(auth)?;
     let prepared = auth::saslprep::for_hash(password.clone());
     let hash = PasswordHash::create(&prepared, rand::random(), cost)?.into();
 
-    let iterations = auth.scram.then_some(auth.scram_iterations);
-    let verifier = iterations.map(|iterations| ScramVerifier::create(password, rand::random(), iterations));
-    let (scram, works) = match verifier {
-        Some(Ok(verifier)) => (Some(verifier.to_text()), ScramSupport::Works),
-        Some(Err(VerifierError::Password)) => (None, ScramSupport::Impossible),
-        Some(Err(why)) => return Err(why.into()),
-        None => (None, ScramSupport::Works),
+    if !auth.scram {
+        return Ok((records::Password { hash, scram: None }, ScramSupport::Works));
+    }
+    let (scram, support) = match ScramVerifier::create(password, rand::random(), auth.scram_iterations) {
+        Ok(verifier) => (Some(verifier.to_text()), ScramSupport::Works),
+        Err(VerifierError::Password) => (None, ScramSupport::Impossible),
+        Err(error) => return Err(error.into()),
     };
-    Ok((records::Password { hash, scram }, works))
+    Ok((records::Password { hash, scram }, support))
 }
 
-/// Creates an account with its first mailboxes. A new domain is created for the default tenant; the result says whether this call did that.
+/// Creates an account with its default mailboxes. If the domain is new, it is created for the default tenant. The returned flag
+/// says whether this call created the domain.
 ///
 /// # Errors
-/// When the address is taken or cannot be that of an account, or the store cannot be written.
+/// Fails if the address is taken or is not valid for an account, or the store cannot be written.
 pub async fn add(
     context: &AdminContext,
     address: EmailAddress,
@@ -125,10 +127,11 @@ pub async fn add(
     Ok((scram, is_new_domain))
 }
 
-/// Like [`add`], with a profile, and with a password that is hashed already or without one.
+/// Creates an account like [`add`], but takes a profile, and a password that is already hashed or none. Returns whether the domain
+/// was created.
 ///
 /// # Errors
-/// As [`add`].
+/// Fails if the address is taken or is not valid for an account, or the store cannot be written.
 pub async fn add_with(
     context: &AdminContext,
     address: EmailAddress,
@@ -138,10 +141,10 @@ pub async fn add_with(
     add_with_handover(context, address, password, profile, &Handover::default()).await
 }
 
-/// Like [`add_with`], in one batch with the handover of its address.
+/// Creates an account like [`add_with`], in one batch with the [`Handover`] that detaches the address from its former holder.
 ///
 /// # Errors
-/// As [`add`].
+/// Fails if the address is taken or is not valid for an account, or the store cannot be written.
 pub async fn add_with_handover(
     context: &AdminContext,
     address: EmailAddress,
@@ -151,6 +154,7 @@ pub async fn add_with_handover(
 ) -> Result<bool, Problem> {
     let domain = domain_of_account(&address)?.clone();
     prepare(context).await?;
+
     let name = domain.clone();
     let known = context
         .read(move |store| directory::tenant_of_domain(&store.snapshot(), &name))
@@ -181,12 +185,12 @@ pub async fn add_with_handover(
 
     match commit(context, handover.batch_with(context, commands).await?).await {
         Ok(_) => Ok(is_new_domain),
-        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(taken(&address)),
-        Err(why) => Err(Problem::failed(format!("cannot add {address}: {why}"))),
+        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(address_taken(&address)),
+        Err(error) => Err(Problem::failed(format!("cannot add {address}: {error}"))),
     }
 }
 
-/// The command for an account with a new id, the usual mailboxes, and no quota.
+/// Builds the command that creates an account with a new id, the default mailboxes, and no quota.
 #[must_use]
 pub fn new_account(
     context: &AdminContext,
@@ -204,20 +208,21 @@ pub fn new_account(
     }
 }
 
-/// Deletes an account for good, with its mailboxes. Disk space is reclaimed later.
+/// Deletes an account permanently, with its mailboxes. Disk space is reclaimed later.
 ///
 /// # Errors
-/// When there is no such account, or the store cannot be written.
+/// Fails if there is no such account, or the store cannot be written.
 pub async fn delete(context: &AdminContext, address: &EmailAddress) -> Result<(), Problem> {
     delete_with_aliases(context, find(context, address).await?, Vec::new())
         .await
         .map(drop)
 }
 
-/// Deletes an account for good, in one batch with its aliases and with `more` commands. Returns notes for the administrator.
+/// Deletes an account permanently, in one batch with the changes to its aliases and with the commands in `more`. Returns notes for
+/// the administrator.
 ///
 /// # Errors
-/// As [`prepare_deletion`].
+/// Fails if the account is under a legal hold, or the store cannot be written.
 pub async fn delete_with_aliases(
     context: &AdminContext,
     account: FoundAccount,
@@ -231,18 +236,22 @@ pub async fn delete_with_aliases(
     Ok(handover.notes)
 }
 
-/// Removes an account from its mailing lists, and returns the command that deletes it.
+/// Removes an account from its mailing lists, and returns the command that deletes the account.
 ///
 /// # Errors
-/// When it is under a legal hold, or the store cannot be written.
+/// Fails if the account is under a legal hold, or the store cannot be written.
 pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> Result<Command, Problem> {
-    let (tenant, id, address) = (account.tenant, account.id, account.record.address);
+    let tenant = account.tenant;
+    let id = account.id;
+    let address = account.record.address;
     let mailboxes = context
         .read(move |store| mailbox::names(&store.snapshot(), tenant, id))
         .await?;
-    // The store checks this, too, but only after the account has left its lists.
+
+    // The store checks for a legal hold, too, but by then the account would already have left its lists.
     check_not_held(context, tenant, id, &address).await?;
-    // One that was deleted before has left them, and its address may be another account's by now.
+
+    // An account that is already soft-deleted has left its lists, and its address may belong to another account by now.
     let is_retired = context.read(move |store| people::deleted_account(&store.snapshot(), tenant, id));
     if is_retired.await?.is_none() {
         crate::lists::leave_all(context, tenant, &address).await?;
@@ -270,10 +279,10 @@ async fn check_not_held(
     Ok(())
 }
 
-/// Checks that an address is unused, and otherwise says what has it. Blocks.
+/// Checks that an address is free for a new account, alias or list. Does blocking I/O.
 ///
 /// # Errors
-/// When it is used, or the store cannot be read.
+/// Fails if the address is taken or reserved for masks, or the store cannot be read. The error says what has the address.
 pub fn check_unused(view: &View, address: &EmailAddress) -> Result<(), Problem> {
     if message::mask::has_form(address) {
         return Err(Problem::failed(format!(
@@ -295,14 +304,14 @@ pub fn check_unused(view: &View, address: &EmailAddress) -> Result<(), Problem> 
     Err(Problem::failed(format!("{address} is taken by {by}")))
 }
 
-pub(super) fn taken(address: &EmailAddress) -> Problem {
+pub(super) fn address_taken(address: &EmailAddress) -> Problem {
     Problem::failed(format!("{address} is taken"))
 }
 
-/// The domain of an address that an account may have.
+/// Checks that an address is valid for an account, and returns its domain.
 ///
 /// # Errors
-/// When it has a tag, or no domain name.
+/// Fails if the address has a `+tag`, or an address literal instead of a domain name.
 pub fn domain_of_account(address: &EmailAddress) -> Result<&DomainName, Problem> {
     match address.domain() {
         Domain::Name(_) if address.detail().is_some() => Err(Problem::failed(
@@ -315,13 +324,13 @@ pub fn domain_of_account(address: &EmailAddress) -> Result<&DomainName, Problem>
     }
 }
 
-/// The account of an address.
+/// Reads the account with this address from the store. An alias does not count.
 pub async fn find(context: &AdminContext, address: &EmailAddress) -> Result<FoundAccount, Problem> {
     let address = address.clone();
     context.read(move |store| find_in(store, &address)).await
 }
 
-/// The same on a thread that may block.
+/// Reads the account with this address from the store, like [`find`], but on the calling thread. Does blocking I/O.
 pub fn find_in(store: &Store, address: &EmailAddress) -> Result<FoundAccount, Problem> {
     let snapshot = store.snapshot();
     let found = directory::find_address(&snapshot, address)?;
@@ -349,7 +358,8 @@ pub fn find_in(store: &Store, address: &EmailAddress) -> Result<FoundAccount, Pr
     }
 }
 
-/// The store checks this, too; a dry run must know it before. Blocks.
+/// Checks that the tenant's plan allows one more account. The store checks this too, but a dry run needs the answer without a
+/// write. Does blocking I/O.
 fn check_room(store: &Store, tenant: TenantId) -> Result<(), Problem> {
     let view = store.snapshot();
     let accounts = directory::tenant_state(&view, tenant)?.map_or(0, |state| state.accounts);
@@ -379,7 +389,7 @@ impl Operation for AccountAdd {
             ..Profile::default()
         };
         let known = [address.to_string(), profile.name.clone()];
-        let password = self.password.checked(context, call, known).await?;
+        let password = self.password.validate(context, call, known).await?;
         if profile != Profile::default() {
             require_format_level(context).await?;
         }
@@ -387,29 +397,31 @@ impl Operation for AccountAdd {
         let change = call
             .change(check_new(context, &address, "account").await?)
             .undone_by(format!("account delete {}", argument(&address)));
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            let (password, mut notes) = password.stored(&at).await?;
+            let (password, mut notes) = password.stored(&work_context).await?;
             notes
                 .notes
-                .extend(add_with_notes(&at, address, password, profile).await?);
+                .extend(add_with_notes(&work_context, address, password, profile).await?);
             Ok(notes)
         };
         change.make(context, work).await
     }
 }
 
-/// Checks that an account or a group can be added, and describes that change.
+/// Checks that an account or a group can be added, and returns a description of that change. `kind` is the noun for the
+/// description.
 ///
 /// # Errors
-/// When it cannot.
+/// Fails if the address is invalid or taken, the tenant has no room for another account, or a tenant's administrator names an
+/// unknown domain.
 pub async fn check_new(
     context: &AdminContext,
     address: &EmailAddress,
     kind: &str,
 ) -> Result<String, Problem> {
     let domain = domain_of_account(address)?;
-    // Only the operator gets a new domain this way; a tenant must prove that it is its own.
+    // Only the operator may create a domain by adding an account. A tenant must first prove that it owns the domain.
     if context.store.tenant().is_some() {
         find_domain(context, domain).await?;
     }
@@ -432,11 +444,11 @@ pub async fn check_new(
     Ok(what)
 }
 
-/// Like [`add_with`], and gives a new domain its DKIM keys. Returns a note if that domain may be a typing error,
-/// or if the address has had another holder.
+/// Creates an account like [`add_with`], and gives a new domain its DKIM keys. Returns a note if the new domain may be a typing
+/// error, or if the address had another holder before.
 ///
 /// # Errors
-/// As [`add`].
+/// Fails if the address is taken or is not valid for an account, or the store cannot be written.
 pub async fn add_with_domain(
     context: &AdminContext,
     address: EmailAddress,
@@ -463,9 +475,12 @@ async fn add_with_notes(
 
     let is_similar = |other: &&DomainName| strsim::damerau_levenshtein(other.as_str(), domain.as_str()) <= 2;
     let similar = before.domain_names().filter(is_similar).min();
-    Ok(Vec::from_iter(similar.map(|other| {
-        format!("{domain} is now a local domain, and looks like {other}; if it is a typing error, rename the account (`account rename`) and delete the domain (`domain delete {domain}`)")
-    })))
+    let Some(other) = similar else {
+        return Ok(Vec::new());
+    };
+    Ok(vec![format!(
+        "{domain} is now a local domain, and looks like {other}; if it is a typing error, rename the account (`account rename`) and delete the domain (`domain delete {domain}`)"
+    )])
 }
 
 /// List the accounts with their usage and limits
@@ -483,9 +498,9 @@ pub struct AccountRow {
     size: Octets,
     limit_size: Option<Octets>,
     limit_messages: Option<u64>,
-    /// Since when it is suspended.
+    /// Since when the account is suspended.
     suspended: Option<Time>,
-    /// Null if the server has only one.
+    /// The name of the tenant; null if the server has only one tenant.
     tenant: Option<String>,
     name: Option<String>,
     #[serde(flatten)]
@@ -504,39 +519,50 @@ impl Operation for AccountList {
             let view = store.snapshot();
             self.listing
                 .addresses(&source, &view, &caller.reach, |tenant, name, known| {
-                    let AddressOwner::Account(id) = known.owner else {
-                        return Ok(None);
-                    };
-                    let profile = people::profile(&view, tenant, id)?;
-                    if profile.group.is_some() {
-                        return Ok(None);
-                    }
-                    // A missing or damaged record is a finding of check store.
-                    let (account, state) = match (
-                        directory::account(&view, tenant, id),
-                        directory::account_state(&view, tenant, id),
-                    ) {
-                        (Ok(Some(account)), Ok(Some(state))) => (account, state),
-                        (Err(why @ ReadError::Store(_)), _) | (_, Err(why @ ReadError::Store(_))) => {
-                            return Err(why);
-                        }
-                        _ => return Ok(None),
-                    };
-                    Ok(Some(AccountRow {
-                        login: LoginState::read(&view, &viewer, (tenant, id), &account, &profile)?,
-                        address: account.address.shown().to_string(),
-                        messages: state.usage.messages,
-                        size: Octets(state.usage.octets),
-                        limit_size: state.limits.octets.map(Octets),
-                        limit_messages: state.limits.messages,
-                        suspended: account.suspended.map(|it| it.since.into()),
-                        tenant: name,
-                        name: Some(profile.name).filter(|name| !name.is_empty()),
-                    }))
+                    read_account_row(&view, &viewer, tenant, name, &known.owner)
                 })
         };
         context.read(read).await
     }
+}
+
+/// Reads the row of `account list` for the owner of an address. `None` if the owner is not a person's account, or the account's
+/// records are missing or damaged. Does blocking I/O.
+fn read_account_row(
+    view: &View,
+    viewer: &Viewer,
+    tenant: TenantId,
+    tenant_name: Option<String>,
+    owner: &AddressOwner,
+) -> Result<Option<AccountRow>, ReadError> {
+    let &AddressOwner::Account(id) = owner else {
+        return Ok(None);
+    };
+    let profile = people::profile(view, tenant, id)?;
+    if profile.group.is_some() {
+        return Ok(None);
+    }
+
+    // Skip an account whose records are missing or damaged. The command `check store` reports those.
+    let account = directory::account(view, tenant, id);
+    let state = directory::account_state(view, tenant, id);
+    let (account, state) = match (account, state) {
+        (Ok(Some(account)), Ok(Some(state))) => (account, state),
+        (Err(error @ ReadError::Store(_)), _) | (_, Err(error @ ReadError::Store(_))) => return Err(error),
+        _ => return Ok(None),
+    };
+
+    Ok(Some(AccountRow {
+        login: LoginState::read(view, viewer, (tenant, id), &account, &profile)?,
+        address: account.address.shown().to_string(),
+        messages: state.usage.messages,
+        size: Octets(state.usage.octets),
+        limit_size: state.limits.octets.map(Octets),
+        limit_messages: state.limits.messages,
+        suspended: account.suspended.map(|suspension| suspension.since.into()),
+        tenant: tenant_name,
+        name: Some(profile.name).filter(|name| !name.is_empty()),
+    }))
 }
 
 /// Show an account with its mailboxes
@@ -554,12 +580,12 @@ pub struct AccountDetails {
     name: Option<String>,
     id: String,
     tenant: Option<String>,
-    /// The LDAP directory from which it is synchronised, or scim.
+    /// The LDAP directory from which the account is synchronised, or scim.
     directory: Option<String>,
     created: Time,
     suspended: Option<Time>,
     incoming_mail: &'static str,
-    /// allowed or banned.
+    /// Whether the account may send: allowed or banned.
     sending: Sending,
     password: &'static str,
     /// The networks from which the password works; empty for all.
@@ -571,23 +597,23 @@ pub struct AccountDetails {
     app_passwords: usize,
     identities: usize,
     groups: Vec<String>,
-    /// Whether its mail is forwarded; forwarding show says where to.
+    /// Whether the account's mail is forwarded; the command forwarding show lists the targets.
     forwarded: bool,
-    /// Only for callers who may read its mail or set its password.
+    /// The targets of the forwarding. Shown only to callers who may read the account's mail or set its password.
     forwarded_to: Vec<String>,
     /// Whether a forwarded message also stays in the account.
     keeps_copy: bool,
-    /// Whether it has a vacation reply, also for other days than today.
+    /// Whether the account has a vacation reply, even one that is not active today.
     vacation_reply: bool,
-    /// Whether its suspension keeps the forwarding from working.
+    /// Whether the account's suspension keeps its forwarding from working.
     forwarding_paused: bool,
-    /// Whether its suspension keeps the vacation reply from being sent.
+    /// Whether the account's suspension keeps its vacation reply from being sent.
     vacation_paused: bool,
-    /// How many Sieve scripts it has; sieve list names them.
+    /// How many Sieve scripts the account has; the command sieve list names them.
     scripts: usize,
-    /// Whether one of them is active.
+    /// Whether one of the account's Sieve scripts is active.
     active_script: bool,
-    /// What its organisation has turned off: any of masks, connected_accounts and provider_sending.
+    /// The features that the account's organisation has turned off: any of masks, connected_accounts and provider_sending.
     turned_off: Vec<&'static str>,
     messages: u64,
     size: Octets,
@@ -613,7 +639,8 @@ impl Operation for AccountShow {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<AccountDetails, Problem> {
         let viewer = Viewer::new(context, &call.caller);
         let read = move |store: &Store| {
-            let (found, view) = (find_in(store, &self.address)?, store.snapshot());
+            let found = find_in(store, &self.address)?;
+            let view = store.snapshot();
             let name = directory::tenant(&view, found.tenant)?.map(|tenant| tenant.name);
             let mailboxes = mailbox::mailboxes(&view, found.tenant, found.id)?;
             let scripts = script::script_list(&view, found.tenant, found.id)?;
@@ -643,7 +670,7 @@ impl Operation for AccountShow {
         let groups = profile.groups.iter().filter_map(|group| snapshot.address(*group));
         let mut groups = Vec::from_iter(groups.map(|address| address.shown().to_string()));
         groups.sort_unstable();
-        let is_outside = profile
+        let is_in_ldap = profile
             .origin
             .as_ref()
             .is_some_and(|origin| origin.distinguished_name.is_some());
@@ -678,13 +705,13 @@ impl Operation for AccountShow {
             active_script: scripts.active.is_some(),
             turned_off,
             created: record.created.into(),
-            suspended: record.suspended.map(|it| it.since.into()),
+            suspended: record.suspended.map(|suspension| suspension.since.into()),
             incoming_mail: match record.suspended {
                 Some(suspension) if suspension.refuses_mail => "refused",
                 Some(_) | None => "accepted",
             },
             password: match &record.password {
-                _ if is_outside => "in its directory",
+                _ if is_in_ldap => "in its directory",
                 None if profile.invitation.is_some() => "none yet, invited",
                 None => "none, only app passwords",
                 Some(password) if password.hash.starts_with('{') => "imported, replaced at the next login",
@@ -711,8 +738,8 @@ fn turned_off_for(snapshot: &crate::DirectorySnapshot, tenant: TenantId) -> Vec<
     turned_off.map(|feature| feature.word()).collect()
 }
 
-/// The target may be a private address, so it is shown only to those who can learn it from `forwarding show` or
-/// `account exposure`.
+/// Whether the caller may see where an account forwards its mail. The target may be a private address, so it is shown only to
+/// callers who could learn it from `forwarding show` or `account exposure`.
 fn may_see_forwarding(caller: &Caller, has_role: bool) -> bool {
     let has_scope = caller.scopes.has(Scope::MailRead) || caller.scopes.has(Scope::PasswordsWrite);
     match caller.reach {
@@ -734,7 +761,7 @@ pub struct AccountDelete {
 }
 
 impl AccountDelete {
-    /// The request that deletes an account so that it can come back.
+    /// Builds a request that deletes an account in a way that `account undelete` can reverse.
     #[must_use]
     pub const fn of(address: EmailAddress) -> Self {
         Self {
@@ -769,17 +796,18 @@ impl Operation for AccountDelete {
             .with("folders", count)
             .with("is_kept", is_kept);
 
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
             let mut notes = Vec::new();
             if is_kept {
-                deleted::retire(&at, &account).await?;
+                deleted::retire(&work_context, &account).await?;
             } else {
-                notes = delete_with_aliases(&at, find(&at, &address).await?, Vec::new()).await?;
+                notes = delete_with_aliases(&work_context, find(&work_context, &address).await?, Vec::new())
+                    .await?;
             }
 
             let name = domain_of_account(&address)?;
-            let is_empty = find_domain(&at, name)
+            let is_empty = find_domain(&work_context, name)
                 .await
                 .is_ok_and(|(_, domain)| domain.addresses == 0);
             let note = format!(
@@ -824,6 +852,7 @@ impl Operation for AccountLimit {
                 "nothing to change: give another size (`--size`) or number of messages (`--messages`)",
             ));
         }
+
         let address = record.address;
         let change = call
             .change(format!("let {address} store {}", limits_in_words(limits)))
@@ -834,6 +863,7 @@ impl Operation for AccountLimit {
                 argument(&address),
                 limit_options(state.limits)
             ));
+
         let limit = LimitAccount {
             tenant,
             account: id,
@@ -855,7 +885,7 @@ pub struct AccountSuspend {
 }
 
 impl AccountSuspend {
-    /// The account that is to be suspended.
+    /// The address of the account that this request suspends.
     #[must_use]
     pub const fn address(&self) -> &EmailAddress {
         &self.address.0
@@ -870,7 +900,9 @@ impl Operation for AccountSuspend {
         let FoundAccount {
             tenant, id, record, ..
         } = find(context, &self.address).await?;
-        let (address, refuses_mail) = (record.address, self.refuse_mail);
+
+        let address = record.address;
+        let refuses_mail = self.refuse_mail;
         let mail = if refuses_mail { "refused" } else { "accepted" };
         let undo = match record.suspended {
             Some(before) if before.refuses_mail == refuses_mail => {
@@ -879,26 +911,27 @@ impl Operation for AccountSuspend {
                     address.shown()
                 )));
             }
-            Some(before) => suspend_line(&address, before.refuses_mail),
+            Some(before) => suspend_command_line(&address, before.refuses_mail),
             None => format!("account resume {}", argument(&address)),
         };
+
         let is_newly_suspended = record.suspended.is_none();
         let suspend = SuspendAccount {
             tenant,
             account: id,
             refuses_mail,
         };
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            let open = suspended::count_connections(&at, suspended::Owner::Account(id)).await;
-            commit(&at, Command::SuspendAccount(suspend)).await?;
-            let told = suspended::end_sessions(&at, &|account| account == id).await;
+            let open = suspended::count_connections(&work_context, suspended::Owner::Account(id)).await;
+            commit(&work_context, Command::SuspendAccount(suspend)).await?;
+            let told = suspended::end_sessions(&work_context, &|account| account == id).await;
             let mut notes = match open.max(told) {
                 0 => Vec::new(),
                 count => vec![format!("{count} sessions were told to end")],
             };
 
-            let rules = at
+            let rules = work_context
                 .read(move |store| script::mail_rules(&store.snapshot(), tenant, id))
                 .await?;
             let is_forwarded = rules
@@ -911,6 +944,7 @@ impl Operation for AccountSuspend {
             }
             Ok(Notes { notes })
         };
+
         call.change(format!("suspend {}; its mail is {mail}", address.shown()))
             .undone_by(undo)
             .make(context, work)
@@ -918,7 +952,7 @@ impl Operation for AccountSuspend {
     }
 }
 
-fn suspend_line(address: &EmailAddress, refuses_mail: bool) -> String {
+fn suspend_command_line(address: &EmailAddress, refuses_mail: bool) -> String {
     let option = if refuses_mail { " --refuse-mail" } else { "" };
     format!("account suspend {}{option}", argument(address))
 }
@@ -943,14 +977,16 @@ impl Operation for AccountResume {
         let Some(suspension) = record.suspended else {
             return Err(Problem::failed(format!("{} is not suspended", address.shown())));
         };
+
         let change = call
             .change(format!("resume {}", address.shown()))
-            .undone_by(suspend_line(&address, suspension.refuses_mail));
+            .undone_by(suspend_command_line(&address, suspension.refuses_mail));
+
         let resume = ResumeAccount { tenant, account: id };
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            crate::access::end_sessions(&at, tenant, Some(id)).await?;
-            commit(&at, Command::ResumeAccount(resume)).await?;
+            crate::access::end_sessions(&work_context, tenant, Some(id)).await?;
+            commit(&work_context, Command::ResumeAccount(resume)).await?;
             Ok(Notes::default())
         };
         change.make(context, work).await

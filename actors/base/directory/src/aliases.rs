@@ -1,4 +1,5 @@
-//! Operations that edit aliases, and those on alias domains and on the recipients that another server has.
+//! The operations that change the targets of an alias, set an alias domain, and set which recipients of a split domain are on the
+//! other server.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -19,7 +20,7 @@ use store::{
 
 use crate::{
     argument, commit, current_snapshot,
-    domains::{check_target, find_alias, joined, unknown_targets},
+    domains::{as_arguments, check_target, find_alias, note_unknown_targets},
     find_domain, make, require_format_level,
 };
 
@@ -35,8 +36,8 @@ pub(crate) struct Destination {
 }
 
 impl Destination {
-    /// The targets, and the change in words.
-    pub(crate) async fn checked(
+    /// Validates the options. Returns the targets, and a description of the change.
+    pub(crate) async fn validate(
         self,
         context: &AdminContext,
         alias: &EmailAddress,
@@ -51,16 +52,16 @@ impl Destination {
         }
 
         check_targets(&targets)?;
-        let what = format!("forward mail for {alias} to {}", joined(&targets));
+        let what = format!("forward mail for {alias} to {}", as_arguments(&targets));
         Ok((targets, what))
     }
 
-    /// As it is typed.
-    pub(crate) fn words(targets: &[EmailAddress]) -> String {
+    /// Formats the targets as arguments of `alias add` or `alias set`. No targets give `--discard`.
+    pub(crate) fn arguments(targets: &[EmailAddress]) -> String {
         if targets.is_empty() {
             "--discard".to_owned()
         } else {
-            joined(targets)
+            as_arguments(targets)
         }
     }
 }
@@ -76,8 +77,8 @@ fn check_targets(targets: &[EmailAddress]) -> Result<(), Problem> {
         .try_for_each(|target| check_target(target).map(drop))
 }
 
-/// An alias as it is, in a command that has yet to be given its new targets.
-async fn edit(context: &AdminContext, address: &EmailAddress) -> Result<SetAlias, Problem> {
+/// Reads an alias, and returns a command that leaves it unchanged. The caller then puts the new targets into the command's `after`.
+async fn begin_edit(context: &AdminContext, address: &EmailAddress) -> Result<SetAlias, Problem> {
     require_format_level(context).await?;
     let (tenant, address, targets) = find_alias(context, address).await?;
     Ok(SetAlias {
@@ -88,17 +89,17 @@ async fn edit(context: &AdminContext, address: &EmailAddress) -> Result<SetAlias
     })
 }
 
-async fn save(
+async fn save_alias(
     context: &AdminContext,
     change: Change<'_>,
     set: SetAlias,
     new: Vec<EmailAddress>,
 ) -> Result<Changed, Problem> {
     check_targets(&set.after)?;
-    let at = context.clone();
+    let work_context = context.clone();
     let work = async move {
-        let notes = unknown_targets(&at, &set.address, new).await?;
-        commit(&at, Command::SetAlias(set)).await?;
+        let notes = note_unknown_targets(&work_context, &set.address, new).await?;
+        commit(&work_context, Command::SetAlias(set)).await?;
         Ok(notes)
     };
     change.make(context, work).await
@@ -119,15 +120,15 @@ impl Operation for AliasSet {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let mut set = edit(context, &self.address).await?;
+        let mut set = begin_edit(context, &self.address).await?;
         let undo = format!(
             "alias set {} {}",
             argument(&set.address),
-            Destination::words(&set.after)
+            Destination::arguments(&set.after)
         );
-        let (targets, what) = self.destination.checked(context, &set.address).await?;
+        let (targets, what) = self.destination.validate(context, &set.address).await?;
         set.after.clone_from(&targets);
-        save(context, call.change(what).undone_by(undo), set, targets).await
+        save_alias(context, call.change(what).undone_by(undo), set, targets).await
     }
 }
 
@@ -146,7 +147,7 @@ impl Operation for AliasMemberAdd {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let mut set = edit(context, &self.address).await?;
+        let mut set = begin_edit(context, &self.address).await?;
         let mut known = HashSet::<_>::from_iter(set.after.iter().map(EmailAddress::lookup_key));
         let given = self.targets.into_iter().map(|target| target.0);
         let new = Vec::from_iter(given.filter(|target| known.insert(target.lookup_key())));
@@ -162,15 +163,15 @@ impl Operation for AliasMemberAdd {
             .change(format!(
                 "also forward mail for {} to {}",
                 set.address,
-                joined(&new)
+                as_arguments(&new)
             ))
             .with_list("targets", &new)
             .undone_by(format!(
                 "alias member remove {} {}",
                 argument(&set.address),
-                joined(&new)
+                as_arguments(&new)
             ));
-        save(context, change, set, new).await
+        save_alias(context, change, set, new).await
     }
 }
 
@@ -189,7 +190,7 @@ impl Operation for AliasMemberRemove {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let mut set = edit(context, &self.address).await?;
+        let mut set = begin_edit(context, &self.address).await?;
         let given = HashSet::<_>::from_iter(self.targets.iter().map(|target| target.lookup_key()));
         let removed = Vec::from_iter(
             set.after
@@ -201,7 +202,7 @@ impl Operation for AliasMemberRemove {
                 set.address
             )));
         }
-        // It would discard its mail.
+        // Refuse to remove the last target, because an alias without targets discards its mail.
         if set.after.is_empty() {
             return Err(Problem::failed(format!(
                 "{} would have no target left; delete the alias instead (`alias delete`)",
@@ -213,15 +214,15 @@ impl Operation for AliasMemberRemove {
             .change(format!(
                 "stop forwarding mail for {} to {}",
                 set.address,
-                joined(&removed)
+                as_arguments(&removed)
             ))
             .with_list("targets", &removed)
             .undone_by(format!(
                 "alias member add {} {}",
                 argument(&set.address),
-                joined(&removed)
+                as_arguments(&removed)
             ));
-        save(context, change, set, Vec::new()).await
+        save_alias(context, change, set, Vec::new()).await
     }
 }
 
@@ -310,10 +311,10 @@ impl Operation for DomainRecipients {
             .change(what)
             .with("addresses", count)
             .touching(commands.len());
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
             for part in commands.chunks(MAX_BATCH) {
-                commit(&at, Command::Batch(Batch(part.to_vec()))).await?;
+                commit(&work_context, Command::Batch(Batch(part.to_vec()))).await?;
             }
             Ok(Notes::default())
         };
@@ -321,7 +322,8 @@ impl Operation for DomainRecipients {
     }
 }
 
-/// The addresses of this domain by their lookup keys. One list may serve several domains.
+/// Parses a list of recipients, and returns those in `domain` by lookup key. Other addresses are skipped, so that one list can
+/// serve several domains.
 fn parse_recipients(domain: &DomainName, text: &str) -> Result<BTreeMap<String, EmailAddress>, Problem> {
     let mut found = BTreeMap::new();
     for (index, line) in config::text::replace_bare_cr(text).lines().enumerate() {
@@ -346,14 +348,15 @@ fn parse_recipients(domain: &DomainName, text: &str) -> Result<BTreeMap<String, 
         }
     }
 
-    // Most likely, the program that makes the list has failed.
+    // Refuse an empty list. Most likely the program that generates the list has failed.
     if found.is_empty() {
         return Err(Problem::usage(format!("the list has no address of {domain}")).in_field("recipients"));
     }
     Ok(found)
 }
 
-/// Such a recipient is an alias of itself. Those that are here as anything else stay as they are. Additions come first.
+/// Builds the commands that make `wanted` the domain's recipients on the other server. Each such recipient is stored as an alias of
+/// itself. An address that already exists here as anything else stays unchanged. Additions come before removals.
 async fn changes_of_recipients(
     context: &AdminContext,
     tenant: TenantId,

@@ -1,15 +1,15 @@
 //! The authenticator: verifies passwords and slows down guessing. A wrong password costs one Argon2id hash, whether or not the account
 //! exists, so that clients cannot find out which accounts exist.
 //!
-//! Supervised by `/` (permanent). It keeps failed log-ins in memory. If it dies, these are lost, and log-ins
-//! in progress get a temporary error.
+//! Supervised by `/` (permanent). The actor counts failed logins in memory. If it dies, these counts are lost, and logins in
+//! progress get a temporary error.
 //!
-//! An imported hash is replaced at the first login. A password in an LDAP directory is checked by a bind; while that is down, logins get
-//! a temporary error.
+//! An imported hash is replaced at the first login. A password in an LDAP directory is checked by a bind. While the LDAP server is
+//! down, such logins get a temporary error.
 //!
-//! A suspended account is refused like a wrong password, with the same delay and cost. Its password may have been
-//! stolen, and the thief must not learn that it is right. So is a password that comes from outside of the networks to which it is
-//! limited.
+//! A login to a suspended account is refused like a wrong password, with the same delay and cost. The password may have been
+//! stolen, and the thief must not learn that it is right. A password that is used from outside its allowed networks is refused in
+//! the same way.
 
 mod binds;
 mod checks;
@@ -40,7 +40,7 @@ use tokio::sync::Semaphore;
 
 use self::{
     binds::{BindAdmission, FailedBinds},
-    checks::{LdapEntry, Reference},
+    checks::{LdapEntry, StoredPassword},
     permits::{LoginPermits, PermitLimits},
 };
 pub use self::{
@@ -53,59 +53,61 @@ use crate::{
     ldap::{self, BindAnswer},
 };
 
-/// One permit in so many is reserved for addresses from which the account has logged in before.
-const RESERVED_SHARE: u32 = 4;
+/// One in this many hashing permits is reserved for IP addresses from which the account has logged in before.
+const RESERVED_PERMITS_DIVISOR: u32 = 4;
 
 /// An attempt to log in.
 #[derive(Clone, Debug)]
 pub struct LoginAttempt {
-    /// The name that the client gave.
+    /// The login name that the client gave.
     pub name: LoginName,
-    /// The address of the client.
+    /// The IP address of the client.
     pub peer: IpAddr,
-    /// The protocol.
+    /// The protocol of the login. It decides which app passwords work, and whether the main password does.
     pub protocol: Protocol,
-    /// The connection, if it stays logged in. While it is open, the password needs no hash after a restart.
+    /// Identifies the connection, if the connection stays logged in. While it is open, its password stays cached, and need not be
+    /// hashed again after a restart of the server.
     pub holder: Option<PasswordHolder>,
 }
 
 /// Messages to the authenticator.
 pub enum Msg {
-    /// Verify a password.
+    /// Asks to verify a password.
     Verify {
-        /// The attempt.
+        /// Who is logging in, from where, and to which protocol.
         attempt: LoginAttempt,
         /// The password as the client gave it.
         password: Secret,
-        /// Where the result goes; [`PasswordResult::Wrong`] comes after a delay.
+        /// Receives the result. [`PasswordResult::Wrong`] is sent only after the delay for failed logins.
         reply: Reply<PasswordResult>,
     },
-    /// Find the SCRAM verifier of an account. The result of the exchange is reported with [`Msg::Succeeded`] or [`Msg::Failed`].
+    /// Asks for the SCRAM verifier of an account. The caller reports the result of the exchange with [`Msg::Succeeded`] or
+    /// [`Msg::Failed`].
     FindVerifier {
-        /// The attempt.
+        /// Who is logging in, from where, and to which protocol.
         attempt: LoginAttempt,
-        /// Where the result goes.
+        /// Receives the verifier, or the refusal.
         reply: Reply<VerifierResult>,
     },
-    /// The delay before an attempt is over.
+    /// From the actor's own task: the throttling delay of a login attempt is over.
     Admitted(AdmittedAttempt),
-    /// A password was hashed.
+    /// From the actor's own task: a password has been checked, by hashing or by an LDAP bind.
     Hashed(HashedAttempt),
     /// A SASL exchange has succeeded.
     Succeeded(LoginAttempt),
     /// A SASL exchange has failed.
     Failed {
-        /// The attempt.
+        /// The login attempt whose failure is counted.
         attempt: LoginAttempt,
-        /// Answered after the delay for failed log-ins.
+        /// Receives an answer after the delay for failed logins.
         reply: Reply<()>,
     },
 }
 
-/// An attempt that may be made now.
+/// A login attempt that has passed the throttle, and may be checked now.
 pub struct AdmittedAttempt {
     attempt: LoginAttempt,
-    /// The account has logged in from this address before.
+    /// Whether the account has logged in from this IP address before.
     is_known_address: bool,
     request: LoginRequest,
 }
@@ -115,48 +117,48 @@ enum LoginRequest {
     FindVerifier(Reply<VerifierResult>),
 }
 
-/// An attempt whose password was checked.
+/// A login attempt whose password has been checked, with the outcome.
 pub struct HashedAttempt {
     attempt: LoginAttempt,
     password: Secret,
-    outcome: Checked,
+    outcome: CheckOutcome,
     reply: Reply<PasswordResult>,
 }
 
-enum Checked {
-    /// With what the password matches, if it is the right one.
-    Hashed(Option<Reference>),
-    /// With the answer of the directory.
-    Bound(Reference, Result<BindAnswer, String>),
+enum CheckOutcome {
+    /// The password was hashed. Holds the stored password that it matches, or `None` if it is wrong.
+    Hashed(Option<StoredPassword>),
+    /// The password was sent to an LDAP server in a bind. Holds the server's answer, or the error.
+    Bound(StoredPassword, Result<BindAnswer, String>),
 }
 
 /// The result of verifying a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PasswordResult {
-    /// It is a password of this account.
+    /// The password is right, and belongs to this account.
     Correct(AccountId),
     /// The account does not exist, or the password is wrong.
     Wrong,
-    /// There were too many failures from the address.
+    /// The login is refused unchecked, after too many failures from the client's IP address or too many failed LDAP binds.
     Throttled,
-    /// Too many log-ins are in progress, the account is not loaded yet, or its LDAP directory cannot be asked.
+    /// A temporary failure: too many logins are in progress, the account is not loaded yet, or its LDAP server cannot be reached.
     Busy,
 }
 
 /// The result of looking for a SCRAM verifier.
 pub enum VerifierResult {
-    /// The verifier.
+    /// The exchange may begin, with the account's verifier or with a decoy.
     Found {
-        /// The account; none if the verifier is a decoy that no password matches.
+        /// The account that is logging in. `None` if the verifier is a decoy that no password matches.
         account: Option<AccountId>,
-        /// The verifier.
+        /// The salt, iteration count and keys for the SCRAM exchange.
         verifier: ScramVerifier,
-        /// To be kept until the exchange is over.
+        /// The caller must keep this permit until the exchange is over, because it limits the concurrent exchanges.
         permit: LoginPermit,
     },
-    /// There were too many failures from the address.
+    /// There were too many failed logins from the client's IP address.
     Throttled,
-    /// Too many log-ins are in progress, or the store has no key for decoys.
+    /// A temporary failure: too many logins are in progress, the account is not loaded yet, or the store has no key for decoys.
     Busy,
 }
 
@@ -165,30 +167,30 @@ pub enum VerifierResult {
 pub struct Args {
     /// The clock of the process.
     pub clock: Clock,
-    /// Has the passwords.
+    /// The directory in which accounts and password hashes are looked up.
     pub directory: Directory,
-    /// The cache of the process.
+    /// The cache of verified passwords. It belongs to the process, so it survives a restart of this actor.
     pub cache: VerifiedPasswords,
 }
 
-/// The authenticator.
+/// The actor that verifies passwords and throttles guessing.
 pub struct Authenticator;
 
-/// Its state.
+/// The state of the authenticator actor.
 pub struct State {
     clock: Clock,
     directory: Directory,
     throttle: LoginThrottle,
     cache: VerifiedPasswords,
-    /// Hashed for accounts that do not exist.
+    /// The hash against which passwords of unknown accounts are verified, so that those logins take as long as others.
     decoy: Arc<PasswordHash>,
     /// Limits the hashes that are computed at the same time.
     workers: Arc<Semaphore>,
-    /// Limits the passwords that are hashed or wait for it.
+    /// Limits the passwords that are being hashed or are waiting to be hashed.
     hashing: LoginPermits,
-    /// Limits SCRAM exchanges.
+    /// Limits the SCRAM exchanges in progress.
     exchanges: LoginPermits,
-    /// Passwords hashed since the start.
+    /// How many passwords have been hashed since the actor started.
     hashes: u64,
     binds: FailedBinds,
     tasks: Tasks,
@@ -229,9 +231,9 @@ impl Actor for Authenticator {
                 state.admit(ctx, attempt, LoginRequest::FindVerifier(reply));
             }
             Msg::Admitted(admitted) => state.proceed(ctx, admitted),
-            Msg::Hashed(hashed) => state.hashed(ctx, hashed),
-            Msg::Succeeded(attempt) => state.succeed(&attempt),
-            Msg::Failed { attempt, reply } => state.fail(ctx, &attempt, move || reply.send(())),
+            Msg::Hashed(hashed) => state.finish_check(ctx, hashed),
+            Msg::Succeeded(attempt) => state.record_success(&attempt),
+            Msg::Failed { attempt, reply } => state.record_failure(ctx, &attempt, move || reply.send(())),
         }
         Ok(())
     }
@@ -258,9 +260,11 @@ impl Actor for Authenticator {
 }
 
 impl State {
-    /// Delays an attempt, or refuses it, after failures of its address and account.
+    /// Applies the throttle: an attempt proceeds, is delayed or is refused, depending on earlier failures of its IP address and its
+    /// account.
     fn admit(&mut self, ctx: &Context<Msg>, attempt: LoginAttempt, request: LoginRequest) {
-        // `inspect` would count ended tasks as waiting, and a cached password starts no task that would remove them.
+        // Remove finished tasks now. `inspect` would count them as waiting, and a cached password starts no task that would remove
+        // them.
         while self.tasks.try_join_next().is_some() {}
 
         let admission = self
@@ -281,6 +285,7 @@ impl State {
             Admission::KnownAddress => Duration::ZERO,
             Admission::After(wait) => wait,
         };
+
         if wait.is_zero() && self.directory.snapshot().knows_login(admitted.attempt.name.key()) {
             return self.proceed(ctx, admitted);
         }
@@ -289,10 +294,10 @@ impl State {
         let directory = self.directory.clone();
         self.tasks.spawn("admission", async move {
             tokio::time::sleep(wait).await;
-            // After a failure the name is still unknown, which makes the answer temporary.
+            // A failed lookup can be ignored: the name then stays unknown to the snapshot, and the client gets a temporary error.
             let name = admitted.attempt.name.clone();
             drop(directory.look_up_login(name.key()).await);
-            // This task ends with the actor, so the actor is there.
+            // The cast cannot fail, because this task is aborted when the actor stops.
             let _ = me.cast(Msg::Admitted(admitted));
         });
     }
@@ -311,12 +316,16 @@ impl State {
         }
     }
 
+    /// Finds the SCRAM verifier for a login. A login that must fail still gets a plausible verifier, so that the client cannot tell
+    /// whether the account exists, is suspended, or may not use its main password.
     fn find_verifier(&self, attempt: &LoginAttempt, is_known_address: bool) -> VerifierResult {
         let Some(permit) = self.exchanges.take(attempt.peer, is_known_address) else {
             return VerifierResult::Busy;
         };
+
         let snapshot = self.directory.snapshot();
-        // SCRAM may have been offered before an account was loaded for which it cannot work.
+        // While the tenant was loading, SCRAM may have been offered before an account was read that cannot use SCRAM. Answer with a
+        // temporary error then.
         let name = attempt.name.key();
         let is_offered_early = !snapshot.allows_scram() && snapshot.require_tenant_of(name).is_err();
         if is_offered_early || !snapshot.knows_login(name) || self.directory.is_cut_off_from(name) {
@@ -326,27 +335,29 @@ impl State {
             tracing::error!(target: "angarium::authenticator", "the store has no key for decoys, so SCRAM does not work");
             return VerifierResult::Busy;
         };
-        // Also computed for existing accounts, so that both take the same time.
+
+        // The decoy is computed for existing accounts too, so that the timing does not reveal whether an account exists.
         let decoy = decoys.verifier(attempt.name.key());
         let address = attempt.name.address();
         let account = address.and_then(|address| snapshot.login(address));
         let found = account.and_then(|(account, credentials)| Some((account, credentials.scram.clone()?)));
-        // The password from before it was synchronised must not work any more.
-        let is_outside = |account| {
+        // Once an account's password is in an LDAP directory, its earlier local password must not work any more.
+        let is_in_ldap = |account| {
             let origin = snapshot
                 .profile(account)
                 .and_then(|profile| profile.origin.as_ref());
             origin.is_some_and(|origin| origin.distinguished_name.is_some())
         };
+
         let (account, verifier) = match found {
             Some((account, verifier))
-                if !self.takes_own_password(account, attempt) || is_outside(account) =>
+                if !self.takes_own_password(account, attempt) || is_in_ldap(account) =>
             {
                 (None, verifier.barred(&decoy))
             }
             Some((account, verifier)) => (Some(account), verifier),
             None => {
-                // The salt of a suspended account must stay the same, or clients could tell.
+                // A suspended account must keep its salt, or clients could detect the suspension.
                 let suspended = address.and_then(|address| snapshot.suspended_login(address));
                 match suspended.and_then(|credentials| credentials.scram.clone()) {
                     Some(verifier) => (None, verifier.barred(&decoy)),
@@ -361,6 +372,8 @@ impl State {
         }
     }
 
+    /// Checks the password of an admitted attempt. App passwords and cached passwords are accepted at once. Any other password
+    /// needs a hash or an LDAP bind, which runs in a task and comes back as [`Msg::Hashed`].
     fn verify(
         &mut self,
         ctx: &Context<Msg>,
@@ -375,21 +388,22 @@ impl State {
             return reply.send(PasswordResult::Busy);
         }
 
+        // `reference` is `None` if the main password cannot work for this login. The decoy is hashed then.
         let account = attempt.name.address().and_then(|address| snapshot.login(address));
         let reference = account
             .as_ref()
             .filter(|(account, _)| self.takes_own_password(*account, &attempt))
             .and_then(|(account, credentials)| {
-                Reference::of(&snapshot, &config, *account, credentials.password.as_ref())
+                StoredPassword::of(&snapshot, &config, *account, credentials.password.as_ref())
             });
 
         if let Some((account, credentials)) = &account
             && (self.is_app_password(*account, credentials, &attempt, &password)
                 || reference
                     .as_ref()
-                    .is_some_and(|it| self.is_cached(it, &attempt, &password)))
+                    .is_some_and(|reference| self.is_cached(reference, &attempt, &password)))
         {
-            self.succeed(&attempt);
+            self.record_success(&attempt);
             reply.send(PasswordResult::Correct(*account));
             return;
         }
@@ -405,11 +419,11 @@ impl State {
             return;
         };
         let entry = reference.as_ref().and_then(|reference| reference.entry.clone());
-        let check: Pin<Box<dyn Future<Output = Checked> + Send>> = match (reference, entry) {
+        let check: Pin<Box<dyn Future<Output = CheckOutcome> + Send>> = match (reference, entry) {
             (Some(reference), Some(entry)) => {
                 match self.admit_bind(&reference, &entry, &password, is_known_address) {
                     BindAdmission::Ask => Box::pin(bind(reference, entry, password.clone())),
-                    BindAdmission::KnownWrong => Box::pin(async { Checked::Hashed(None) }),
+                    BindAdmission::KnownWrong => Box::pin(async { CheckOutcome::Hashed(None) }),
                     BindAdmission::Wait => return reply.send(PasswordResult::Throttled),
                 }
             }
@@ -420,7 +434,7 @@ impl State {
         self.tasks.spawn("password check", async move {
             let outcome = check.await;
             drop(permit);
-            // This task ends with the actor, so the actor is there.
+            // The cast cannot fail, because this task is aborted when the actor stops.
             let _ = me.cast(Msg::Hashed(HashedAttempt {
                 attempt,
                 password,
@@ -432,10 +446,10 @@ impl State {
 
     fn hash(
         &mut self,
-        reference: Option<Reference>,
+        reference: Option<StoredPassword>,
         password: Secret,
         config: Arc<Config>,
-    ) -> impl Future<Output = Checked> + use<> {
+    ) -> impl Future<Output = CheckOutcome> + use<> {
         self.hashes += 1;
         let decoy = Arc::clone(&self.decoy);
         let workers = Arc::clone(&self.workers);
@@ -444,7 +458,8 @@ impl State {
         async move {
             let worker = workers.acquire().await;
             let compare = move || checks::compare(reference, &password, &decoy, &config.auth);
-            // A hash that causes a panic counts as a wrong password. A crash would forget all failed logins, at any client's request.
+            // A panic while hashing counts as a wrong password. If it crashed the actor, any client could reset the counts of
+            // failed logins.
             let verified = catching(pin!(blocking(compare))).await.unwrap_or_else(|panic| {
                 report_panic("password hash", panic);
                 None
@@ -452,15 +467,17 @@ impl State {
             drop(worker);
 
             match verified {
-                Some(verified) => Checked::Hashed(Some(verified.replace_hash(&directory).await)),
-                None => Checked::Hashed(None),
+                Some(verified) => CheckOutcome::Hashed(Some(verified.replace_hash(&directory).await)),
+                None => CheckOutcome::Hashed(None),
             }
         }
     }
 
+    /// Decides whether a password may be sent to the LDAP server. If the limit allows several failed binds, the last is reserved
+    /// for IP addresses from which the account has logged in before.
     fn admit_bind(
         &mut self,
-        reference: &Reference,
+        reference: &StoredPassword,
         entry: &LdapEntry,
         password: &Secret,
         is_known_address: bool,
@@ -474,10 +491,11 @@ impl State {
             .admit(self.clock.tick(), reference.account, password, limit)
     }
 
-    /// Whether the account's own password can work for this protocol and this client.
+    /// Whether the account's main password is allowed for this protocol and this client's network.
     fn takes_own_password(&self, account: AccountId, attempt: &LoginAttempt) -> bool {
         let snapshot = self.directory.snapshot();
-        // Mail programs cannot ask for a second factor, so the password of an account that has one, or must, does not work for them.
+        // Mail clients cannot ask for a second factor. So if an account has one or must have one, its main password works only on
+        // the web.
         let needs_app_password =
             attempt.protocol != Protocol::Web && snapshot.needs_app_password(account, self.clock.timestamp());
 
@@ -504,8 +522,8 @@ impl State {
         })
     }
 
-    /// Whether the password was verified recently.
-    fn is_cached(&self, reference: &Reference, attempt: &LoginAttempt, password: &Secret) -> bool {
+    /// Whether the password is in the cache of recently verified passwords. If so, the connection keeps the entry alive.
+    fn is_cached(&self, reference: &StoredPassword, attempt: &LoginAttempt, password: &Secret) -> bool {
         let prepared = saslprep::for_hash(password.clone());
         let mut cache = self.cache.lock();
         let is_cached = cache.contains(self.clock.tick(), reference.account, &reference.hash, &prepared);
@@ -515,7 +533,8 @@ impl State {
         is_cached
     }
 
-    fn hashed(&mut self, ctx: &Context<Msg>, hashed: HashedAttempt) {
+    /// Answers a login whose password has been checked, and caches a right password.
+    fn finish_check(&mut self, ctx: &Context<Msg>, hashed: HashedAttempt) {
         let HashedAttempt {
             attempt,
             password,
@@ -523,8 +542,8 @@ impl State {
             reply,
         } = hashed;
         let verified = match outcome {
-            Checked::Hashed(verified) => verified,
-            Checked::Bound(reference, answer) => {
+            CheckOutcome::Hashed(verified) => verified,
+            CheckOutcome::Bound(reference, answer) => {
                 self.binds.finish(reference.account, &password, &answer);
                 match answer {
                     Ok(BindAnswer::Accepted) => Some(reference),
@@ -533,10 +552,11 @@ impl State {
                 }
             }
         };
-        let Some(Reference { account, hash, .. }) = verified else {
-            return self.fail(ctx, &attempt, move || reply.send(PasswordResult::Wrong));
+
+        let Some(StoredPassword { account, hash, .. }) = verified else {
+            return self.record_failure(ctx, &attempt, move || reply.send(PasswordResult::Wrong));
         };
-        self.succeed(&attempt);
+        self.record_success(&attempt);
 
         let lifetime = ctx.settings().of::<Config>().auth.remember;
         let prepared = saslprep::for_hash(password);
@@ -549,7 +569,7 @@ impl State {
         reply.send(PasswordResult::Correct(account));
     }
 
-    fn succeed(&mut self, attempt: &LoginAttempt) {
+    fn record_success(&mut self, attempt: &LoginAttempt) {
         if let Some(observer) = self.directory.login_observer.get() {
             observer.login_succeeded(attempt, &self.directory.snapshot());
         }
@@ -557,8 +577,13 @@ impl State {
             .succeed(self.clock.tick(), attempt.peer, &attempt.name);
     }
 
-    /// Counts a failure and answers after a delay, which occupies no worker and no permit.
-    fn fail(&mut self, ctx: &Context<Msg>, attempt: &LoginAttempt, answer: impl FnOnce() + Send + 'static) {
+    /// Counts a failed login, and calls `answer` after a delay. The delay occupies no worker and no permit.
+    fn record_failure(
+        &mut self,
+        ctx: &Context<Msg>,
+        attempt: &LoginAttempt,
+        answer: impl FnOnce() + Send + 'static,
+    ) {
         if let Some(observer) = self.directory.login_observer.get() {
             observer.login_failed(attempt, &self.directory.snapshot());
         }
@@ -571,18 +596,18 @@ impl State {
     }
 }
 
-async fn bind(reference: Reference, entry: Arc<LdapEntry>, password: Secret) -> Checked {
-    // An answer that causes a panic counts as an outage, so that one LDAP server cannot crash the authenticator again and again.
+async fn bind(reference: StoredPassword, entry: Arc<LdapEntry>, password: Secret) -> CheckOutcome {
+    // A panic counts as an outage of the LDAP server, so that a malformed answer cannot crash the authenticator again and again.
     let binding = ldap::try_password(&entry.directory, &entry.name, password.expose());
     let answer = catching(pin!(binding)).await.unwrap_or_else(|panic| {
         report_panic("LDAP bind", panic);
         Err("the bind has panicked".to_owned())
     });
 
-    if let Err(why) = &answer {
-        tracing::warn!(target: "angarium::authenticator", directory = entry.source, why, "cannot check a password at the LDAP directory");
+    if let Err(error) = &answer {
+        tracing::warn!(target: "angarium::authenticator", directory = entry.source, why = error, "cannot check a password at the LDAP directory");
     }
-    Checked::Bound(reference, answer)
+    CheckOutcome::Bound(reference, answer)
 }
 
 fn throttle_limits(auth: &AuthConfig) -> ThrottleLimits {
@@ -597,12 +622,13 @@ fn throttle_limits(auth: &AuthConfig) -> ThrottleLimits {
 fn hashing_limits(auth: &AuthConfig) -> PermitLimits {
     PermitLimits {
         all: auth.max_waiting,
-        unknown: auth.max_waiting - auth.max_waiting / RESERVED_SHARE,
+        unknown: auth.max_waiting - auth.max_waiting / RESERVED_PERMITS_DIVISOR,
         per_address: auth.max_waiting_per_address,
     }
 }
 
-/// An exchange costs little, and each connection has one at most, so only those of one address are limited.
+/// The limits on SCRAM exchanges. An exchange costs little, and each connection has at most one, so only the number per IP address
+/// is limited.
 fn exchange_limits(auth: &AuthConfig) -> PermitLimits {
     PermitLimits {
         all: u32::MAX,

@@ -1,8 +1,8 @@
-//! Whether a credential still holds.
+//! Decides whether a credential (a password, app password, token, web session or certificate) is still valid.
 //!
-//! Each open connection, link, push subscription and deferred action keeps a [`CredentialRef`], and asks
+//! Each open connection, link, push subscription and deferred action keeps a [`CredentialRef`], and calls
 //! [`DirectorySnapshot::check_credential`] before it acts. The answer follows from replicated state alone, so no message has to
-//! announce the end of a credential, and none can be lost. The check reads only memory.
+//! announce that a credential has ended, and no such message can be lost. The check reads only memory.
 //!
 //! | module | content |
 //! |---|---|
@@ -39,35 +39,36 @@ use store::record::{access::Maker, directory::Protocol};
 use self::{rights::Rights, roles::role_of};
 use crate::DirectorySnapshot;
 
-/// What a credential must still be good for.
+/// The use for which a credential must still be valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Purpose {
-    /// A connection, a stream, a long poll or a push subscription. The credential must pass a login to this protocol now.
-    /// The account must have been looked up, as each login does.
+    /// A connection, a stream, a long poll or a push subscription. A new login to this protocol with the credential would have to
+    /// succeed now. The caller must have looked the account up, as each login does.
     Live(Protocol),
-    /// Something that its maker has left to happen later, such as scheduled mail or a public link. A logout or a new password
-    /// does not end it.
+    /// An action that was set up to happen later, such as scheduled mail or a public link. A logout or a new password does not
+    /// cancel the action.
     Deferred,
-    /// A way into this account, such as an invitation. As [`Self::Deferred`], and the maker must outrank the account's current role.
+    /// A link or address that gives access to this account, such as an invitation. The rules of [`Self::Deferred`] apply, and the
+    /// creator must also outrank the account's current role.
     Takeover(AccountId),
 }
 
-/// Why a credential does not hold.
+/// Why a credential is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ended {
-    /// There is no answer yet, because the directory is loading. Ask again later. Never for [`Purpose::Live`].
+    /// The directory is still loading, so the check must be repeated later. Never returned for [`Purpose::Live`].
     NotLoaded,
     /// The account does not exist, or waits to be purged.
     AccountDeleted,
-    /// The account or its tenant is suspended. The credential may hold again after that.
+    /// The account or its tenant is suspended. The credential may become valid again when the suspension ends.
     AccountSuspended,
     /// `account secure` has run since the credential was presented.
     AccountSecured,
-    /// The account has another password, or none.
+    /// The account's password was changed or removed.
     PasswordChanged,
-    /// The account has a second factor or must have one, so its password works only in the browser.
+    /// The account has a second factor or must have one, so its main password works only in the browser.
     NeedsAppPassword,
     /// The app password was removed or has expired.
     AppPasswordEnded,
@@ -75,9 +76,9 @@ pub enum Ended {
     CertificateExpired,
     /// The web session has ended.
     SessionEnded,
-    /// The token was deleted or has expired, or its maker has lost the rights.
+    /// The token was deleted or has expired, or its creator no longer has the rights that the token grants.
     TokenEnded,
-    /// The maker no longer has power over the account that the link or address leads into.
+    /// The creator of an invitation or a similar link no longer has the right to take over the account that the link opens.
     Outranked,
 }
 
@@ -100,7 +101,7 @@ impl fmt::Display for Ended {
 }
 
 impl DirectorySnapshot {
-    /// A reference to a credential that an account presents now.
+    /// Builds a reference to a credential that an account presents now. The reference records the account's current access epoch.
     #[must_use]
     pub fn credential_of(&self, account: AccountId, source: CredentialSource) -> CredentialRef {
         CredentialRef {
@@ -110,8 +111,8 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The credential that a password would be, if it is right. `given` is the password if it has the form of an app password.
-    /// This does not verify the account's own password.
+    /// The credential that a password would match if it is right: an app password, or else the main password. `given` is `Some` if
+    /// the password has the form of an app password. This function does not verify the main password.
     #[must_use]
     pub fn password_credential(
         &self,
@@ -135,7 +136,7 @@ impl DirectorySnapshot {
         let source = match (record.is_session(), account, &record.maker) {
             (false, ..) => CredentialSource::Token(id.to_owned()),
             (true, Some(_), _) => CredentialSource::Session(id.to_owned()),
-            // A session without an account stands for a user of the OpenID provider, or for whoever ran `angarium web`.
+            // A session without an account belongs to a user of the OpenID provider, or to the person who ran `angarium web`.
             (true, None, Maker::Credential(user)) => CredentialSource::Token(user.clone()),
             (true, None, _) => CredentialSource::Local,
         };
@@ -146,8 +147,8 @@ impl DirectorySnapshot {
         })
     }
 
-    /// The credential of the caller of an operation. `None` if its token or session has just been deleted, and for a client of JMAP
-    /// that has sent a password, which a [`Caller`] cannot name.
+    /// The credential of the caller of an operation. `None` if the caller's token or session has just been deleted. Also `None` for
+    /// a JMAP client that sent a password, because a [`Caller`] cannot refer to a password.
     #[must_use]
     pub fn credential_of_caller(&self, caller: &Caller) -> Option<CredentialRef> {
         match (&caller.credential, caller.account) {
@@ -161,10 +162,10 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Decides whether a credential still holds.
+    /// Checks that a credential is still valid for a purpose.
     ///
     /// # Errors
-    /// Why it does not.
+    /// Fails with the reason why the credential has ended, or with [`Ended::NotLoaded`] if that cannot be decided yet.
     pub fn check_credential(
         &self,
         credential: &CredentialRef,
@@ -175,7 +176,7 @@ impl DirectorySnapshot {
             Purpose::Live(protocol) => Some(protocol),
             Purpose::Deferred | Purpose::Takeover(_) => None,
         };
-        if protocol.is_none() && !self.knows_maker(credential) {
+        if protocol.is_none() && !self.has_records_of_credential(credential) {
             return Err(Ended::NotLoaded);
         }
 
@@ -192,8 +193,8 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    /// Whether all records are loaded on which a credential depends.
-    fn knows_maker(&self, credential: &CredentialRef) -> bool {
+    /// Whether the snapshot has loaded all records on which the validity of a credential depends.
+    fn has_records_of_credential(&self, credential: &CredentialRef) -> bool {
         if self.is_complete() {
             return true;
         }
@@ -214,7 +215,7 @@ impl DirectorySnapshot {
         if self.tenant(account).is_none() {
             return Err(Ended::AccountDeleted);
         }
-        // Before the suspension, which may pass: `account secure` also suspends the account for a moment.
+        // Check the epoch before the suspension. A suspension may end, and `account secure` also suspends the account for a moment.
         if epoch != self.epoch_number(account) {
             return Err(Ended::AccountSecured);
         }
@@ -224,7 +225,8 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    /// With a protocol, the credential must pass a login to it. Without one, only app passwords and tokens must still be valid.
+    /// Checks the password, token, session or certificate itself. If `protocol` is given, a login to that protocol would have to
+    /// succeed now. Otherwise only app passwords and tokens must still be valid.
     fn check_source(
         &self,
         credential: &CredentialRef,
@@ -268,7 +270,7 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Whether the maker behind a valid credential could set the password of an account now.
+    /// Whether the holder of a valid credential could set the password of the account `target` now.
     fn has_power_over(&self, credential: &CredentialRef, target: AccountId, now: Timestamp) -> bool {
         if credential.account == Some(target) {
             return true;

@@ -1,4 +1,4 @@
-//! Deleted accounts, which can come back for `store.undelete_accounts`.
+//! Soft-deleted accounts, which can be restored for the time set by `store.undelete_accounts`.
 
 use message::{AccountId, EmailAddress, TenantId};
 use operation_schema::{Octets, Problem, Spec, Time};
@@ -16,27 +16,27 @@ use crate::{
     access,
     accounts::{FoundAccount, domain_of_account},
     argument, commit,
-    domains::{commit_address, foreign},
+    domains::{commit_address, not_in_local_domain},
     lists,
     succession::Handover,
     suspended,
 };
 
-/// A deleted account.
+/// A deleted account that can still be restored, as it was read from the store.
 #[derive(Clone, Debug)]
 pub struct FoundDeleted {
-    /// Its tenant.
+    /// The tenant that the account belonged to.
     pub tenant: TenantId,
-    /// Its id.
+    /// The id of the account, which stays the same if the account is restored.
     pub id: AccountId,
-    /// Its record.
+    /// The account as it was, with the time of its deletion and its former mailing lists.
     pub deleted: DeletedAccount,
-    /// Its usage and limits.
+    /// The storage usage and quota of the account.
     pub state: AccountState,
 }
 
 impl FoundDeleted {
-    /// As it was before its deletion.
+    /// Converts to the account as it was before its deletion.
     #[must_use]
     pub fn into_account(self) -> FoundAccount {
         FoundAccount {
@@ -47,10 +47,10 @@ impl FoundDeleted {
         }
     }
 
-    /// The command that deletes it for good. Blocks.
+    /// Builds the command that deletes the account permanently. Does blocking I/O.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn purge(&self, view: &View) -> Result<Command, Problem> {
         let mailboxes = mailbox::names(view, self.tenant, self.id)?;
         Ok(Command::DeleteAccount(DeleteAccount {
@@ -63,10 +63,10 @@ impl FoundDeleted {
     }
 }
 
-/// The deleted accounts of all tenants in a view, the one that was deleted last before the others. Blocks.
+/// The deleted accounts of all tenants that the view covers, the most recently deleted first. Does blocking I/O.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub fn all(view: &View) -> Result<Vec<FoundDeleted>, Problem> {
     let tenants = match view.tenant() {
         Some(own) => vec![own],
@@ -85,28 +85,28 @@ pub fn all(view: &View) -> Result<Vec<FoundDeleted>, Problem> {
             });
         }
     }
-    found.sort_by_key(|it| std::cmp::Reverse(it.deleted.at));
+    found.sort_by_key(|entry| std::cmp::Reverse(entry.deleted.at));
     Ok(found)
 }
 
-/// Those that had an address.
+/// The deleted accounts that had this address, the most recently deleted first.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn with_address(
     context: &AdminContext,
     address: &EmailAddress,
 ) -> Result<Vec<FoundDeleted>, Problem> {
     let mut found = context.read(|store| all(&store.snapshot())).await?;
-    found.retain(|it| it.deleted.account.address.lookup_key() == address.lookup_key());
+    found.retain(|entry| entry.deleted.account.address.lookup_key() == address.lookup_key());
     Ok(found)
 }
 
-/// Deletes an account so that it can come back, takes it off its mailing lists, and ends its sessions.
+/// Soft-deletes an account, so that it can be restored. Also takes the account off its mailing lists, and ends its sessions.
 pub(crate) async fn retire(context: &AdminContext, account: &FoundAccount) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = account;
     let address = account.record.address.clone();
-    let read = context.read(move |store| lists::leaving(&store.snapshot(), tenant, &address));
+    let read = context.read(move |store| lists::plan_leaving(&store.snapshot(), tenant, &address));
     let (lists, mut commands) = read.await?;
 
     let retire = RetireAccount {
@@ -132,10 +132,10 @@ pub struct AccountDeleted {}
 pub struct DeletedRow {
     address: String,
     deleted: Time,
-    /// When it is deleted for good, by the present settings.
+    /// When the account will be deleted permanently, with the present settings.
     until: Time,
     messages: u64,
-    /// This counts for the storage of its tenant.
+    /// The size of the account's mail, which still counts towards its tenant's storage.
     size: Octets,
     id: String,
 }
@@ -147,28 +147,29 @@ impl Operation for AccountDeleted {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let retention = context.config().store.undelete_accounts;
         let mut found = context.read(|store| all(&store.snapshot())).await?;
-        found.retain(|it| call.caller.reach.has_address(&it.deleted.account.address));
+        found.retain(|entry| call.caller.reach.has_address(&entry.deleted.account.address));
 
-        let row = |it: FoundDeleted| DeletedRow {
-            address: it.deleted.account.address.shown().to_string(),
-            deleted: it.deleted.at.into(),
-            until: (it.deleted.at + retention).into(),
-            messages: it.state.usage.messages,
-            size: Octets(it.state.usage.octets),
-            id: it.id.to_string(),
+        let row = |entry: FoundDeleted| DeletedRow {
+            address: entry.deleted.account.address.shown().to_string(),
+            deleted: entry.deleted.at.into(),
+            until: (entry.deleted.at + retention).into(),
+            messages: entry.state.usage.messages,
+            size: Octets(entry.state.usage.octets),
+            id: entry.id.to_string(),
         };
         Ok(found.into_iter().map(row).collect())
     }
 }
 
-/// The deleted accounts with an address, or the one of them with an id. There is at least one.
-async fn chosen(
+/// Finds the deleted accounts that had an address, or only the one with `id` if that is given. Fails rather than return an empty
+/// list.
+async fn find_deleted(
     context: &AdminContext,
     address: &EmailAddress,
     id: Option<&str>,
 ) -> Result<Vec<FoundDeleted>, Problem> {
     let mut found = with_address(context, address).await?;
-    found.retain(|it| id.is_none_or(|id| it.id.to_string() == id));
+    found.retain(|entry| id.is_none_or(|id| entry.id.to_string() == id));
     if found.is_empty() {
         return Err(Problem::not_found(format!(
             "there is no deleted account {address}; account deleted lists them, and account restore reads a backup"
@@ -193,7 +194,7 @@ impl Operation for AccountUndelete {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let found = chosen(context, &self.address, self.id.as_deref())
+        let found = find_deleted(context, &self.address, self.id.as_deref())
             .await?
             .swap_remove(0);
         let FoundDeleted {
@@ -203,13 +204,13 @@ impl Operation for AccountUndelete {
             state,
         } = found;
         let former = deleted.account.address;
-        let address = self.new_address.map_or_else(|| former.clone(), |it| it.0);
+        let address = self.new_address.map_or_else(|| former.clone(), |given| given.0);
         let wanted = address.clone();
         context
             .read(move |store| check_free(&store.snapshot(), tenant, id, &wanted))
             .await?;
 
-        // Its role comes back, too.
+        // A restored account gets its role back, so only an operator may restore an administrator.
         let snapshot = crate::current_snapshot(context).await?;
         if call.caller.credential.is_some()
             && snapshot.access.roles.contains_key(&id)
@@ -229,31 +230,32 @@ impl Operation for AccountUndelete {
             .with("address", address.to_string())
             .with("messages", state.usage.messages)
             .undone_by(format!("account delete {}", argument(&address)));
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            access::end_sessions(&at, tenant, Some(id)).await?;
-            let mut handover = Handover::plan(&at, &address, Some(id)).await?;
+            access::end_sessions(&work_context, tenant, Some(id)).await?;
+            let mut handover = Handover::plan(&work_context, &address, Some(id)).await?;
             if former.lookup_key() != address.lookup_key() {
                 handover = handover
-                    .vacate(&at, tenant, id, &former, Some(address.clone()))
+                    .vacate(&work_context, tenant, id, &former, Some(address.clone()))
                     .await?;
             }
 
             let joining = address.clone();
-            let read =
-                at.read(move |store| lists::rejoining(&store.snapshot(), tenant, &joining, deleted.lists));
+            let read = work_context
+                .read(move |store| lists::plan_rejoining(&store.snapshot(), tenant, &joining, deleted.lists));
             let (mut commands, lost) = read.await?;
             let notes = [handover.notes, lost].concat();
             commands.extend(handover.commands);
 
-            // The record of its lists ends with the last command, so after a kill a repetition still finds it.
+            // The undelete command comes last, because it removes the record of the former lists. If the process is killed between
+            // batches, a retry still finds that record.
             commands.push(Command::UndeleteAccount(UndeleteAccount {
                 tenant,
                 account: id,
                 address: address.clone(),
             }));
             for part in commands.rchunks(MAX_BATCH).rev() {
-                commit_address(&at, Command::Batch(Batch(part.to_vec())), &address).await?;
+                commit_address(&work_context, Command::Batch(Batch(part.to_vec())), &address).await?;
             }
             Ok(Notes::from(notes))
         };
@@ -261,10 +263,11 @@ impl Operation for AccountUndelete {
     }
 }
 
-/// Blocks.
+/// Checks that a deleted account can be restored at this address: the address is free and in the tenant's domains, and the account
+/// is not being erased. Does blocking I/O.
 fn check_free(view: &View, tenant: TenantId, id: AccountId, address: &EmailAddress) -> Result<(), Problem> {
     if directory::tenant_of_domain(view, domain_of_account(address)?)? != Some(tenant) {
-        return Err(foreign(address));
+        return Err(not_in_local_domain(address));
     }
     if directory::find_address(view, address)?.is_some() {
         return Err(Problem::failed(format!(
@@ -293,8 +296,8 @@ impl Operation for AccountPurge {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let found = chosen(context, &self.address, self.id.as_deref()).await?;
-        let messages: u64 = found.iter().map(|it| it.state.usage.messages).sum();
+        let found = find_deleted(context, &self.address, self.id.as_deref()).await?;
+        let messages: u64 = found.iter().map(|entry| entry.state.usage.messages).sum();
         let change = call
             .change(format!(
                 "delete {} for good, with {messages} messages",
@@ -302,16 +305,22 @@ impl Operation for AccountPurge {
             ))
             .with("messages", messages);
 
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
             let mut notes = Vec::new();
             for deleted in found {
                 let address = &deleted.deleted.account.address;
                 let handover = Handover::default()
-                    .vacate(&at, deleted.tenant, deleted.id, address, None)
+                    .vacate(&work_context, deleted.tenant, deleted.id, address, None)
                     .await?;
-                let purge = at.read(move |store| deleted.purge(&store.snapshot())).await?;
-                commit(&at, handover.batch_with(&at, vec![purge]).await?).await?;
+                let purge = work_context
+                    .read(move |store| deleted.purge(&store.snapshot()))
+                    .await?;
+                commit(
+                    &work_context,
+                    handover.batch_with(&work_context, vec![purge]).await?,
+                )
+                .await?;
                 notes.extend(handover.notes);
             }
             Ok(Notes::from(notes))

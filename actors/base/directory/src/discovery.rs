@@ -1,4 +1,5 @@
-//! What other servers and mail programs are told about a domain: its MTA-STS policy, and the names at which they ask.
+//! What other servers and mail clients discover about a domain: its MTA-STS policy, and the host names at which they fetch such
+//! data.
 
 use config::{Config, MtaStsMode, Protocol, TlsMode};
 use message::TenantId;
@@ -10,12 +11,12 @@ use store::{
     record::{directory::Domain, zone::Enforcement},
 };
 
-/// The MTA-STS policy of a domain that is not enforced by itself. RFC 8461 §3.2
+/// The MTA-STS policy of a domain for which `domain enforce` has not been used. RFC 8461 §3.2
 pub fn mta_sts_policy(config: &Config) -> String {
     mta_sts_policy_with(config, Enforcement::default())
 }
 
-/// What `domain enforce` has set for a domain.
+/// Reads what `domain enforce` has set for a domain. A record left by an earlier domain of the same name is ignored.
 pub async fn enforcement(node: &Node, tenant: TenantId, domain: &Domain) -> Result<Enforcement, Problem> {
     let saved = node
         .read_saved(ENFORCEMENTS, tenant, domain.name.as_str())
@@ -25,7 +26,8 @@ pub async fn enforcement(node: &Node, tenant: TenantId, domain: &Domain) -> Resu
         .unwrap_or_default())
 }
 
-/// The mode of a domain. With `none`, the operator withdraws the policies of all.
+/// The MTA-STS mode of a domain. `domain enforce` raises `testing` to `enforce`. With `web.mta_sts` set to `none`, the operator
+/// withdraws the policies of all domains.
 pub fn mta_sts_mode(config: &Config, enforcement: Enforcement) -> MtaStsMode {
     if enforcement.mta_sts && config.web.mta_sts == MtaStsMode::Testing {
         return MtaStsMode::Enforce;
@@ -33,7 +35,7 @@ pub fn mta_sts_mode(config: &Config, enforcement: Enforcement) -> MtaStsMode {
     config.web.mta_sts
 }
 
-/// The MTA-STS policy of a domain.
+/// The text of a domain's MTA-STS policy. RFC 8461 §3.2
 pub fn mta_sts_policy_with(config: &Config, enforcement: Enforcement) -> String {
     let web = &config.web;
     let mut policy = format!(
@@ -46,15 +48,19 @@ pub fn mta_sts_policy_with(config: &Config, enforcement: Enforcement) -> String 
     policy + &format!("max_age: {}\r\n", web.mta_sts_max_age.as_secs())
 }
 
-/// The host name and port at which others reach a web listener with TLS, if they do.
+/// The public host name and port of the web listener with TLS. `None` if no such listener is reachable from outside.
 pub fn web_host(config: &Config) -> Option<(&str, u16)> {
     let web = config
         .listeners
         .values()
         .filter(|listener| listener.protocol == Protocol::Web);
     if let Some(url) = &config.web.url {
-        return (web.count() > 0).then_some((&url.host, url.port));
+        if web.count() == 0 {
+            return None;
+        }
+        return Some((&url.host, url.port));
     }
+
     let secure = web.filter(|listener| listener.tls == TlsMode::Implicit);
     let public = secure
         .flat_map(|listener| &listener.bind)
@@ -62,18 +68,17 @@ pub fn web_host(config: &Config) -> Option<(&str, u16)> {
     Some((config.server.hostname.as_str(), public.port()))
 }
 
-/// Where a name leads: nowhere, to `host` (with a dot, as in a zone file), or to other addresses. A name with only addresses
-/// of the host is as good as a CNAME record.
+/// Looks up where a DNS name points. Returns `[host]` if the name has only addresses of `host`, which is as good as a CNAME record.
+/// Otherwise returns the name's IP addresses, if any. `host` ends with a dot, as in a zone file.
 ///
 /// # Errors
-/// When DNS does not answer.
+/// Fails if DNS does not answer.
 pub async fn targets(resolver: &Resolver, name: &str, host: &str) -> Result<Vec<String>, DnsError> {
     let found = resolver.addresses(name).await?.records;
     let own = resolver.addresses(host.trim_end_matches('.')).await?.records;
-    Ok(
-        match !found.is_empty() && found.iter().all(|address| own.contains(address)) {
-            true => vec![host.to_owned()],
-            false => found.iter().map(ToString::to_string).collect(),
-        },
-    )
+
+    if !found.is_empty() && found.iter().all(|address| own.contains(address)) {
+        return Ok(vec![host.to_owned()]);
+    }
+    Ok(found.iter().map(ToString::to_string).collect())
 }

@@ -1,7 +1,7 @@
-//! DKIM keys of domains: how they sign, and operations on them.
+//! The operations on the DKIM keys of domains, and the lookup of the keys that sign a domain's mail.
 //!
-//! The first key of each algorithm signs: an imported one, or else the oldest. A new one waits until the older is retired, so that its public part can be published
-//! in DNS before.
+//! The first key of each algorithm signs: an imported key, or else the oldest. A new key does not sign until the older one is
+//! retired, so that its public part can be published in DNS first.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,22 +24,22 @@ use tokio::sync::OnceCell;
 
 use super::{Directory, commit, dns, find_domain, require_adoption_level};
 
-/// Mail is signed with both: some verifiers do not know Ed25519.
+/// Mail is signed with both RSA and Ed25519, because some verifiers do not support Ed25519.
 const ALGORITHMS: [Algorithm; 2] = [Algorithm::Rsa, Algorithm::Ed25519];
 
 /// The keys that sign the mail of a domain.
 #[derive(Debug)]
 pub struct DomainKeys {
     domain: DomainName,
-    /// One of each algorithm, with its selector.
+    /// At most one key of each algorithm, each with its selector.
     keys: Vec<(DomainName, SigningKey)>,
 }
 
-/// They are read from the store when they are used first. A change of the domain replaces the cell.
+/// The cache of a domain's DKIM keys, which are read from the store at their first use. Any change of the domain replaces the cell.
 pub(super) type KeyCell = Arc<OnceCell<Arc<DomainKeys>>>;
 
 impl DomainKeys {
-    /// The first usable key of each algorithm.
+    /// Parses the stored keys of a domain, and keeps the first usable key of each algorithm.
     #[must_use]
     pub fn read(domain: DomainName, stored: &[DkimKey]) -> Self {
         let mut keys: Vec<(DomainName, SigningKey)> = Vec::new();
@@ -52,18 +52,18 @@ impl DomainKeys {
             match SigningKey::parse(private_key) {
                 Ok(key) if keys.iter().any(|(_, known)| known.algorithm() == key.algorithm()) => {}
                 Ok(key) => keys.push((selector.clone(), key)),
-                Err(why) => {
-                    tracing::error!(target: "angarium::directory", %domain, %selector, %why, "cannot use a DKIM key");
+                Err(error) => {
+                    tracing::error!(target: "angarium::directory", %domain, %selector, why = %error, "cannot use a DKIM key");
                 }
             }
         }
         Self { domain, keys }
     }
 
-    /// The DKIM-Signature fields of a message, to be sent before it. Empty if the domain has no keys.
+    /// Returns the DKIM-Signature header fields to prepend to a message. Empty if the domain has no keys.
     ///
     /// # Errors
-    /// [`KeyError`] when a key cannot be used.
+    /// Fails with [`KeyError`] if a key cannot be used.
     pub fn sign(&self, message: MessageSigner, at: Timestamp) -> Result<String, KeyError> {
         let keys = self.keys.iter();
         let identities = keys.map(|(selector, key)| SignatureIdentity {
@@ -74,16 +74,17 @@ impl DomainKeys {
         message.finish(&identities.collect::<Vec<_>>(), at)
     }
 
-    /// Whether it has an RSA key: verifiers of ARC know no other kind.
+    /// Whether the domain can add an ARC seal. That needs an RSA key, because ARC verifiers support no other kind.
     #[must_use]
     pub fn can_seal(&self) -> bool {
         self.sealing_identity().is_some()
     }
 
-    /// The fields of [`MessageSigner::seal`], to be sent before the message. Empty unless it [can seal](Self::can_seal).
+    /// Returns the ARC header fields from [`MessageSigner::seal`] to prepend to a message. Empty unless the domain [can
+    /// seal](Self::can_seal).
     ///
     /// # Errors
-    /// [`KeyError`] when the key cannot be used.
+    /// Fails with [`KeyError`] if the key cannot be used.
     pub fn seal(&self, message: MessageSigner, at: Timestamp) -> Result<String, KeyError> {
         match self.sealing_identity() {
             Some(identity) => message.seal(&identity, at),
@@ -91,7 +92,7 @@ impl DomainKeys {
         }
     }
 
-    /// Whether the key with this selector signs.
+    /// Whether the key with this selector is one of those that sign the domain's mail now.
     #[must_use]
     pub fn signs_with(&self, selector: &DomainName) -> bool {
         self.keys.iter().any(|(own, _)| own == selector)
@@ -111,10 +112,10 @@ impl DomainKeys {
 }
 
 impl Directory {
-    /// The keys that sign mail from a domain of this server; `None` for other domains.
+    /// The DKIM keys that sign mail from a local domain. `None` if the domain is not local.
     ///
     /// # Errors
-    /// When the record of the domain cannot be read.
+    /// Fails if the record of the domain cannot be read.
     pub async fn dkim_keys(
         &self,
         node: &Node,
@@ -136,7 +137,7 @@ impl Directory {
     }
 }
 
-/// Makes a key of each algorithm and adds them to a domain.
+/// Generates an RSA key and an Ed25519 key, and adds both to a domain.
 pub async fn add(
     context: &AdminContext,
     tenant: TenantId,
@@ -149,7 +150,7 @@ pub async fn add(
     Ok(())
 }
 
-/// Makes one key and adds it to a domain.
+/// Generates one DKIM key, and adds it to a domain.
 pub async fn add_key(
     context: &AdminContext,
     tenant: TenantId,
@@ -162,7 +163,7 @@ pub async fn add_key(
         .run(move || SigningKey::generate(algorithm))
         .await??;
     let key = DkimKey {
-        selector: selector(algorithm, created)?,
+        selector: make_selector(algorithm, created)?,
         private_key: private_key.into(),
         created,
     };
@@ -171,9 +172,9 @@ pub async fn add_key(
     Ok(())
 }
 
-/// With the date and time to the second, such as `rsa-20261217170455`: a selector must not be used again while DNS servers
-/// remember its old key.
-fn selector(algorithm: Algorithm, at: Timestamp) -> Result<DomainName, Problem> {
+/// Makes a selector from the algorithm and the time to the second, such as `rsa-20261217170455`. The time keeps selectors unique: a
+/// selector must not be reused while DNS caches still have its old key.
+fn make_selector(algorithm: Algorithm, at: Timestamp) -> Result<DomainName, Problem> {
     let time: String = at
         .rfc3339()
         .chars()
@@ -201,22 +202,24 @@ impl Operation for DomainKeyAdd {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let name = self.domain.0;
         let (tenant, domain) = find_domain(context, &name).await?;
-        // Selectors have the time, so the new keys must be a second younger than all others.
+        // A selector contains the creation time, so the new keys must be at least one second newer than all others.
         let earliest = domain
             .dkim_keys
             .iter()
             .map(|key| key.created + Duration::from_secs(1));
         let created = earliest.fold(context.clock.steady(), Timestamp::max);
+
         let mut undo = format!("domain key retire {name}");
         for algorithm in ALGORITHMS {
-            undo += &format!(" {}", selector(algorithm, created)?);
+            undo += &format!(" {}", make_selector(algorithm, created)?);
         }
+
         let change = call
             .change(format!("make new DKIM keys for {name}"))
             .undone_by(undo);
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            add(&at, tenant, &name, created).await?;
+            add(&work_context, tenant, &name, created).await?;
             let note =
                 format!("publish their DNS records (`domain dns {name}`) before you retire older keys");
             Ok(vec![note].into())
@@ -247,8 +250,8 @@ impl Operation for DomainKeyImport {
         let name = self.domain.0;
         let selector = self.selector.0;
         let (tenant, domain) = find_domain(context, &name).await?;
-        let stored =
-            SigningKey::import(&self.key).map_err(|why| Problem::usage(why.to_string()).in_field("key"))?;
+        let stored = SigningKey::import(&self.key)
+            .map_err(|error| Problem::usage(error.to_string()).in_field("key"))?;
         let key = SigningKey::parse(&stored)?;
 
         if let Some(known) = domain.dkim_keys.iter().find(|known| known.selector == selector) {
@@ -263,7 +266,8 @@ impl Operation for DomainKeyImport {
             )));
         }
 
-        // The first key of each algorithm signs, so the others are added again after it.
+        // The first key of each algorithm signs. To put the imported key first, retire all existing keys, and add them again after
+        // it.
         let retire = |key: &DkimKey| {
             Command::RetireDkimKey(RetireDkimKey {
                 tenant,
@@ -289,9 +293,9 @@ impl Operation for DomainKeyImport {
         let note = key
             .short_bits()
             .map(|bits| format!("the key has only {bits} bits; add a stronger one (`domain key add`)"));
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            commit(&at, Command::Batch(Batch(commands))).await?;
+            commit(&work_context, Command::Batch(Batch(commands))).await?;
             Ok(Notes::from(Vec::from_iter(note)))
         };
         call.change(format!("sign the mail of {name} with the key {selector}"))
@@ -312,9 +316,9 @@ pub struct DomainKeyList {
 #[derive(Serialize, JsonSchema)]
 pub struct DkimKeyRow {
     selector: String,
-    /// Null if the key is damaged.
+    /// The algorithm of the key; null if the key is damaged.
     algorithm: Option<String>,
-    /// Whether it signs mail now.
+    /// Whether the key signs mail now.
     signs: bool,
     created: Time,
 }
@@ -346,7 +350,7 @@ pub struct DomainKeyRetire {
     /// Selectors of the keys, as in domain key list
     #[schemars(extend("format" = "name"))]
     selectors: Vec<Arg<DomainName>>,
-    /// Also if the keys that sign next are not in DNS, as after a theft
+    /// Retire the keys even if the keys that sign next are not in DNS, as after a theft
     #[serde(default)]
     force: bool,
 }
@@ -374,7 +378,7 @@ impl Operation for DomainKeyRetire {
         let change = call
             .change(format!("delete the DKIM keys {} of {name}", shown.join(" ")))
             .touching(selectors.len());
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
             let mut notes = Vec::new();
             for selector in selectors {
@@ -387,7 +391,7 @@ impl Operation for DomainKeyRetire {
                     name,
                     selector,
                 };
-                commit(&at, Command::RetireDkimKey(retire)).await?;
+                commit(&work_context, Command::RetireDkimKey(retire)).await?;
             }
             if domain.dkim_keys.is_empty() {
                 notes.push(format!("mail from {name} is not signed any more"));
@@ -398,7 +402,8 @@ impl Operation for DomainKeyRetire {
     }
 }
 
-/// Refuses to let a key begin to sign before all name servers have it: its signatures would fail.
+/// Checks that all name servers have the record of each key that would begin to sign. Otherwise the signatures of that key would
+/// fail.
 async fn require_published_successors(
     config: &Config,
     before: &DomainKeys,

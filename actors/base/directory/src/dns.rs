@@ -31,7 +31,7 @@ pub struct DomainDns {
 
 impl Operation for DomainDns {
     const SPEC: Spec = Spec::read("domain dns");
-    /// Lines of a zone file: before each record there is a comment that says whether it is published.
+    /// Lines of a zone file. A comment before each record says whether the record is published.
     type Answer = Vec<String>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Vec<String>, Problem> {
@@ -49,7 +49,7 @@ impl Operation for DomainDns {
     }
 }
 
-/// The records as lines of a zone file, each after a comment with its state.
+/// Formats the records as lines of a zone file, each after a comment that gives its state.
 pub fn zone_file(domain: &Domain, config: &Config, rows: Vec<DnsRow>) -> Vec<String> {
     let name = &domain.name;
     let mut lines = Vec::new();
@@ -90,26 +90,26 @@ pub struct DomainCheck {
 /// A DNS record that a domain needs.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct DnsRow {
-    /// Its name.
+    /// The DNS name of the record.
     pub name: String,
-    /// MX, TXT, SRV, CNAME, PTR, A or TLSA.
+    /// The record type: MX, TXT, SRV, CNAME, PTR, A or TLSA.
     #[serde(rename = "type")]
     pub kind: &'static str,
-    /// `published`, `missing`, `different` or `not checked`.
+    /// The state in words: `published`, `missing`, `different` or `not checked`.
     pub state: &'static str,
     /// The state as a code, for programs.
     #[schemars(extend("x-code" = true))]
     pub state_code: DnsState,
-    /// What should be published; if the state is `published`, what is.
+    /// The value that should be published. If the state is `published`, the value that is in DNS.
     pub value: String,
-    /// What is published instead, or why it was not checked.
+    /// The value that is published instead, or the reason why the record was not checked.
     pub detail: Option<String>,
     #[serde(skip)]
     line: String,
 }
 
 impl DnsRow {
-    /// A record whose value needs no quotes in a zone file.
+    /// Builds the row of a record whose value needs no quotes in a zone file.
     #[must_use]
     pub fn with_state(name: String, kind: &'static str, value: String, state: DnsState) -> Self {
         Self {
@@ -123,7 +123,8 @@ impl DnsRow {
         }
     }
 
-    /// Like [`with_state`](Self::with_state), with the state in the words of version 1.1.0. Other words count as not checked.
+    /// Like [`with_state`](Self::with_state), but takes the state as text, as version 1.1.0 wrote it. An unknown text counts as not
+    /// checked.
     #[must_use]
     pub fn new(name: String, kind: &'static str, value: String, state: &'static str) -> Self {
         let code = DnsState::from_released_text(state).unwrap_or(DnsState::NotChecked);
@@ -133,7 +134,7 @@ impl DnsRow {
         }
     }
 
-    /// Changes the code and the text of the state.
+    /// Sets the state of the record, both as a code and as text.
     pub const fn set_state(&mut self, state: DnsState) {
         self.state = state.text();
         self.state_code = state;
@@ -150,15 +151,15 @@ impl Operation for DomainCheck {
     }
 }
 
-/// A resolver with an empty cache. It does not validate, because private zones have no valid signatures.
+/// Creates a resolver with an empty cache. It does not validate DNSSEC, because private zones have no valid signatures.
 ///
 /// # Errors
-/// When the DNS servers of the system cannot be found out.
+/// Fails if the DNS servers of the system cannot be determined.
 pub fn resolver(config: &Config) -> Result<Resolver, Problem> {
-    Resolver::new(&DnsSettings::of(config), false).map_err(|why| Problem::failed(why.to_string()))
+    Resolver::new(&DnsSettings::of(config), false).map_err(|error| Problem::failed(error.to_string()))
 }
 
-/// Looks up the records that a domain needs.
+/// Looks up the records that a domain needs, and reports whether each is published.
 pub async fn check(domain: &Domain, config: &Config) -> Result<Vec<DnsRow>, Problem> {
     compare(
         domain,
@@ -169,7 +170,7 @@ pub async fn check(domain: &Domain, config: &Config) -> Result<Vec<DnsRow>, Prob
     .await
 }
 
-/// The records that a domain needs in an empty zone. Nothing is looked up.
+/// The records that a domain needs in an empty zone. No DNS query is made.
 #[must_use]
 pub fn needed(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec<DnsRow> {
     record::needed(domain, config, enforcement)
@@ -178,23 +179,24 @@ pub fn needed(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec
         .collect()
 }
 
-/// Looks up the record of one DKIM key; `None` if the key is damaged.
+/// Looks up the DNS record of one DKIM key. `None` if the key is damaged.
 pub async fn check_key(
     domain: &DomainName,
     key: &DkimKey,
     lookups: &Result<Lookups, DnsError>,
 ) -> Option<DnsRow> {
-    Some(Box::pin(record::for_dkim(domain, key)?.check(lookups.clone())).await)
+    Some(Box::pin(record::dkim_record(domain, key)?.check(lookups.clone())).await)
 }
 
-/// Compares the records that a domain needs with DNS. Without a DNS server they are still listed, as not checked.
+/// Compares the records that a domain needs with those in DNS. If no DNS server answers, the records are still listed, as not
+/// checked.
 pub async fn compare(
     domain: &Domain,
     config: &Config,
     enforcement: Enforcement,
     lookups: &Result<Lookups, DnsError>,
 ) -> Result<Vec<DnsRow>, Problem> {
-    // All at once, because a DNS server that does not answer takes its time for each.
+    // Query all records concurrently, because a DNS server that does not answer costs a full timeout for each.
     let records = record::needed(domain, config, enforcement).into_iter();
     let checks = join_all(records.map(|record| record.check(lookups.clone())));
 
@@ -204,7 +206,7 @@ pub async fn compare(
 
     let (mut rows, reverse_rows) = join(checks, reverse_checks).await;
     for row in reverse_rows.into_iter().flatten() {
-        // Several sources may have one name.
+        // Skip duplicates: several mail sources may have the same host name.
         if !rows.iter().any(|other| other.line == row.line) {
             rows.push(row);
         }
@@ -212,7 +214,8 @@ pub async fn compare(
     Ok(rows)
 }
 
-/// The sources from which the servers of others get the mail of a domain: none if a smart host sends it.
+/// The mail sources (host names and IP addresses) that deliver a domain's mail directly to other servers. Empty if a smart host
+/// sends the mail.
 fn direct_sources(domain: &DomainName, config: &Config) -> Vec<MailSource> {
     if smart_host_note(domain, config).is_some() {
         return Vec::new();
@@ -220,7 +223,8 @@ fn direct_sources(domain: &DomainName, config: &Config) -> Vec<MailSource> {
     config.mail_sources()
 }
 
-/// The SPF record that is shown refuses mail that comes from a smart host. Only its provider knows what must be added.
+/// A zone file comment for a domain whose mail goes through a smart host. The suggested SPF record would fail for such mail, and
+/// only the smart host's provider knows what must be added.
 fn smart_host_note(domain: &DomainName, config: &Config) -> Option<String> {
     let of_sender = config.routes.get(format!("from:{domain}").as_str());
     let route = of_sender.or_else(|| config.routes.get("*"))?;
@@ -234,7 +238,8 @@ fn smart_host_note(domain: &DomainName, config: &Config) -> Option<String> {
     ))
 }
 
-/// The same for smart hosts that get only a part of the mail: by MX, or during a block.
+/// Zone file comments about the smart hosts that send only a part of the mail: for certain MX hosts, or as the fallback while this
+/// server is blocked.
 fn other_smart_host_notes(domain: &DomainName, config: &Config) -> std::collections::BTreeSet<String> {
     let by_mx = config
         .routes
@@ -250,7 +255,8 @@ fn other_smart_host_notes(domain: &DomainName, config: &Config) -> std::collecti
         .collect()
 }
 
-/// A server for development or tests has no public records, unless a DNS server is configured.
+/// Whether this server is expected to have DNS records. A server for development or tests has none, unless a DNS server is
+/// configured.
 #[must_use]
 pub fn has_records(config: &Config) -> bool {
     config.server.profile.is_public() || !config.outbound.dns.is_empty()

@@ -1,4 +1,4 @@
-//! Operations on domains and aliases.
+//! The operations that list, show and delete domains and set their catch-all, and those that add, delete, list and show aliases.
 
 use message::{
     address::{DomainName, EmailAddress},
@@ -22,7 +22,7 @@ use store::{
 
 use super::{
     Resolution,
-    accounts::{check_unused, taken},
+    accounts::{address_taken, check_unused},
     aliases::Destination,
     argument, commit, current_snapshot, find_domain,
     listing::{AddressSource, Listing},
@@ -31,10 +31,10 @@ use super::{
     tenants,
 };
 
-/// Addresses of a domain that are listed.
-const MAX_ADDRESSES: usize = 1000;
+/// The most addresses that `domain show` lists.
+const MAX_SHOWN_ADDRESSES: usize = 1000;
 
-pub(super) fn foreign(address: &EmailAddress) -> Problem {
+pub(super) fn not_in_local_domain(address: &EmailAddress) -> Problem {
     Problem::not_found(format!(
         "{address} is in no local domain; add the domain first (`domain add`)"
     ))
@@ -58,14 +58,17 @@ impl Operation for DomainCatchAll {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let (name, catch_all) = (self.domain.0, self.address.map(|address| address.0));
+        let name = self.domain.0;
+        let catch_all = self.address.map(|address| address.0);
         if catch_all.is_some() == self.none {
             return Err(Problem::usage("give either an address or --none"));
         }
         let (tenant, domain) = find_domain(context, &name).await?;
+
         let what = match &catch_all {
             Some(address) => {
-                let (domain, wanted) = (check_target(address)?.clone(), address.clone());
+                let domain = check_target(address)?.clone();
+                let wanted = address.clone();
                 let is_unknown = context
                     .read(move |store| {
                         let view = store.snapshot();
@@ -80,6 +83,7 @@ impl Operation for DomainCatchAll {
             }
             None => format!("refuse mail for unknown addresses of {name}"),
         };
+
         let before = domain
             .catch_all
             .map_or_else(|| "--none".to_owned(), |address| address.to_string());
@@ -115,7 +119,7 @@ impl Operation for DomainDelete {
                 domain.addresses
             )));
         }
-        // Adding the domain again does not restore it.
+        // Name the catch-all in the description of the change, because adding the domain again does not restore it.
         let catch_all = domain.catch_all.map(|address| format!(" (catch-all: {address})"));
         let change = call
             .change(format!(
@@ -145,7 +149,7 @@ pub struct DomainRow {
     addresses: u32,
     catch_all: Option<String>,
     created: Time,
-    /// Null if the server has only one.
+    /// The name of the tenant; null if the server has only one tenant.
     tenant: Option<String>,
 }
 
@@ -179,13 +183,13 @@ pub struct DomainShow {
 #[derive(Serialize, JsonSchema)]
 pub struct DomainDetails {
     domain: String,
-    /// The name as it is in DNS.
+    /// The name as it is written in DNS, in Punycode if it is international.
     ascii_name: String,
     tenant: Option<String>,
     created: Time,
     address_count: u32,
     catch_all: Option<String>,
-    /// The domain that it stands for, if it is an alias domain.
+    /// The main domain, if this domain is an alias domain.
     alias_of: Option<String>,
     /// The first 1000 addresses.
     addresses: Vec<AddressRow>,
@@ -205,25 +209,29 @@ impl Operation for DomainShow {
     async fn run(self, context: &AdminContext, _: &Call) -> Result<DomainDetails, Problem> {
         let name = self.domain.0;
         let (tenant, domain) = find_domain(context, &name).await?;
-        let groups = current_snapshot(context).await?;
+        let directory_snapshot = current_snapshot(context).await?;
         let source = AddressSource::new(
             context,
             &[AddressKind::Account, AddressKind::Alias, AddressKind::List],
         )
         .await;
+
         let (tenant, addresses) = context
             .read(move |store| {
-                let (snapshot, mut rows) = (store.snapshot(), Vec::new());
+                let snapshot = store.snapshot();
+                let mut rows = Vec::new();
                 for known in source.read(&snapshot, tenant, std::slice::from_ref(&name), "", None) {
                     let known = known?;
-                    if rows.len() == MAX_ADDRESSES {
+                    if rows.len() == MAX_SHOWN_ADDRESSES {
                         break;
                     }
                     if known.address.domain().name() == Some(&name) {
                         rows.push(AddressRow {
                             address: known.address.shown().to_string(),
                             kind: match known.owner {
-                                AddressOwner::Account(id) if groups.group(id).is_some() => "group",
+                                AddressOwner::Account(id) if directory_snapshot.group(id).is_some() => {
+                                    "group"
+                                }
                                 AddressOwner::Account(_) => "account",
                                 AddressOwner::Alias(_) => "alias",
                                 AddressOwner::List(_) => "list",
@@ -235,6 +243,7 @@ impl Operation for DomainShow {
                 Ok::<_, ReadError>((tenant, rows))
             })
             .await?;
+
         Ok(DomainDetails {
             domain: domain.name.shown().to_string(),
             ascii_name: domain.name.to_string(),
@@ -251,7 +260,7 @@ impl Operation for DomainShow {
     }
 }
 
-/// The alias of an address with its tenant and targets.
+/// Reads an alias from the store. Returns its tenant, its address as stored, and its targets.
 pub(crate) async fn find_alias(
     context: &AdminContext,
     address: &EmailAddress,
@@ -269,16 +278,20 @@ pub(crate) async fn find_alias(
     }
 }
 
-/// Aliases and catch-alls lead to accounts, aliases and other servers.
+/// Checks that the target of an alias or catch-all has a domain name, not an address literal, and returns the name.
 pub(super) fn check_target(address: &EmailAddress) -> Result<&DomainName, Problem> {
     let name = address.domain().name();
     name.ok_or_else(|| Problem::failed(format!("{address} has no domain name, so no mail is sent to it")))
 }
 
-/// The tenant that can add this alias. The store checks this, too; a dry run must know it before. Blocks.
+/// Checks that an alias can be added at this address, and returns the tenant of its domain. The store checks this too, but a dry
+/// run needs the answer without a write. Does blocking I/O.
 pub(super) fn check_new_alias(view: &View, address: &EmailAddress) -> Result<TenantId, Problem> {
-    let domain = address.domain().name().ok_or_else(|| foreign(address))?;
-    let tenant = directory::tenant_of_domain(view, domain)?.ok_or_else(|| foreign(address))?;
+    let domain = address
+        .domain()
+        .name()
+        .ok_or_else(|| not_in_local_domain(address))?;
+    let tenant = directory::tenant_of_domain(view, domain)?.ok_or_else(|| not_in_local_domain(address))?;
     check_unused(view, address)?;
     plan(view, tenant)?
         .check_active()
@@ -286,7 +299,7 @@ pub(super) fn check_new_alias(view: &View, address: &EmailAddress) -> Result<Ten
     Ok(tenant)
 }
 
-/// Commits a command that creates an address.
+/// Commits a command that creates an address, and explains a rejection in terms of that address.
 pub(super) async fn commit_address(
     context: &AdminContext,
     command: Command,
@@ -294,14 +307,14 @@ pub(super) async fn commit_address(
 ) -> Result<(), Problem> {
     match commit(context, command).await {
         Ok(_) => Ok(()),
-        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(taken(address)),
-        Err(ProposeError::Rejected(Rejected::NoSuchDomain)) => Err(foreign(address)),
-        Err(why) => Err(why.into()),
+        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(address_taken(address)),
+        Err(ProposeError::Rejected(Rejected::NoSuchDomain)) => Err(not_in_local_domain(address)),
+        Err(error) => Err(error.into()),
     }
 }
 
-/// Addresses as they are typed.
-pub(crate) fn joined(addresses: &[EmailAddress]) -> String {
+/// Formats addresses as arguments of a command line: quoted, and separated by spaces.
+pub(crate) fn as_arguments(addresses: &[EmailAddress]) -> String {
     let words: Vec<String> = addresses.iter().map(argument).collect();
     words.join(" ")
 }
@@ -321,7 +334,7 @@ impl Operation for AliasAdd {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let address = self.address.0;
-        let (targets, what) = self.destination.checked(context, &address).await?;
+        let (targets, what) = self.destination.validate(context, &address).await?;
         let alias = address.clone();
         let tenant = context
             .read(move |store| check_new_alias(&store.snapshot(), &alias))
@@ -330,10 +343,10 @@ impl Operation for AliasAdd {
         let change = call
             .change(what)
             .undone_by(format!("alias delete {}", argument(&address)));
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            let notes = unknown_targets(&at, &address, targets.clone()).await?;
-            // The nodes of version 1.0 know only the second.
+            let notes = note_unknown_targets(&work_context, &address, targets.clone()).await?;
+            // Use `SetAlias` only for an alias that discards its mail, because nodes of version 1.0 know only `CreateAlias`.
             let command = if targets.is_empty() {
                 Command::SetAlias(SetAlias {
                     tenant,
@@ -348,15 +361,16 @@ impl Operation for AliasAdd {
                     targets,
                 })
             };
-            commit_address(&at, command, &address).await?;
+            commit_address(&work_context, command, &address).await?;
             Ok(notes)
         };
         change.make(context, work).await
     }
 }
 
-/// Points out probable typing errors. It looks only in the domain of the alias, because the caller may have no right to see others.
-pub(crate) async fn unknown_targets(
+/// Returns a note for each target that does not exist, which is probably a typing error. Only targets in the alias's own domain are
+/// checked, because the caller may have no right to see other domains.
+pub(crate) async fn note_unknown_targets(
     context: &AdminContext,
     alias: &EmailAddress,
     mut targets: Vec<EmailAddress>,
@@ -364,7 +378,8 @@ pub(crate) async fn unknown_targets(
     targets.retain(|target| target.domain() == alias.domain() && target != alias);
     context
         .read(move |store| {
-            let (view, mut notes) = (store.snapshot(), Vec::new());
+            let view = store.snapshot();
+            let mut notes = Vec::new();
             for target in targets {
                 if directory::find_address(&view, &target)?.is_none() {
                     notes.push(format!("{target} is not an account or alias; check its spelling"));
@@ -391,9 +406,12 @@ impl Operation for AliasDelete {
         let (tenant, address, targets) = find_alias(context, &self.address).await?;
         let what = match targets.as_slice() {
             [] => format!("no longer discard mail for {address}"),
-            _ => format!("no longer forward mail for {address} to {}", joined(&targets)),
+            _ => format!(
+                "no longer forward mail for {address} to {}",
+                as_arguments(&targets)
+            ),
         };
-        let words = Destination::words(&targets);
+        let words = Destination::arguments(&targets);
         let change = call
             .change(what)
             .with_list("targets", &targets)
@@ -406,7 +424,7 @@ impl Operation for AliasDelete {
 /// List the aliases and their targets
 #[derive(Deserialize, JsonSchema)]
 pub struct AliasList {
-    /// Only those that have this address among their targets
+    /// Only the aliases that have this address among their targets
     member: Option<Arg<EmailAddress>>,
     #[serde(flatten)]
     listing: Listing,
@@ -417,7 +435,7 @@ pub struct AliasList {
 pub struct AliasRow {
     address: String,
     targets: Vec<String>,
-    /// Null if the server has only one.
+    /// The name of the tenant; null if the server has only one tenant.
     tenant: Option<String>,
 }
 
@@ -443,7 +461,7 @@ impl Operation for AliasList {
 
             Ok(Some(AliasRow {
                 address: known.address.shown().to_string(),
-                targets: targets.iter().map(|it| it.shown().to_string()).collect(),
+                targets: targets.iter().map(|target| target.shown().to_string()).collect(),
                 tenant,
             }))
         };
@@ -465,10 +483,10 @@ pub struct AliasShow {
 #[derive(Serialize, JsonSchema)]
 pub struct AliasDetails {
     address: String,
-    /// What happens to mail for it.
+    /// What happens to mail for the alias.
     mail: &'static str,
     targets: Vec<String>,
-    /// Accounts, and addresses on other servers, that receive its mail.
+    /// Accounts, and addresses on other servers, that receive the alias's mail.
     receivers: Vec<String>,
     /// Targets in the caller's domains that do not exist, and so get nothing.
     unknown_targets: Vec<String>,
@@ -496,7 +514,7 @@ impl Operation for AliasShow {
 
         let mut unknown_targets = Vec::new();
         for target in &targets {
-            // The caller must not learn which addresses exist in the domains of others.
+            // The caller must not learn which addresses exist in domains that it does not administer.
             let is_visible =
                 call.caller.reach.has_address(target) && directory.own_domain(tenant, target).is_some();
             if is_visible && matches!(directory.resolve_whole(target), Resolution::Unknown) {

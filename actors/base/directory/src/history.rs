@@ -1,4 +1,4 @@
-//! Who has used an account and when: its log-ins, and what administrators and their tokens have done with its mail or passwords.
+//! The access history of an account: its logins, and what administrators and their tokens have done with its mail or passwords.
 
 pub(crate) mod app_passwords;
 
@@ -33,28 +33,30 @@ use crate::{
     accounts::{FoundAccount, find},
 };
 
-/// How long an entry is shown after its last use.
+/// How long an entry of the history is shown after its last use.
 const RETENTION: Duration = Duration::from_hours(90 * 24);
-/// Entries for log-ins, and as many for other people, so that neither kind displaces the other.
+/// The most login entries in a history. Uses by administrators and tokens have a separate limit of the same size, so that neither
+/// kind displaces the other.
 const MAX_ENTRIES: usize = 100;
-/// Seconds in which the same use is recorded once: some clients log in with every request, and tokens make many at a time.
-const PERIOD: u64 = 3600;
-/// Log-ins that are remembered as recorded. After that they are recorded again.
-const MAX_REMEMBERED: usize = 100_000;
-/// Attempts to write a history. One fails only if a different use was recorded meanwhile.
-const ATTEMPTS: usize = MAX_ENTRIES;
+/// Identical uses within this many seconds are recorded only once. Some clients log in with every request, and tokens make many
+/// requests at a time.
+const PERIOD_SECONDS: u64 = 3600;
+/// The most logins that are remembered in memory as already recorded. At this limit all are forgotten, and are recorded again.
+const MAX_REMEMBERED_LOGINS: usize = 100_000;
+/// The most attempts to write a history. An attempt fails only if a different use was recorded meanwhile.
+const MAX_WRITE_ATTEMPTS: usize = MAX_ENTRIES;
 
-/// Records log-ins. Copies share what is recorded already.
+/// Writes logins to the access history. Clones share the memory of which logins are already recorded.
 #[derive(Clone)]
 pub struct LoginRecorder {
     node: Node,
     hasher: RandomState,
-    /// A period, and hashes of its log-ins.
+    /// The number of the current period, and the hashes of the logins that were recorded in that period.
     recorded: Arc<Mutex<(u64, HashSet<u64>)>>,
 }
 
 impl LoginRecorder {
-    /// One that writes to the store of a node.
+    /// Creates a recorder that writes to the store of `node`.
     #[must_use]
     pub fn new(node: Node) -> Self {
         Self {
@@ -64,40 +66,43 @@ impl LoginRecorder {
         }
     }
 
-    /// Records a log-in in the background: a full disk must not keep people from deleting mail.
+    /// Records a login in the background. The login does not depend on the write, because a full disk must not keep people from
+    /// deleting mail.
     pub fn record(&self, tenant: TenantId, account: AccountId, what: String, peer: IpAddr) {
-        let (now, peer) = (self.node.clock.latest(), peer.to_canonical());
+        let now = self.node.clock.latest();
+        let peer = peer.to_canonical();
         if !self.is_new_in_period((account, &what, peer), now) {
             return;
         }
-        let (node, access) = (self.node.clone(), access(None, what, Some(peer), now));
+        let node = self.node.clone();
+        let access = new_access(None, what, Some(peer), now);
         #[expect(
             clippy::disallowed_methods,
             reason = "the entry must be written even if the session ends right after its login"
         )]
         tokio::spawn(boxed(async move {
-            if let Err(why) = save(&node, tenant, account, access).await {
-                tracing::warn!(target: "angarium::security", %account, %peer, %why, "cannot record a log-in in the access history");
+            if let Err(error) = save(&node, tenant, account, access).await {
+                tracing::warn!(target: "angarium::security", %account, %peer, why = %error, "cannot record a log-in in the access history");
             }
         }));
     }
 
-    /// Remembers a use, and returns whether it is the first of its kind in the current period.
+    /// Remembers a use, and returns whether no identical use was seen in the current period.
     fn is_new_in_period(&self, used: impl Hash, now: Timestamp) -> bool {
-        let period = now.as_secs() / PERIOD;
+        let period = now.as_secs() / PERIOD_SECONDS;
         let mut recorded = self.recorded.lock();
-        if recorded.0 != period || recorded.1.len() >= MAX_REMEMBERED {
+        if recorded.0 != period || recorded.1.len() >= MAX_REMEMBERED_LOGINS {
             *recorded = (period, HashSet::new());
         }
         recorded.1.insert(self.hasher.hash_one(used))
     }
 }
 
-/// Records what the caller is about to do with an account, unless it is the owner in person. A token of the account may have
-/// been made by an administrator.
+/// Records in an account's history what the caller is about to do with the account. Nothing is recorded for the owner in person.
+/// The account's own tokens are recorded, because an administrator may have created them.
 ///
 /// # Errors
-/// When it cannot be written. The account must not be used then.
+/// Fails if the history cannot be written. The caller must not use the account then.
 pub async fn record_use(
     context: &AdminContext,
     call: &Call,
@@ -108,19 +113,20 @@ pub async fn record_use(
         Some(id) => {
             let directory = context.service::<Directory>()?.snapshot();
             let found = directory.access.credentials.get(id);
-            found.is_none_or(|it| it.record.is_token())
+            found.is_none_or(|credential| credential.record.is_token())
         }
         None => false,
     };
     if call.is_dry_run || (call.caller.account == Some((account.tenant, account.id)) && !is_token) {
         return Ok(());
     }
+
     let by = Some(call.caller.name.clone());
-    let access = access(by, what.to_owned(), None, context.clock.latest());
+    let access = new_access(by, what.to_owned(), None, context.clock.latest());
     save(&context.node, account.tenant, account.id, access).await
 }
 
-const fn access(by: Option<String>, what: String, peer: Option<IpAddr>, now: Timestamp) -> AccountAccess {
+const fn new_access(by: Option<String>, what: String, peer: Option<IpAddr>, now: Timestamp) -> AccountAccess {
     AccountAccess {
         by,
         what,
@@ -132,16 +138,18 @@ const fn access(by: Option<String>, what: String, peer: Option<IpAddr>, now: Tim
 
 async fn save(node: &Node, tenant: TenantId, account: AccountId, new: AccountAccess) -> Result<(), Problem> {
     let name = account.to_string();
-    for _ in 0..ATTEMPTS {
+    for _ in 0..MAX_WRITE_ATTEMPTS {
         let old = node.read_saved(ACCESS_HISTORIES, tenant, &name).await?;
-        // An entry from the future was dated by a clock that was ahead, and must not keep later uses out.
-        let is_recent = |it: &AccountAccess| {
-            let distance = new.last.since(it.last).max(it.last.since(new.last));
-            is_same(it, &new) && distance.as_secs() < PERIOD
+        // Compare in both directions. An entry far in the future was dated by a clock that was ahead, and must not suppress later
+        // uses.
+        let is_recent = |entry: &AccountAccess| {
+            let distance = new.last.since(entry.last).max(entry.last.since(new.last));
+            is_same(entry, &new) && distance.as_secs() < PERIOD_SECONDS
         };
         if old.iter().flat_map(|history| &history.0).any(is_recent) {
             return Ok(());
         }
+
         let history = with_access(
             old.clone().unwrap_or_default(),
             new.clone(),
@@ -160,7 +168,8 @@ fn is_same(a: &AccountAccess, b: &AccountAccess) -> bool {
     (&a.by, &a.what, a.peer) == (&b.by, &b.what, b.peer)
 }
 
-/// Adds an entry, and removes those that have expired at `now`.
+/// Returns the history with `new` at the front. Merges an identical older entry into `new`, and drops the entries that have expired
+/// at `now` or exceed the limit.
 fn with_access(
     AccessHistory(mut entries): AccessHistory,
     mut new: AccountAccess,
@@ -194,11 +203,11 @@ pub struct AccountHistory {
 /// Uses of an account that differ only in their time.
 #[derive(Serialize, JsonSchema)]
 pub struct AccountAccessRow {
-    /// The last use can be up to an hour later.
+    /// The time of the last recorded use. The real last use can be up to an hour later.
     last: Time,
     first: Time,
     what: String,
-    /// The address from which somebody logged in.
+    /// The IP address from which somebody logged in.
     peer: Option<String>,
     /// The administrator or token; null for a log-in.
     by: Option<String>,
@@ -210,18 +219,19 @@ impl Operation for AccountHistory {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
         let FoundAccount { tenant, id, .. } = find(context, &self.address).await?;
-        let (name, now) = (id.to_string(), context.clock.earliest());
+        let name = id.to_string();
+        let now = context.clock.earliest();
         let history = context.node.read_saved(ACCESS_HISTORIES, tenant, &name).await?;
         let entries = history.unwrap_or_default().0.into_iter();
-        let row = |it: AccountAccess| AccountAccessRow {
-            last: it.last.into(),
-            first: it.first.into(),
-            what: it.what,
-            peer: it.peer.map(|peer| peer.to_string()),
-            by: it.by,
+        let row = |entry: AccountAccess| AccountAccessRow {
+            last: entry.last.into(),
+            first: entry.first.into(),
+            what: entry.what,
+            peer: entry.peer.map(|peer| peer.to_string()),
+            by: entry.by,
         };
         Ok(entries
-            .filter(|it| now.since(it.last) <= RETENTION)
+            .filter(|entry| now.since(entry.last) <= RETENTION)
             .map(row)
             .collect())
     }
@@ -233,7 +243,7 @@ mod tests {
 
     fn login(client: u8, day: u64) -> AccountAccess {
         let peer = IpAddr::from([192, 0, 2, client]);
-        access(
+        new_access(
             None,
             "IMAP".into(),
             Some(peer),
@@ -248,7 +258,7 @@ mod tests {
 
     #[test]
     fn many_logins_do_not_hide_an_administrator() {
-        let read = access(
+        let read = new_access(
             Some("root".into()),
             "read mail".into(),
             None,

@@ -1,8 +1,8 @@
-//! The names of the server while its host name changes.
+//! Tracks the old and new names of the server while its host name changes.
 //!
-//! A name that enters the configuration is *new* until the name has a certificate, and an address at all name servers. No record
-//! may send mail or mail clients to a new name. A name that leaves the configuration is *earlier* while DNS still points the name to
-//! this server. An earlier name stays in the MTA-STS policies, and keeps its certificate.
+//! A name that is added to the configuration is *new* until it has a certificate, and an address record at all name servers. No DNS
+//! record may send mail or mail clients to a new name. A name that is removed from the configuration is *earlier* while DNS still
+//! points the name to this server. An earlier name stays in the MTA-STS policies, and keeps its certificate.
 //!
 //! Both states are derived from the configuration and a stored history, so they hold from the moment of a reload or a restart. The
 //! crate `acme` watches DNS and the certificates, and writes the history.
@@ -25,14 +25,14 @@ use store::{
 
 use crate::dns::has_records;
 
-/// The format level of a cluster whose nodes all know the history of the host names.
+/// The format level that all nodes need before the history of host names is stored.
 const FORMAT_LEVEL: u32 = 10;
 
-/// The history with which a store begins. None while the cluster has a node that does not know the table `HOST_NAMES`: that node
-/// would report the record as damage, and serve other MTA-STS policies than the rest.
+/// Builds the initial history of host names, for a store that has none yet. `None` while the cluster has a node that does not know
+/// the table `HOST_NAMES`. That node would report the record as damage, and serve other MTA-STS policies than the rest.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn first_history(
     context: &AdminContext,
     config: &Config,
@@ -43,10 +43,10 @@ pub async fn first_history(
         return Ok(None);
     }
 
-    // The restart that upgraded the program may also have changed the host name.
+    // Do not trust the configuration alone: the restart that upgraded the program may also have changed the host name.
     let mut live = published_names(&server).await?;
     live.extend(certified_names(&server, config).await?);
-    // The first names of a server replace no others, so they need not wait.
+    // The first names of a new server replace no others, so they are live at once.
     if live.is_empty() {
         live.extend(config.hostnames().into_iter().cloned());
     }
@@ -69,7 +69,8 @@ async fn published_names(server: &AdminContext) -> Result<BTreeSet<DomainName>, 
     Ok(names.filter_map(|name| name.parse().ok()).collect())
 }
 
-/// If no certificate was ever ordered for the host name: the names whose certificates have no other reason in the configuration.
+/// Infers former host names from the issued ACME certificates: the names that the configuration gives no other reason for. Empty if
+/// a certificate was ever ordered for the current host name.
 async fn certified_names(server: &AdminContext, config: &Config) -> Result<BTreeSet<DomainName>, Problem> {
     if !config.acme.enabled || config.tls.certificate.is_some() {
         return Ok(BTreeSet::new());
@@ -104,19 +105,19 @@ async fn certified_names(server: &AdminContext, config: &Config) -> Result<BTree
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostNames {
-    /// Configured names that still lack their address in DNS, or their certificate.
+    /// Configured names that still lack an address record in DNS, or a certificate.
     pub new: Vec<DomainName>,
     /// Names that have left the configuration, and that senders or mail clients may still use.
     pub earlier: Vec<DomainName>,
-    /// Until this time, a sender may remember an MTA-STS policy that allows only the earlier names. RFC 8461 §3.2
+    /// Until this time, a sending server may have cached an MTA-STS policy that allows only the earlier names. RFC 8461 §3.2
     pub earlier_mx_until: Timestamp,
 }
 
 impl HostNames {
-    /// Compares the configuration with the stored history.
+    /// Finds the new and the earlier host names, by comparing the configuration with the stored history.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub async fn read(context: &AdminContext, config: &Config) -> Result<Self, Problem> {
         if !has_records(config) {
             return Ok(Self::default());
@@ -130,7 +131,7 @@ impl HostNames {
         Ok(history.map_or_else(Self::default, |history| Self::of(&history, config)))
     }
 
-    /// Compares the configuration with a history that was read already.
+    /// Finds the new and the earlier host names, by comparing the configuration with a history that the caller has read.
     #[must_use]
     pub fn of(history: &HostNameHistory, config: &Config) -> Self {
         let configured = config.hostnames();
@@ -149,7 +150,8 @@ impl HostNames {
         }
     }
 
-    /// The configuration with the earlier names among the further mail servers, so that MTA-STS policies and checks allow them.
+    /// Returns a copy of the configuration with the earlier names added to `web.mta_sts_mx`, so that MTA-STS policies and DNS
+    /// checks allow those names.
     #[must_use]
     pub fn allowing_earlier(&self, config: &Config) -> Config {
         let mut config = config.clone();
@@ -161,7 +163,7 @@ impl HostNames {
         config
     }
 
-    /// The new name to which the value of an MX, SRV or CNAME record leads, if it leads to one.
+    /// The new host name that the value of an MX, SRV or CNAME record points to. `None` if the record points elsewhere.
     #[must_use]
     pub fn new_target(&self, kind: &str, value: &str) -> Option<&DomainName> {
         if !matches!(kind, "MX" | "SRV" | "CNAME") {

@@ -1,6 +1,7 @@
 //! The actor that keeps the directory up to date with the store.
 //!
-//! Supervised by `/` (permanent). If it dies, the directory keeps its records, and its successor [loads](loader) them again.
+//! Supervised by `/` (permanent). If the actor dies, the directory keeps its records, and the restarted actor [loads](loader) them
+//! again.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,47 +19,49 @@ use tokio::{sync::mpsc, time::sleep};
 
 use crate::{Directory, DirectorySnapshot, credentials::connections, loader};
 
-/// How long the start may wait for the main database. Without it the server cannot work, so the start is not tried again sooner.
+/// How long the actor's start may wait for the main database. The server cannot work without that database, so giving up sooner
+/// would not help.
 const START_LIMIT: Duration = Duration::from_secs(3600);
 
-/// When a read is repeated after the database has failed.
+/// The delay before a read is retried after the database has failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long an operation waits until sessions see its change.
-const PUBLISH_LIMIT: Duration = Duration::from_secs(5);
+/// The longest time that an operation waits for sessions to see its change.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Messages to the directory actor.
 pub enum Msg {
-    /// These records of the directory were changed.
+    /// These directory records have changed in the store, and must be read again.
     Changed(Vec<Change>),
-    /// Changes were missed.
+    /// The store's change feed has dropped changes, so the whole directory must be read again.
     Missed,
-    /// Reply when sessions see the changes of all messages before this one.
+    /// Asks for a reply once sessions see the changes of all messages that were sent before this one.
     Publish(Reply<()>),
-    /// Reply when sessions see all changes that the store has now.
+    /// Asks for a reply once sessions see all changes that the local store has now.
     CatchUp(Reply<()>),
 }
 
 /// Arguments of the directory actor.
 #[derive(Clone)]
 pub struct Args {
-    /// Store, clock, ids and threads.
+    /// The node whose store the directory is read from.
     pub node: Node,
-    /// The directory that it updates.
+    /// The directory that the actor updates.
     pub directory: Directory,
 }
 
-/// The directory actor.
+/// The actor that keeps the directory up to date with the store.
 pub struct DirectoryKeeper;
 
-/// Its state.
+/// The state of the directory actor.
 pub struct State {
     args: Args,
     /// The tasks that follow the store, load the directory, and watch the credentials of connections.
     _tasks: Tasks,
-    /// Requests to the first task, at most one for each session.
+    /// Passes catch-up requests to the task that follows the store's changes. Each session has at most one request waiting, which
+    /// bounds the channel.
     catching_up: mpsc::UnboundedSender<Reply<()>>,
-    /// The directory has a weak reference to it.
+    /// Keeps the weak reference in `Directory::writer` alive for as long as the actor runs.
     _writer: Arc<(Node, Address<Msg>)>,
 }
 
@@ -70,15 +73,17 @@ impl Actor for DirectoryKeeper {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
-        // Before the directory is read, so that no change is missed.
+        // Subscribe to changes before reading the directory, so that no change is missed.
         let changes = args.node.store.changes();
-        // The listeners start after this actor and need the domains.
-        read(&args, ctx.settings()).await?;
+        // Load before the start is complete, because the listeners start after this actor and need the domains.
+        start_loading(&args, ctx.settings()).await?;
+
         let mut tasks = ctx.tasks();
         let (catching_up, requests) = mpsc::unbounded_channel();
-        tasks.spawn_fallible("changes", follow(changes, requests, ctx.address()));
+        tasks.spawn_fallible("changes", forward_changes(changes, requests, ctx.address()));
         tasks.spawn("loader", loader::run(args.clone()));
         tasks.spawn("credentials", connections::watch(args.clone()));
+
         if args.node.cluster.is_some() {
             args.directory
                 .member
@@ -86,6 +91,7 @@ impl Actor for DirectoryKeeper {
         }
         let writer = Arc::new((args.node.clone(), ctx.address()));
         *args.directory.writer.lock() = Arc::downgrade(&writer);
+
         Ok(State {
             _writer: writer,
             args,
@@ -96,8 +102,8 @@ impl Actor for DirectoryKeeper {
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         match msg {
-            Msg::Changed(changes) => update(&state.args, changes).await?,
-            Msg::Missed => read(&state.args, ctx.settings()).await?,
+            Msg::Changed(changes) => apply_changes(&state.args, changes).await?,
+            Msg::Missed => start_loading(&state.args, ctx.settings()).await?,
             Msg::Publish(reply) => reply.send(()),
             Msg::CatchUp(reply) => drop(state.catching_up.send(reply)),
         }
@@ -125,8 +131,8 @@ impl Actor for DirectoryKeeper {
     }
 }
 
-/// Begins to read the whole directory. A small one is complete when this returns.
-async fn read(args: &Args, settings: Settings) -> Result<(), ActorError> {
+/// Begins to read the whole directory, retrying while the database fails. A small directory is complete when this returns.
+async fn start_loading(args: &Args, settings: Settings) -> Result<(), ActorError> {
     loop {
         let config = settings.shared_of::<Config>();
         let restarted = args.directory.edit(&args.node, move |backlog, store, snapshot| {
@@ -139,8 +145,8 @@ async fn read(args: &Args, settings: Settings) -> Result<(), ActorError> {
     }
 }
 
-/// Reads changed records.
-async fn update(args: &Args, changes: Vec<Change>) -> Result<(), ActorError> {
+/// Re-reads changed records into the snapshot, retrying while the database fails.
+async fn apply_changes(args: &Args, changes: Vec<Change>) -> Result<(), ActorError> {
     let changes = Arc::new(changes);
     loop {
         let changes = Arc::clone(&changes);
@@ -154,23 +160,24 @@ async fn update(args: &Args, changes: Vec<Change>) -> Result<(), ActorError> {
     }
 }
 
-/// Tells the actor of all changes. It does not wait for the actor, which may be reading for long, and so misses nothing.
-async fn follow(
+/// Forwards the store's changes to the directory actor. This task never waits for the actor, which may be busy reading for a long
+/// time, and so it does not fall behind the change feed.
+async fn forward_changes(
     mut changes: Changes,
     mut requests: mpsc::UnboundedReceiver<Reply<()>>,
     keeper: Address<Msg>,
 ) -> Result<(), ActorError> {
-    // Until the actor can be reached, messages would be lost.
+    // Wait until the actor has started. Messages that were sent before that would be lost.
     let _ = keeper.call(START_LIMIT, Msg::Publish).await;
     loop {
         tokio::select! {
             next = changes.next() => match next {
-                Some(next) => tell(&keeper, next),
+                Some(next) => send_changes(&keeper, next),
                 None => return Err(ActorError::because("the store was closed")),
             },
             Some(reply) = requests.recv() => {
                 while let Some(ready) = changes.ready() {
-                    tell(&keeper, ready);
+                    send_changes(&keeper, ready);
                 }
                 let _ = keeper.cast(Msg::Publish(reply));
             }
@@ -178,15 +185,15 @@ async fn follow(
     }
 }
 
-/// See [`Directory::catch_up`].
+/// Waits until the local store and the snapshot have all changes that any node has acknowledged so far.
 pub(crate) async fn catch_up(node: &Node, keeper: &Address<Msg>) -> Result<(), Problem> {
     node.catch_up().await?;
-    let published = keeper.call(PUBLISH_LIMIT, Msg::CatchUp).await;
+    let published = keeper.call(PUBLISH_TIMEOUT, Msg::CatchUp).await;
     published.map_err(|_| Problem::unavailable("the directory of this node is not up to date"))
 }
 
-/// Tells the actor what was changed.
-fn tell(keeper: &Address<Msg>, feed: Feed) {
+/// Sends the directory changes in one item of the store's change feed to the directory actor.
+fn send_changes(keeper: &Address<Msg>, feed: Feed) {
     let message = match feed {
         Feed::Committed(group) => {
             let changes = group.iter().flat_map(|committed| &committed.changes);
@@ -201,7 +208,7 @@ fn tell(keeper: &Address<Msg>, feed: Feed) {
         }
         Feed::Lagged(_) => Msg::Missed,
     };
-    // An actor that is being restarted reads everything.
+    // A lost message does no harm: the actor is then being restarted, and will read the whole directory.
     let _ = keeper.cast(message);
 }
 
@@ -216,18 +223,18 @@ const fn is_of_directory(change: &Change) -> bool {
     )
 }
 
-/// [`crate::commit`] outside of an operation.
+/// Proposes a command, and waits until sessions see its changes. This is [`crate::commit`] for callers outside an operation.
 ///
 /// # Errors
-/// Why the store rejected the command.
+/// Fails if the store rejects the command or cannot be written.
 pub async fn publish(node: &Node, keeper: Option<&Address<Msg>>, command: Command) -> Answer {
     publish_if(node, keeper, None, command).await
 }
 
-/// The same as [`publish`], under a condition if there is one.
+/// Like [`publish`], but the command takes effect only if `condition` holds, when one is given.
 ///
 /// # Errors
-/// Why the store rejected the command.
+/// Fails if the store rejects the command or cannot be written.
 pub async fn publish_if(
     node: &Node,
     keeper: Option<&Address<Msg>>,
@@ -238,9 +245,9 @@ pub async fn publish_if(
     let outcome = node.propose_if(condition, command).await?;
     if let Some(keeper) = keeper {
         while let Some(ready) = changes.ready() {
-            tell(keeper, ready);
+            send_changes(keeper, ready);
         }
-        let _ = keeper.call(PUBLISH_LIMIT, Msg::Publish).await;
+        let _ = keeper.call(PUBLISH_TIMEOUT, Msg::Publish).await;
     }
     Ok(outcome)
 }

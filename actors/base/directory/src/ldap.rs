@@ -1,4 +1,4 @@
-//! Connections to an LDAP directory, and the check of a password there.
+//! Connects to an LDAP directory, and checks passwords with a bind.
 
 use std::{pin::pin, sync::Arc};
 
@@ -9,20 +9,22 @@ use runtime::secret::read_secret;
 use rustls::ClientConfig;
 use supervision::{Tasks, blocking, catching, report_panic};
 
-/// invalidCredentials. Active Directory also sends it for an account that is disabled, locked or expired. RFC 4511 §A.2
+/// The LDAP result code invalidCredentials (RFC 4511 §A.2). Active Directory also sends this code for an account that is disabled,
+/// locked or expired.
 const INVALID_CREDENTIALS: u32 = 49;
 
-/// What a directory says about a password.
+/// An LDAP server's answer to a bind with a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BindAnswer {
     Accepted,
     Wrong,
-    /// The account is locked, disabled or expired, or must change its password. That may be right, and may work soon.
+    /// The account is locked, disabled or expired, or must change its password. The password may be right, and may work again soon.
     Barred,
 }
 
 impl BindAnswer {
-    /// Active Directory gives its reason as in `AcceptSecurityContext error, data 775, v1db1`. That of a wrong password is 52e.
+    /// Classifies the diagnostic text of a refused bind. Active Directory gives a reason code, as in
+    /// `AcceptSecurityContext error, data 775, v1db1`. The code for a wrong password is 52e.
     fn of_refusal(text: &str) -> Self {
         match text.split_once(", data ") {
             Some((_, reason)) if !reason.starts_with("52e") => Self::Barred,
@@ -31,15 +33,15 @@ impl BindAnswer {
     }
 }
 
-/// A connection, which is closed when it is dropped.
+/// A connection to an LDAP server. Dropping this value closes the connection.
 pub struct LdapConnection {
-    /// For requests.
+    /// The handle through which searches and other requests are sent.
     pub ldap: Ldap,
     _driver: Tasks,
 }
 
 impl LdapConnection {
-    /// Connects, with TLS unless the server is on loopback.
+    /// Connects to the LDAP server, with TLS unless the server is on loopback.
     async fn open(config: &DirectoryConfig) -> Result<Self, String> {
         let url = config.url.as_ref().ok_or("the directory has no url")?;
         let verifier = match config.ca_file.clone() {
@@ -51,7 +53,7 @@ impl LdapConnection {
         let tls =
             ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
                 .with_safe_default_protocol_versions()
-                .map_err(|why| why.to_string())?
+                .map_err(|error| error.to_string())?
                 .dangerous()
                 .with_custom_certificate_verifier(Arc::new(verifier))
                 .with_no_client_auth();
@@ -61,11 +63,12 @@ impl LdapConnection {
             .set_starttls(url.needs_starttls())
             .set_config(Arc::new(tls));
         let connected = LdapConnAsync::with_settings(settings, &url.to_string()).await;
-        let (connection, ldap) = connected.map_err(|why| format!("cannot connect to {url}: {why}"))?;
+        let (connection, ldap) = connected.map_err(|error| format!("cannot connect to {url}: {error}"))?;
 
         let mut driver = Tasks::nested();
         driver.spawn("LDAP connection", async move {
-            // After an error or a panic, the request that waits fails. A server's answer must not crash the actor at each login.
+            // Catch a panic, so that a malformed answer cannot crash the actor at each login. After an error or a panic, the
+            // pending request fails.
             if let Err(panic) = catching(pin!(connection.drive())).await {
                 report_panic("LDAP connection", panic);
             }
@@ -76,15 +79,15 @@ impl LdapConnection {
         })
     }
 
-    /// Connects as the user that reads the directory.
+    /// Connects, and binds as the service user `bind_dn` that reads the directory, if one is configured.
     ///
     /// # Errors
-    /// Why that has failed.
+    /// Fails if the server cannot be reached, or the password of `bind_dn` cannot be read or is refused.
     pub async fn for_reading(config: &DirectoryConfig) -> Result<Self, String> {
         let mut connection = Self::open(config).await?;
         if let (Some(name), Some(password)) = (&config.bind_dn, &config.password) {
-            let password =
-                read_secret(password).map_err(|why| format!("cannot read the password of bind_dn: {why}"))?;
+            let password = read_secret(password)
+                .map_err(|error| format!("cannot read the password of bind_dn: {error}"))?;
             if connection.bind(config, name, &password).await? != BindAnswer::Accepted {
                 return Err(format!("the directory refuses the password of {name}"));
             }
@@ -98,7 +101,7 @@ impl LdapConnection {
         name: &str,
         password: &str,
     ) -> Result<BindAnswer, String> {
-        // Without a password, a bind is anonymous, and may succeed. RFC 4513 §5.1.2
+        // A bind with an empty password is unauthenticated, and may succeed, so refuse it here. RFC 4513 §5.1.2
         if name.is_empty() || password.is_empty() || password.contains('\0') {
             return Ok(BindAnswer::Wrong);
         }
@@ -108,7 +111,7 @@ impl LdapConnection {
             .with_timeout(config.timeout)
             .simple_bind(name, password)
             .await;
-        let result = result.map_err(|why| format!("the bind has no answer: {why}"))?;
+        let result = result.map_err(|error| format!("the bind has no answer: {error}"))?;
         match result.rc {
             0 => Ok(BindAnswer::Accepted),
             INVALID_CREDENTIALS => Ok(BindAnswer::of_refusal(&result.text)),
@@ -117,10 +120,10 @@ impl LdapConnection {
     }
 }
 
-/// Whether a password is that of an entry.
+/// Checks with a bind whether a password is right for the LDAP entry with the distinguished name `name`.
 ///
 /// # Errors
-/// When the directory cannot tell.
+/// Fails if the LDAP server cannot be reached, or answers with an error other than invalid credentials.
 pub async fn check_password(config: &DirectoryConfig, name: &str, password: &[u8]) -> Result<bool, String> {
     Ok(try_password(config, name, password).await? == BindAnswer::Accepted)
 }

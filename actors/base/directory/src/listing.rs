@@ -1,4 +1,5 @@
-//! Lists of accounts, aliases and domains: by tenant, then by name, and only what the caller is responsible for.
+//! Pages through accounts, aliases and domains for the `list` operations. Rows are sorted by tenant and then by name, and include
+//! only what the caller administers.
 
 mod source;
 
@@ -25,16 +26,17 @@ pub(super) struct Listing {
     /// Only of this tenant
     #[schemars(extend("format" = "tenant"))]
     tenant: Option<String>,
-    /// Only those whose name contains this
+    /// Only entries whose name contains this text
     search: Option<String>,
     /// Continue after this name
     after: Option<String>,
-    /// At most so many
+    /// The maximum number of entries
     limit: Option<usize>,
 }
 
 impl Listing {
-    /// The rows that `row` makes of addresses. It gets the name of their tenant if the server has several. Blocks.
+    /// Lists one page of addresses. `row` converts each address to a row, or skips it. `row` gets the name of the tenant only if
+    /// the server has several tenants. Does blocking I/O.
     pub(super) fn addresses<R>(
         &self,
         source: &AddressSource,
@@ -44,7 +46,8 @@ impl Listing {
     ) -> Result<Vec<R>, Problem> {
         let after: Option<EmailAddress> = self.after()?;
         let tenants = self.tenants(view, after.as_ref().and_then(|after| after.domain().name()))?;
-        let (mut rows, mut after) = (Vec::new(), after.map(|after| after.lookup_key()));
+        let mut rows = Vec::new();
+        let mut after = after.map(|after| after.lookup_key());
         let text = self.search.as_deref().unwrap_or_default();
         let domains: &[DomainName] = match reach {
             Reach::Domains(_, domains) => domains,
@@ -57,7 +60,7 @@ impl Listing {
                 if Some(rows.len()) == self.limit {
                     return Ok(rows);
                 }
-                if reach.has_address(&known.address) && self.finds(known.address.shown()) {
+                if reach.has_address(&known.address) && self.matches_search(known.address.shown()) {
                     rows.extend(row(tenant, name.clone(), known)?);
                 }
             }
@@ -65,21 +68,23 @@ impl Listing {
         Ok(rows)
     }
 
-    /// The same for domains.
+    /// Lists one page of domains. `row` converts each domain to a row, and gets the name of the tenant only if the server has
+    /// several tenants. Does blocking I/O.
     pub(super) fn domains<R>(
         &self,
         view: &View,
         reach: &Reach,
         row: impl Fn(Option<String>, Domain) -> R,
     ) -> Result<Vec<R>, Problem> {
-        let (mut rows, mut after) = (Vec::new(), self.after()?);
+        let mut rows = Vec::new();
+        let mut after = self.after()?;
         for (tenant, name) in self.tenants(view, after.as_ref())? {
             for domain in directory::domains_after(view, tenant, after.take().as_ref()) {
                 let domain = domain?;
                 if Some(rows.len()) == self.limit {
                     return Ok(rows);
                 }
-                if reach.has_domain(&domain.name) && self.finds(domain.name.shown()) {
+                if reach.has_domain(&domain.name) && self.matches_search(domain.name.shown()) {
                     rows.push(row(name.clone(), domain));
                 }
             }
@@ -95,7 +100,7 @@ impl Listing {
             .map_err(Problem::usage)
     }
 
-    /// The tenants, from that of the domain in which the previous page has ended.
+    /// The tenants to list, starting with the tenant of the domain `from`, in which the previous page ended.
     fn tenants(
         &self,
         view: &View,
@@ -112,7 +117,7 @@ impl Listing {
         Ok(tenants)
     }
 
-    fn finds(&self, name: impl ToString) -> bool {
+    fn matches_search(&self, name: impl ToString) -> bool {
         let search = self.search.as_ref();
         search.is_none_or(|text| name.to_string().to_lowercase().contains(&text.to_lowercase()))
     }

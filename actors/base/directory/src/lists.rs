@@ -1,5 +1,5 @@
-//! Mailing lists: their members, and who may post. The settings of a list are in the snapshot, its members only in the store. The
-//! queue distributes posts.
+//! Mailing lists: their members, and who may post. The settings of a list are in the snapshot, but its members are only in the
+//! store. The queue distributes the posts.
 
 pub mod members;
 pub mod settings;
@@ -34,36 +34,36 @@ use store::{
 pub use crate::snapshot::KnownList;
 use crate::{DirectorySnapshot, discovery::web_host};
 
-/// The beginning of the paths of links for members and moderators.
+/// The URL path prefix of the links that members and moderators get, such as the link to unsubscribe.
 pub const LINK_PREFIX: &str = "/list/";
 
 const NOT_ALLOWED: EnhancedCode = EnhancedCode::new(5, 7, 2);
 const LOOP: EnhancedCode = EnhancedCode::new(5, 4, 6);
 
-/// A message for a list, with what is known of its origin.
+/// A message that was sent to a mailing list, with what is known of its origin.
 pub struct ListPost<'p> {
-    /// Its header section.
+    /// The header section of the message.
     pub header: PostHeader<'p>,
-    /// Its return path.
+    /// The return path (envelope sender) of the message.
     pub sender: &'p ReversePath,
-    /// The account that has submitted it.
+    /// The account that submitted the message. `None` for mail from outside.
     pub login: Option<AccountId>,
-    /// The result of its checks.
+    /// The results of the sender and spam checks on the message.
     pub screening: &'p Screening,
 }
 
 /// What happens to a post.
 pub enum PostVerdict {
-    /// The members get it.
+    /// The post is sent to the members.
     Distribute,
-    /// It waits for a moderator, for this reason.
+    /// The post is held for a moderator, for this reason.
     Hold(&'static str),
-    /// It is refused with this status and this reason, which the sender is told.
+    /// The post is refused. The sender is told this status code and reason.
     Refuse(EnhancedCode, &'static str),
 }
 
 impl KnownList {
-    /// The list with this address, as the store has it.
+    /// Reads the mailing list with this address from the store.
     pub async fn find(context: &AdminContext, address: &EmailAddress) -> Result<Self, Problem> {
         let wanted = address.clone();
         let found = context.read(move |store| directory::find_address(&store.snapshot(), &wanted));
@@ -82,13 +82,14 @@ impl KnownList {
         format!("{}/{number:014x}", self.settings.id)
     }
 
-    /// The member with a number.
+    /// Reads the member with this [`member_number`], which is derived from the member's address.
     pub async fn member(&self, node: &Node, number: u64) -> Result<Option<ListMember>, Problem> {
         node.read_saved(LIST_MEMBERS, self.tenant, &self.member_name(number))
             .await
     }
 
-    /// The members by their numbers, after one if it is given. Blocks.
+    /// Iterates over the members in the order of their numbers, starting after the number `after` if that is given. Does
+    /// blocking I/O.
     pub fn members<'v>(
         &self,
         view: &'v View,
@@ -107,8 +108,9 @@ impl KnownList {
         read.await
     }
 
-    /// The command that changes the settings and starts a revision. It is stale if the list was changed or deleted since it was read.
-    fn revised(&self, mut after: MailingList) -> Command {
+    /// Builds the command that replaces the list's settings and increments its revision. The store rejects the command as stale if
+    /// the list was changed or deleted since it was read.
+    fn revision_command(&self, mut after: MailingList) -> Command {
         after.revision += 1;
         Command::SetList(Box::new(SetList {
             tenant: self.tenant,
@@ -118,13 +120,13 @@ impl KnownList {
         }))
     }
 
-    /// The command that writes the record of a member.
+    /// Builds the write that stores the record of a member.
     pub fn saving(&self, member: &ListMember) -> Result<Save, RecordError> {
         let name = self.member_name(member_number(&member.address));
         Save::new(&LIST_MEMBERS, self.tenant, &name, member)
     }
 
-    /// The command that removes a member.
+    /// Builds the command that removes the member with this [`member_number`].
     pub fn removal(&self, number: u64) -> Command {
         Command::Save(Save::delete(
             &LIST_MEMBERS,
@@ -133,14 +135,16 @@ impl KnownList {
         ))
     }
 
-    /// A link to a page of the list; `None` if others cannot reach a web listener with TLS.
+    /// The URL of one of the list's web pages. `None` if no web listener with TLS is reachable from outside.
     pub fn link(&self, config: &Config, page: &str) -> Option<String> {
         let (host, port) = web_host(config)?;
-        let (host, path) = (host.to_owned(), format!("{LINK_PREFIX}{}/{page}", self.address));
+        let host = host.to_owned();
+        let path = format!("{LINK_PREFIX}{}/{page}", self.address);
         Some(HttpsUrl { host, port, path }.to_string())
     }
 
-    /// Applies the posting policy. The SMTP session asks in order to refuse early; the answer at the delivery counts.
+    /// Decides by the posting policy whether a post is distributed, held or refused. The SMTP session calls this to refuse early,
+    /// but the decision at delivery is the one that counts.
     pub async fn judge(
         &self,
         node: &Node,
@@ -150,16 +154,18 @@ impl KnownList {
         if let Some(refusal) = self.refusal(directory, &post) {
             return Ok(refusal);
         }
+
         let author = post.authenticated_author(directory);
         let is_author = |address: &EmailAddress| {
             author
                 .as_ref()
-                .is_some_and(|it| it.lookup_key() == address.lookup_key())
+                .is_some_and(|author| author.lookup_key() == address.lookup_key())
         };
         let is_moderator = self.settings.moderators.iter().any(is_author);
+
         let verdict = match (self.settings.policy, &author) {
             (PostingPolicy::Moderated, _) if !is_moderator => PostVerdict::Hold("the list is moderated"),
-            // The same reply for all addresses, so that a forger does not learn who is a member.
+            // An unauthenticated author gets the same reply whatever the address, so that a forger cannot learn who is a member.
             (PostingPolicy::Members, None) => PostVerdict::Refuse(
                 NOT_ALLOWED,
                 "Only members may post to this list, and neither SPF nor DKIM proves the address in From",
@@ -178,6 +184,7 @@ impl KnownList {
             }
             _ => PostVerdict::Distribute,
         };
+
         let junk = directory.junk_at_arrival(self.tenant, post.sender, post.screening);
         Ok(match verdict {
             PostVerdict::Distribute if junk.is_some() => PostVerdict::Hold("the post looks like junk"),
@@ -185,15 +192,14 @@ impl KnownList {
         })
     }
 
-    /// Whether the signature and the return path of the list could make mail from outside pass DMARC for its From.
+    /// Whether the list's DKIM signature and return path could make a post from outside pass DMARC for the address in its From
+    /// field.
     fn would_vouch_for(&self, directory: &DirectorySnapshot, post: &ListPost<'_>) -> bool {
         let is_related = |author: EmailAddress| {
-            let [one, other] = [&author, &self.address].map(|it| format!(".{}", it.domain()));
-            author
-                .domain()
-                .name()
-                .zip(self.address.domain().name())
-                .is_some_and(|(one, other)| is_same_organization(one, other))
+            let [one, other] = [&author, &self.address].map(|address| format!(".{}", address.domain()));
+            let names = author.domain().name().zip(self.address.domain().name());
+
+            names.is_some_and(|(one, other)| is_same_organization(one, other))
                 || one.ends_with(&other)
                 || other.ends_with(&one)
                 || directory.own_domain(self.tenant, &author).is_some()
@@ -201,35 +207,36 @@ impl KnownList {
         post.screening.is_checked && post.header.author().is_none_or(is_related)
     }
 
-    /// What no policy allows.
+    /// The refusals that apply under every posting policy: for a disabled list, a mail loop, a bounce or an automatic reply.
     fn refusal(&self, directory: &DirectorySnapshot, post: &ListPost<'_>) -> Option<PostVerdict> {
-        // Alerts have no return path either. RFC 3834 §5
+        // A null return path alone does not mean a bounce: automatically generated alerts have one, too. RFC 3834 §5
         let is_bounce = (*post.sender == ReversePath::Null
             && !post.header.has("auto-submitted", "auto-generated"))
             || post.header.has("content-type", "multipart/report");
-        let (status, why) = if !directory.has(self.tenant, Feature::Lists) {
+        let (status, reason) = if !directory.has(self.tenant, Feature::Lists) {
             (NOT_ALLOWED, "This list is disabled")
         } else if post.header.loops().any(|list| directory.list(&list).is_some()) {
-            // Also from another list: lists of lists would multiply a post without any bound.
+            // Also refuse a post that another local list has distributed. Lists of lists would multiply a post without bound.
             (LOOP, "A list of this server has distributed this message already")
         } else if is_bounce || post.header.has("auto-submitted", "auto-replied") {
             (NOT_ALLOWED, "This list takes no bounces and no automatic replies")
         } else {
             return None;
         };
-        Some(PostVerdict::Refuse(status, why))
+        Some(PostVerdict::Refuse(status, reason))
     }
 }
 
 impl ListPost<'_> {
-    /// The address in From, if a log-in or DMARC proves it, or SPF or DKIM for the same address as return path.
+    /// The address in From, if it is authenticated: by a login, by DMARC, or by SPF or DKIM for an identical return path.
     fn authenticated_author(&self, directory: &DirectorySnapshot) -> Option<EmailAddress> {
         let author = self.header.author()?;
-        // A redirect has no fields of its own. It keeps the proven return path, although its script may have edited the header.
+        // A Sieve redirect has no recorded check results. It keeps its proven return path although the script may have edited the
+        // header, so its return path does not prove the author.
         let is_sender = !self.screening.fields.is_empty()
-            && matches!(self.sender, ReversePath::Address(it) if it.lookup_key() == author.lookup_key());
+            && matches!(self.sender, ReversePath::Address(return_path) if return_path.lookup_key() == author.lookup_key());
         let is_proven = match self.login {
-            // Submission has checked that the mask is the account's.
+            // Submission has already checked that the mask belongs to the account.
             Some(_) if directory.tenant_of_mask(&author).is_some() => true,
             Some(account) => directory.may_send_as(account, &author),
             None => self.screening.is_author_proven || (self.screening.is_sender_proven && is_sender),
@@ -238,13 +245,14 @@ impl ListPost<'_> {
     }
 }
 
-/// The lists of a tenant, each with the record of an address if that is a member. Blocks.
-fn lists_with(
+/// All mailing lists of a tenant, each with the membership record of the address `member`, if there is one. Does blocking I/O.
+fn lists_with_membership(
     view: &View,
     tenant: TenantId,
     member: &EmailAddress,
 ) -> Result<Vec<(KnownList, Option<ListMember>)>, StoreError> {
-    let (mut all, number) = (Vec::new(), member_number(member));
+    let mut all = Vec::new();
+    let number = member_number(member);
     directory::addresses(view, tenant, |row| {
         if let AddressOwner::List(settings) = row.owner {
             all.push(KnownList {
@@ -254,39 +262,45 @@ fn lists_with(
             });
         }
     })?;
-    let with_member =
-        |list: KnownList| saved(view, &LIST_MEMBERS, tenant, &list.member_name(number)).map(|it| (list, it));
+    let with_member = |list: KnownList| {
+        saved(view, &LIST_MEMBERS, tenant, &list.member_name(number)).map(|member| (list, member))
+    };
     all.into_iter().map(with_member).collect()
 }
 
-/// The lists of a tenant that have an address as a member. Blocks.
+/// The mailing lists of a tenant of which an address is a member. Does blocking I/O.
 pub fn memberships(
     view: &View,
     tenant: TenantId,
     member: &EmailAddress,
 ) -> Result<Vec<KnownList>, StoreError> {
-    let lists = lists_with(view, tenant, member)?.into_iter();
+    let lists = lists_with_membership(view, tenant, member)?.into_iter();
     Ok(lists
         .filter_map(|(list, member)| member.and(Some(list)))
         .collect())
 }
 
-/// The commands that replace an address by another, or remove it, as a member and as a moderator of the lists of a tenant. Blocks.
-pub(crate) fn replacing(
+/// Builds the commands that replace `old` by `new` among the members and moderators of all lists of a tenant. If `new` is `None`,
+/// the commands remove `old`. Does blocking I/O.
+pub(crate) fn plan_replacing(
     view: &View,
     tenant: TenantId,
     old: &EmailAddress,
     new: Option<&EmailAddress>,
 ) -> Result<Vec<Command>, Problem> {
-    let (mut commands, key) = (Vec::new(), old.lookup_key());
-    for (list, member) in lists_with(view, tenant, old)? {
+    let mut commands = Vec::new();
+    let key = old.lookup_key();
+    for (list, member) in lists_with_membership(view, tenant, old)? {
         let mut after = list.settings.clone();
-        after.moderators.retain(|it| it.lookup_key() != key);
+        after.moderators.retain(|moderator| moderator.lookup_key() != key);
         let is_moderator = after != list.settings;
         if is_moderator || member.is_some() {
-            after.moderators.extend(new.filter(|_| is_moderator).cloned());
-            commands.push(list.revised(after));
+            if is_moderator && let Some(new) = new {
+                after.moderators.push(new.clone());
+            }
+            commands.push(list.revision_command(after));
         }
+
         let Some(member) = member else { continue };
         commands.push(list.removal(member_number(old)));
         if let Some(address) = new.cloned() {
@@ -296,16 +310,21 @@ pub(crate) fn replacing(
     Ok(commands)
 }
 
-/// What an address is in the lists of a tenant, and the commands that end that. Blocks.
-pub(crate) fn leaving(
+/// Returns the memberships and moderator roles of an address in a tenant's lists, and the commands that remove them. Does
+/// blocking I/O.
+pub(crate) fn plan_leaving(
     view: &View,
     tenant: TenantId,
     address: &EmailAddress,
 ) -> Result<(Vec<FormerMembership>, Vec<Command>), Problem> {
     let key = address.lookup_key();
     let mut former = Vec::new();
-    for (list, member) in lists_with(view, tenant, address)? {
-        let is_moderator = list.settings.moderators.iter().any(|it| it.lookup_key() == key);
+    for (list, member) in lists_with_membership(view, tenant, address)? {
+        let is_moderator = list
+            .settings
+            .moderators
+            .iter()
+            .any(|moderator| moderator.lookup_key() == key);
         if is_moderator || member.is_some() {
             former.push(FormerMembership {
                 list: list.address,
@@ -314,11 +333,12 @@ pub(crate) fn leaving(
             });
         }
     }
-    Ok((former, replacing(view, tenant, address, None)?))
+    Ok((former, plan_replacing(view, tenant, address, None)?))
 }
 
-/// The commands that undo [`leaving`], and a note for each list that is gone. Blocks.
-pub(crate) fn rejoining(
+/// Builds the commands that restore the memberships which [`plan_leaving`] removed, and a note for each list that no longer exists.
+/// Does blocking I/O.
+pub(crate) fn plan_rejoining(
     view: &View,
     tenant: TenantId,
     address: &EmailAddress,
@@ -333,7 +353,7 @@ pub(crate) fn rejoining(
     } in former
     {
         let found = directory::address(view, tenant, &list.lookup_key())?;
-        let Some(AddressOwner::List(settings)) = found.map(|it| it.owner) else {
+        let Some(AddressOwner::List(settings)) = found.map(|found| found.owner) else {
             notes.push(format!(
                 "it is not back on the list {list}, which no longer exists"
             ));
@@ -349,7 +369,7 @@ pub(crate) fn rejoining(
         if is_moderator && !after.moderators.contains(address) {
             after.moderators.push(address.clone());
         }
-        commands.push(known.revised(after));
+        commands.push(known.revision_command(after));
         if let Some(member) = member {
             let address = address.clone();
             commands.push(Command::Save(known.saving(&ListMember { address, ..member })?));
@@ -365,7 +385,7 @@ pub async fn leave_all(
     member: &EmailAddress,
 ) -> Result<(), Problem> {
     let member = member.clone();
-    let commands = context.read(move |store| replacing(&store.snapshot(), tenant, &member, None));
+    let commands = context.read(move |store| plan_replacing(&store.snapshot(), tenant, &member, None));
     propose_all(context, commands.await?).await
 }
 

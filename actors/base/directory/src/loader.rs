@@ -1,7 +1,8 @@
-//! Loads the directory in steps, at the start and after changes were missed.
+//! Loads the directory in steps, at startup and after changes were missed.
 //!
-//! Steps, lookups and changes take turns under one lock, and each reads a fresh view. So none of them overwrites a record with an
-//! older one, and a new password waits for one step at most. What was read from a view that has failed is discarded.
+//! Loading steps, lookups and changes take turns under one lock, and each reads a fresh view of the store. So none of them
+//! overwrites a record with an older version, and a new password waits for one step at most. Records that were read from a view
+//! that has failed are discarded.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -28,28 +29,31 @@ use crate::{Args, Directory, DirectorySnapshot, snapshot::pages::TenantCursor};
 
 const RECORDS_PER_STEP: usize = if cfg!(test) { 3 } else { 4096 };
 
-/// Beginning with a tenant takes as long as reading about so many records.
-const TENANT_WEIGHT: usize = 64;
+/// The overhead of starting on a tenant within a step, expressed as a number of records that take as long to read.
+const TENANT_COST_IN_RECORDS: usize = 64;
 
-/// The first steps are published together, so that a small directory is never seen incomplete. They end when both limits are reached.
+/// The first steps are published together, so that a small directory is never seen incomplete. At startup, this first phase lasts
+/// at least this many steps and at least [`FIRST_STEPS_TIME`], unless the directory is complete sooner.
 const FIRST_STEPS: usize = 2;
 const FIRST_STEPS_TIME: Duration = Duration::from_secs(3);
 
-/// When a tenant is tried again after its database has failed.
+/// The delay before loading a tenant is retried after its database has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// After so many failures in a row, nobody waits for a tenant any more. The loader still tries it.
+/// After this many consecutive failures to load a tenant, work for all tenants stops waiting for that tenant. The loader keeps
+/// retrying.
 const MAX_FAILURES: u32 = 15;
 
-/// The lookups between two steps. Without a limit, a flood of addresses would keep the directory from loading.
+/// The most lookups that may wait for the lock at once, and so run between two loading steps. Without a limit, a flood of addresses
+/// would keep the directory from loading.
 const MAX_LOOKUPS: usize = 128;
 
-/// Shared by all who replace the snapshot.
+/// The lock and the signals that are shared by all tasks that replace the snapshot.
 pub(crate) struct Loader {
     pub(crate) backlog: Arc<Mutex<Backlog>>,
     pub(crate) lookups: Semaphore,
     pub(crate) has_work: Notify,
-    /// A copy of [`Backlog::stuck`], for those who must not wait for the lock.
+    /// A copy of the result of [`Backlog::stuck`], for callers that must not wait for the lock on the backlog.
     pub(crate) stuck: parking_lot::Mutex<HashSet<TenantId>>,
 }
 
@@ -64,19 +68,19 @@ impl Default for Loader {
     }
 }
 
-/// What remains to be read.
+/// The loading work that remains, and the failures of the tenants that could not be read.
 #[derive(Default)]
 pub(crate) struct Backlog {
-    /// One for each incomplete tenant. They take turns, so that a large tenant does not hold up the small ones.
+    /// One cursor for each incomplete tenant. Tenants are read round-robin, so that a large tenant does not hold up the small ones.
     cursors: VecDeque<TenantCursor>,
     failed_at: HashMap<TenantId, Instant>,
-    /// Failures in a row.
+    /// The number of consecutive failures to read each tenant.
     failures: HashMap<TenantId, u32>,
     started: Option<Instant>,
 }
 
 impl Backlog {
-    /// Starts over with all tenants. After an error the snapshot must be discarded. Blocks.
+    /// Begins to load all tenants from the start. After an error the snapshot must be discarded. Does blocking I/O.
     pub(crate) fn new(store: &Store, snapshot: &mut DirectorySnapshot) -> Result<Self, StoreError> {
         let started = Instant::now();
         let view = store.snapshot();
@@ -91,7 +95,7 @@ impl Backlog {
         })
     }
 
-    /// Starts over, and makes the first steps. Blocks.
+    /// Begins to load all tenants from the start, and makes the first steps. Does blocking I/O.
     pub(crate) fn restart(
         &mut self,
         store: &Store,
@@ -99,7 +103,8 @@ impl Backlog {
         config: &Config,
     ) -> Result<(), StoreError> {
         let started = Instant::now();
-        // A running node has records to serve from, and changes are waiting.
+        // Only at startup is it worth loading for longer. A running node already has records to serve from, and changes are waiting
+        // for the lock.
         let time = if snapshot.tenants().is_empty() {
             FIRST_STEPS_TIME
         } else {
@@ -118,9 +123,12 @@ impl Backlog {
         Ok(())
     }
 
-    /// Reads pages of the next tenants. Returns whether any tenant could be tried. Blocks.
+    /// Makes one loading step: reads up to [`RECORDS_PER_STEP`] records from the next tenants. Returns whether any tenant could be
+    /// tried. Does blocking I/O.
     pub(crate) fn step(&mut self, store: &Store, snapshot: &mut DirectorySnapshot) -> bool {
         self.failed_at.retain(|_, at| at.elapsed() < RETRY_PAUSE);
+
+        // Work on copies, so that a failed view leaves the cursors and the snapshot as they were.
         let view = store.snapshot();
         let mut cursors = self.cursors.clone();
         let mut next = snapshot.clone();
@@ -133,7 +141,7 @@ impl Backlog {
             let tenant = cursor.tenant;
             if store.is_available(tenant) && !self.failed_at.contains_key(&tenant) {
                 let count = next.load_page(store, &view, &mut cursor, room);
-                room = room.saturating_sub(count + TENANT_WEIGHT);
+                room = room.saturating_sub(count + TENANT_COST_IN_RECORDS);
                 if let Err(error) = view.check_available() {
                     self.count_failure(snapshot, tenant, &error);
                     return true;
@@ -168,7 +176,8 @@ impl Backlog {
         }
     }
 
-    /// The tenants that cannot be read although their shards are up, as when a database has lost the commits of a move.
+    /// The tenants whose reads keep failing although their shards are up, as when a database has lost the commits of a tenant's
+    /// move.
     fn stuck(&self) -> HashSet<TenantId> {
         let stuck = self
             .failures
@@ -177,8 +186,8 @@ impl Backlog {
         stuck.map(|(tenant, _)| *tenant).collect()
     }
 
-    /// Reads changed records. A tenant whose shard is down becomes incomplete instead, so that it does not hold up the changes of
-    /// the others. After an error the snapshot must be discarded. Blocks.
+    /// Re-reads changed records. If a tenant's shard is down, its changes are postponed and the tenant becomes incomplete, so that
+    /// the changes of other tenants are not held up. After an error the snapshot must be discarded. Does blocking I/O.
     pub(crate) fn apply(
         &mut self,
         store: &Store,
@@ -213,7 +222,7 @@ impl Backlog {
             self.cursors.push_back(TenantCursor::at_end(tenant));
         }
         snapshot.mark_incomplete(tenant);
-        // Mail for a new domain must not be refused as that of another server meanwhile.
+        // Insert a new domain at once. Otherwise its mail would be refused as relaying until the change is read.
         if let Change::Domain(_, name) = &change
             && snapshot.tenant_of_domain(name).is_none()
         {
@@ -227,13 +236,14 @@ impl Backlog {
 }
 
 impl Directory {
-    /// Waits for the lock, and lets `edit` change a copy of the snapshot on the thread pool. The copy is published if `edit` succeeds.
+    /// Takes the loader's lock, and lets `edit` change a copy of the snapshot on the thread pool. The copy is published if `edit`
+    /// succeeds.
     pub(crate) async fn edit<T: Send + 'static, E: From<StoreError> + Send + 'static>(
         &self,
         node: &Node,
         edit: impl FnOnce(&mut Backlog, &Store, &mut DirectorySnapshot) -> Result<T, E> + Send + 'static,
     ) -> Result<Result<T, E>, ActorError> {
-        // The thread holds the lock, because it goes on when the caller stops waiting.
+        // The guard moves into the closure, because the pool thread keeps running even if the caller stops waiting.
         let mut backlog = Arc::clone(&self.loader.backlog).lock_owned().await;
         let directory = self.clone();
         let edited = node.read(move |store| {
@@ -255,7 +265,7 @@ impl Directory {
     }
 }
 
-/// Makes steps whenever the directory is incomplete. Runs until it is aborted.
+/// The loader task: makes loading steps whenever the directory is incomplete. Runs until it is aborted.
 pub(crate) async fn run(Args { node, directory }: Args) {
     loop {
         while directory.snapshot().is_complete() {
@@ -267,7 +277,7 @@ pub(crate) async fn run(Args { node, directory }: Args) {
         });
         match step.await {
             Ok(Ok(true)) => continue,
-            // The store reports its own outages.
+            // No tenant could be read. There is nothing to log, because the store reports its own outages.
             Ok(_) => {}
             Err(error) => tracing::error!(target: "angarium::directory", %error, "cannot load the directory"),
         }

@@ -1,7 +1,8 @@
-//! Operations on further login names, such as `web7_carol`. They log in to an account, and receive no mail.
+//! The operations on additional login names, such as `web7_carol`. Such a name logs in to an account, but receives no mail.
 //!
-//! A name has one record on the whole server, so two tenants cannot both get it. The record stays while its account can be
-//! undeleted, but another account may take the name in that time. The sweeper removes the record of an account that is gone.
+//! A name has one record for the whole server, so two tenants cannot both get the name. The record stays while its account can be
+//! undeleted, but another account may take the name in that time. The sweeper removes the record once the account is permanently
+//! deleted.
 
 use message::{DomainName, EmailAddress};
 use operation_schema::{Problem, Spec};
@@ -28,15 +29,15 @@ use crate::{
 const MAX_NAME_BYTES: usize = 255;
 const MAX_NAMES_PER_ACCOUNT: usize = 20;
 
-/// A further login name in the form in which it is stored.
-struct FurtherName(String);
+/// An additional login name, normalised to the form in which it is stored.
+struct AdditionalName(String);
 
-impl Word for FurtherName {
+impl Word for AdditionalName {
     const FORMAT: &'static str = "login";
 
     fn parse(word: &str) -> Result<Self, String> {
         let name = normalise(word);
-        // HTTP Basic ends the name at a colon, and reads what precedes a backslash as a Windows domain.
+        // HTTP Basic authentication ends the name at a colon, and reads the text before a backslash as a Windows domain.
         let is_forbidden = |character: char| {
             character.is_whitespace() || character.is_control() || matches!(character, ':' | '\\')
         };
@@ -57,7 +58,7 @@ pub struct LoginNameAdd {
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
     /// Such as web7_carol, or an address in a former domain
-    name: Arg<FurtherName>,
+    name: Arg<AdditionalName>,
 }
 
 impl Operation for LoginNameAdd {
@@ -83,7 +84,7 @@ impl Operation for LoginNameAdd {
         };
         let wanted = name.clone();
         let claim = server
-            .read(move |store| claim(&store.snapshot(), &wanted, owner))
+            .read(move |store| prepare_claim(&store.snapshot(), &wanted, owner))
             .await?;
 
         let address = &account.record.address;
@@ -98,7 +99,7 @@ impl Operation for LoginNameAdd {
         let work = async move {
             match commit(&server, claim).await {
                 Ok(_) => Ok(Notes::default()),
-                Err(ProposeError::Rejected(Rejected::Stale(_))) => Err(taken(&name)),
+                Err(ProposeError::Rejected(Rejected::Stale(_))) => Err(name_taken(&name)),
                 Err(error) => Err(error.into()),
             }
         };
@@ -119,7 +120,8 @@ fn check_new_name(
         )));
     }
 
-    // Before the question who has the name, whose answer would tell which accounts exist in that domain.
+    // Check the domain before checking whether the name is taken. That answer would reveal which accounts exist in somebody else's
+    // domain.
     let domain = name
         .rsplit_once('@')
         .and_then(|(_, domain)| DomainName::parse_utf8(domain).ok());
@@ -136,7 +138,7 @@ fn check_new_name(
         Some(holder) if holder == account.id => {
             return Err(Problem::failed(format!("{name} already logs in to {address}")));
         }
-        Some(_) => return Err(taken(name)),
+        Some(_) => return Err(name_taken(name)),
         None => {}
     }
 
@@ -148,21 +150,22 @@ fn check_new_name(
     Ok(())
 }
 
-/// The command that gives a name to an account. It is rejected if somebody else gets the name first. Blocks.
-fn claim(view: &View, name: &str, owner: LoginNameOwner) -> Result<Command, Problem> {
+/// Builds the command that assigns a login name to an account. The store rejects the command if another account gets the name
+/// first. Does blocking I/O.
+fn prepare_claim(view: &View, name: &str, owner: LoginNameOwner) -> Result<Command, Problem> {
     let earlier = saved(view, &LOGIN_NAMES, SYSTEM_TENANT, name)?;
     if let Some(earlier) = earlier
         && directory::account(view, earlier.tenant, earlier.account)?.is_some()
     {
-        return Err(taken(name));
+        return Err(name_taken(name));
     }
 
     let save = Save::new(&LOGIN_NAMES, SYSTEM_TENANT, name, &owner)?;
     Ok(Command::Save(save.replacing(earlier.as_ref())?))
 }
 
-/// Does not say whose the name is, because that account may belong to another tenant.
-fn taken(name: &str) -> Problem {
+/// The error for a login name that is taken. It does not name the owner, because that account may belong to another tenant.
+fn name_taken(name: &str) -> Problem {
     Problem::failed(format!("the login name {name} is taken by another account"))
 }
 
@@ -173,7 +176,7 @@ pub struct LoginNameRemove {
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
     /// The name, as account login-name list shows it
-    name: Arg<FurtherName>,
+    name: Arg<AdditionalName>,
 }
 
 impl Operation for LoginNameRemove {
@@ -191,7 +194,7 @@ impl Operation for LoginNameRemove {
             return Err(Problem::not_found(format!("{address} has no login name {name}")));
         };
 
-        // The command is rejected if the name has another owner by now.
+        // The store rejects the command if the name has got another owner since it was read.
         let delete = Save::delete(&LOGIN_NAMES, SYSTEM_TENANT, &name).replacing(Some(&owner))?;
         let work = async move {
             commit(&server, Command::Save(delete)).await?;
@@ -212,7 +215,7 @@ impl Operation for LoginNameRemove {
 /// List the further login names of an account, or of all accounts
 #[derive(Deserialize, JsonSchema)]
 pub struct LoginNameList {
-    /// Only those of this account
+    /// Only the login names of this account
     #[schemars(extend("format" = "account"))]
     address: Option<Arg<EmailAddress>>,
 }
@@ -256,7 +259,7 @@ impl Operation for LoginNameList {
 
         let mut rows = Vec::new();
         for (name, account) in names {
-            // A deleted account has no address.
+            // Skip the names of deleted accounts, which have no address in the snapshot.
             let address = snapshot.address(account);
             if let Some(address) = address.filter(|address| call.caller.reach.has_address(address)) {
                 rows.push(LoginNameRow {

@@ -1,18 +1,18 @@
-//! Lets a crate above the directory hear of the logins that the [authenticator](crate::authenticator) decides.
+//! Lets a crate that depends on the directory observe the logins that the [authenticator](crate::authenticator) decides.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::{DirectorySnapshot, authenticator::LoginAttempt};
 
-/// Hears of logins with a password, in every protocol. The authenticator waits for its methods, so they must not block.
+/// An observer of logins with a password, in every protocol. The authenticator calls its methods directly, so they must not block.
 pub trait LoginObserver: Send + Sync {
-    /// The name or the password was wrong.
+    /// Called after a login with a wrong name or password.
     fn login_failed(&self, attempt: &LoginAttempt, directory: &DirectorySnapshot);
-    /// The password was right.
+    /// Called after a login with the right password.
     fn login_succeeded(&self, attempt: &LoginAttempt, directory: &DirectorySnapshot);
 }
 
-/// Holds the one observer of a server. Copies share it.
+/// Holds the single login observer of a server. Clones share the observer.
 #[derive(Clone, Default)]
 pub struct ObserverSlot(Arc<OnceLock<Box<dyn LoginObserver>>>);
 

@@ -1,4 +1,4 @@
-//! How a person gets into an account, for `account list` and `account show`.
+//! The login state of an account (invitation, second factor, passkeys and last login), for `account list` and `account show`.
 
 use std::sync::Arc;
 
@@ -20,10 +20,11 @@ use crate::{
     credentials::{Ended, invitations::end_by_maker},
 };
 
-/// Who asks for the state of accounts, and when.
+/// The caller who asks for the login state of accounts, and the time of the request.
 pub(crate) struct Viewer {
     caller: Caller,
-    /// A server that does not run has none, and accepts no invitations.
+    /// The snapshot against which invitations are checked. `None` if the server is not running, in which case no invitation can be
+    /// used anyway.
     directory: Option<Arc<DirectorySnapshot>>,
     now: Timestamp,
 }
@@ -40,21 +41,21 @@ impl Viewer {
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct LoginState {
-    /// Whether its owner was invited, and has not chosen a password yet.
+    /// Whether the account's owner was invited, and has not chosen a password yet.
     invited: bool,
     /// When the link of an unused invitation ends, or has ended.
     invitation_expires: Option<Time>,
     /// Whether a login in a browser needs a code besides the password.
     second_factor: bool,
     passkeys: usize,
-    /// With any protocol, to within an hour. Null if none is recorded, and for readers of the shell.
+    /// The last login with any protocol, to within an hour. Null if none is recorded, and for callers with the shell's reader role.
     last_login: Option<Time>,
-    /// What has happened to the maker of an unused invitation, if its link does not work because of that.
+    /// Why an unused invitation no longer works, if the cause is a change to the administrator or token that created it.
     invitation_void: Option<String>,
 }
 
 impl LoginState {
-    /// Blocks.
+    /// Reads the login state of an account from the store. Does blocking I/O.
     pub(crate) fn read(
         view: &View,
         viewer: &Viewer,
@@ -78,8 +79,11 @@ impl LoginState {
 
         Ok(Self {
             invited: profile.invitation.is_some() && account.password.is_none(),
-            invitation_expires: profile.invitation.as_ref().map(|it| Time(it.expires)),
-            // A damaged record counts, as it does at a login.
+            invitation_expires: profile
+                .invitation
+                .as_ref()
+                .map(|invitation| Time(invitation.expires)),
+            // A damaged record still counts as a second factor, as it does at a login.
             second_factor: view.get(&SECOND_FACTORS.named(tenant, &name))?.is_some(),
             passkeys: passkeys.keys.len(),
             last_login: last_login.filter(|_| !is_shell_reader(&viewer.caller)).map(Time),
@@ -90,7 +94,8 @@ impl LoginState {
     }
 }
 
-/// A reader may list accounts, but may not run `account history` or `account exposure`.
+/// Whether the caller has the read-only role on the administration socket. Such a caller may list accounts, but may not run
+/// `account history` or `account exposure`.
 pub(crate) fn is_shell_reader(caller: &Caller) -> bool {
     caller.credential.is_none() && caller.role == Role::Reader
 }

@@ -1,9 +1,9 @@
-//! Masked addresses: who owns one, and where its mail goes. They are only in the store, and are looked up only for an address
-//! that has [their form](message::mask).
+//! Masked addresses ("masks"): who owns a mask, and where its mail goes. Masks are kept only in the store, and are looked up only
+//! for an address that has [the form of a mask](message::mask).
 //!
-//! [`DirectorySnapshot::answer_sender`](crate::DirectorySnapshot::answer_sender) makes the mask the sender of an answer. The real
-//! address is kept out of outgoing mail by a [`Masking`](search::masking::Masking) in the three places where mail of an account is
-//! made: the submission session, Sieve, and the scheduling of calendars.
+//! [`DirectorySnapshot::answer_sender`](crate::DirectorySnapshot::answer_sender) makes the mask the sender of a reply. A
+//! [`Masking`](search::masking::Masking) keeps the real address out of outgoing mail, in the three places that create an account's
+//! mail: the submission session, Sieve, and calendar scheduling.
 
 pub mod arrivals;
 pub mod changes;
@@ -25,7 +25,7 @@ use store::{
 
 use crate::{Directory, Resolution};
 
-/// The id of a mask, whatever its tag and capitals. Ids are stored, so this must not change.
+/// The id of a mask: a hash of its address that ignores tag and case. Ids are stored, so this function must not change.
 #[must_use]
 pub fn id(mask: &EmailAddress) -> String {
     digest(untagged(mask).lookup_key().as_bytes())
@@ -43,19 +43,19 @@ fn record_name(account: AccountId, id: &str) -> String {
     format!("{account}/{id}")
 }
 
-/// The account that has made a mask, even if the mask is blocked or deleted: an answer to its old mail must still come from it.
-/// Blocks.
+/// The account that created a mask, even if the mask is blocked or deleted. A reply to old mail must still come from the mask. Does
+/// blocking I/O.
 pub fn owner(view: &View, tenant: TenantId, mask: &EmailAddress) -> Result<Option<AccountId>, ReadError> {
     let found: Option<MaskOwner> = read::record(view, &MASK_OWNERS.named(tenant, &id(mask)))?;
     Ok(found.map(|owner| owner.0))
 }
 
-/// A mask of an account by its [`id`]. Blocks.
+/// Reads one mask of an account by its [`id`]. Does blocking I/O.
 pub fn find(view: &View, tenant: TenantId, account: AccountId, id: &str) -> Result<Option<Mask>, ReadError> {
     read::record(view, &MASKS.named(tenant, &record_name(account, id)))
 }
 
-/// The masks of an account, the newest first. Blocks.
+/// The masks of an account, the newest first. Does blocking I/O.
 pub fn of_account(view: &View, tenant: TenantId, account: AccountId) -> Result<Vec<Mask>, Problem> {
     let prefix = record_name(account, "");
     let mut masks = Vec::new();
@@ -70,33 +70,34 @@ pub fn of_account(view: &View, tenant: TenantId, account: AccountId) -> Result<V
     Ok(masks)
 }
 
-/// The host in a domain or URL.
-fn host(site: &str) -> Option<DomainName> {
+/// Extracts the host name from a mask's site, which is a domain or a URL.
+fn site_host(site: &str) -> Option<DomainName> {
     let rest = site.split_once("://").map_or(site, |(_, rest)| rest);
     let host = rest.split(['/', ':', '?', '#']).next()?;
     DomainName::parse_utf8(host).ok().filter(|_| host.contains('.'))
 }
 
-/// Whether a sender does not belong to the site that a mask was made for. A mask without a site has no strangers.
+/// Whether a sender does not belong to the web site that a mask was made for. Always false for a mask without a site.
 fn is_stranger(mask: &Mask, sender: &EmailAddress) -> bool {
-    host(&mask.settings.site)
+    site_host(&mask.settings.site)
         .is_some_and(|site| !spam_signals::is_same_site(site.as_str(), &sender.domain().to_string()))
 }
 
 impl Directory {
-    /// Where mail for a mask in this tenant goes. A blocked mask is unknown, so a sender cannot tell that somebody is behind it.
+    /// Finds where mail for a mask in this tenant goes. A blocked mask resolves as unknown, so that a sender cannot tell that
+    /// somebody owns it.
     pub async fn resolve_mask(
         &self,
         node: &Node,
         tenant: TenantId,
         mask: &EmailAddress,
     ) -> Result<Resolution, Problem> {
-        // Another node may have made or blocked the mask a moment ago.
+        // Catch up first, because another node may have created or blocked the mask a moment ago.
         self.catch_up().await?;
 
         self.snapshot().require_loaded(tenant)?;
         let address = mask.clone();
-        let receiver = node.try_read(move |store| receiver(&store.snapshot(), tenant, &address));
+        let receiver = node.try_read(move |store| find_receiver(&store.snapshot(), tenant, &address));
         Ok(match receiver.await? {
             Some(account) => self.snapshot().resolve_mask(tenant, mask, account),
             None => Resolution::Unknown,
@@ -121,7 +122,11 @@ impl Directory {
     }
 }
 
-fn receiver(view: &View, tenant: TenantId, address: &EmailAddress) -> Result<Option<AccountId>, ReadError> {
+fn find_receiver(
+    view: &View,
+    tenant: TenantId,
+    address: &EmailAddress,
+) -> Result<Option<AccountId>, ReadError> {
     let Some(account) = owner(view, tenant, address)? else {
         return Ok(None);
     };

@@ -1,4 +1,4 @@
-//! A password that is about to be set: typed, as the hash of another server, or none.
+//! A password that is about to be set: in clear text, as a hash from another server, or none at all.
 
 use std::pin::pin;
 
@@ -30,21 +30,22 @@ pub(crate) struct NewPassword {
     check_strength: bool,
 }
 
-/// A password in any of its forms.
+/// A new password as an administrator or an import gives it: in clear text, as a hash, or none.
 #[derive(Clone, Debug, Default)]
 pub enum GivenPassword {
-    /// There is none.
+    /// The account gets no password.
     #[default]
     None,
-    /// It has yet to be hashed.
+    /// A password in clear text, which has yet to be hashed.
     Clear(Secret),
-    /// Other software has hashed it.
+    /// A password hash that other software has made.
     Imported(PasswordHash),
 }
 
 impl NewPassword {
-    /// `known` is what others know of the account: its address and its name.
-    pub(crate) async fn checked(
+    /// Validates the password fields of a request, and returns the password. `known` holds the account's address and full name,
+    /// which the strength check treats as easy to guess.
+    pub(crate) async fn validate(
         self,
         context: &AdminContext,
         call: &Call,
@@ -53,10 +54,10 @@ impl NewPassword {
         let password = self.password.filter(|password| !password.expose().is_empty());
         let given = match (password, self.hash, self.no_password) {
             (Some(Arg(password)), None, false) => {
-                GivenPassword::clear(password).map_err(|why| why.in_field("password"))?
+                GivenPassword::clear(password).map_err(|error| error.in_field("password"))?
             }
             (None, Some(hash), false) => {
-                GivenPassword::from_hash(&hash).map_err(|why| why.in_field("hash"))?
+                GivenPassword::from_hash(&hash).map_err(|error| error.in_field("hash"))?
             }
             (None, None, true) => GivenPassword::None,
             (None, None, false) if call.is_dry_run => GivenPassword::None,
@@ -76,7 +77,7 @@ impl NewPassword {
             let password = given.clone();
             let check = context.read(move |_| {
                 let strength = password.check_strength(policy, &known.each_ref().map(String::as_str));
-                strength.map_err(|why| Problem::usage(why).in_field("password"))
+                strength.map_err(|error| Problem::usage(error).in_field("password"))
             });
             check.await?;
         }
@@ -85,10 +86,11 @@ impl NewPassword {
 }
 
 impl GivenPassword {
-    /// Whether an account has this password already. Setting it again would end its connections and log its devices out.
+    /// Whether an account already has this password. Setting the password again would end the account's connections and log its
+    /// devices out.
     ///
     /// # Errors
-    /// When the directory is not loaded, or the check of the hash panics.
+    /// Fails if the directory is not loaded, or the check of the hash panics.
     pub async fn is_current(&self, context: &AdminContext, account: AccountId) -> Result<bool, Problem> {
         let snapshot = crate::current_snapshot(context).await?;
         let Some(current) = snapshot
@@ -99,12 +101,12 @@ impl GivenPassword {
         };
 
         match self {
-            // An imported hash is better replaced.
+            // If the current hash is imported, report a difference even for the same password, so that the hash gets replaced.
             Self::Clear(password) if !current.is_imported() => {
                 let prepared = auth::saslprep::for_hash(password.clone());
                 let verifying = pin!(supervision::blocking(move || current.verify(&prepared)));
 
-                // A synchronisation would meet the same hash after each restart of its actor.
+                // Catch a panic. Otherwise a synchronisation would crash on the same hash after each restart of its actor.
                 supervision::catching(verifying).await.map_err(|panic| {
                     supervision::report_panic("password check", panic);
                     Problem::failed("the current password cannot be checked")
@@ -115,10 +117,10 @@ impl GivenPassword {
         }
     }
 
-    /// A password as its owner would type it.
+    /// Accepts a password in clear text, as its owner would type it.
     ///
     /// # Errors
-    /// When it is a hash, which nobody could log in with.
+    /// Fails if the text is a password hash. Its owner could not log in if the hash were taken as the password.
     pub fn clear(password: Secret) -> Result<Self, Problem> {
         if str::from_utf8(password.expose()).is_ok_and(is_hash) {
             return Err(Problem::usage(
@@ -128,29 +130,31 @@ impl GivenPassword {
         Ok(Self::Clear(password))
     }
 
-    /// The field for the password in a file of Dovecot, OpenLDAP or libc. It may also be clear, or mean that there is none.
+    /// Parses the password field of a Dovecot, OpenLDAP or `/etc/shadow` entry. The field may hold a hash, a password in clear
+    /// text, or a mark for "no password".
     ///
     /// # Errors
-    /// When it cannot be verified.
+    /// Fails if this server cannot verify passwords against the hash.
     pub fn from_hash(text: &str) -> Result<Self, Problem> {
         let text = text.trim();
         match imported::split_scheme(text) {
             Some((scheme, clear)) if matches!(&*scheme, "PLAIN" | "CLEAR" | "CLEARTEXT") => {
                 Ok(Self::Clear(Secret::new(clear)))
             }
-            // libc locks a password with these.
+            // In `/etc/shadow`, a leading `*` or `!` locks the password.
             Some((_, rest)) if rest.starts_with(['*', '!']) => Ok(Self::None),
             None if text.starts_with(['*', '!']) => Ok(Self::None),
             _ => PasswordHash::import(text)
                 .map(Self::Imported)
-                .map_err(|why| Problem::usage(why.to_string())),
+                .map_err(|error| Problem::usage(error.to_string())),
         }
     }
 
-    /// Applies the policy, unless there is no password or only its hash. Blocks.
+    /// Checks a clear-text password against the strength policy. A hash, or no password, always passes. Blocks the thread while it
+    /// estimates the strength.
     ///
     /// # Errors
-    /// Why it is too weak.
+    /// Fails with an explanation if the password is too weak.
     pub fn check_strength(&self, policy: PasswordPolicy, known: &[&str]) -> Result<(), String> {
         match self {
             Self::None | Self::Imported(_) => Ok(()),
@@ -158,10 +162,11 @@ impl GivenPassword {
         }
     }
 
-    /// What is stored for it, and what its owner should know.
+    /// Converts the password to its stored form, hashing it if needed. Also returns notes for the user, such as that SCRAM will not
+    /// work.
     ///
     /// # Errors
-    /// When it is empty or too long.
+    /// Fails if the password is empty or too long.
     pub async fn stored(self, context: &AdminContext) -> Result<(Option<Password>, Notes), Problem> {
         Ok(match self {
             Self::None => (None, Notes::default()),
@@ -180,7 +185,7 @@ pub fn is_hash(text: &str) -> bool {
     matches!(PasswordHash::import(text), Ok(_) | Err(imported::HashError::Cost))
 }
 
-/// What `auth.min_password_length` and `auth.min_password_strength` demand.
+/// The password policy from the settings `auth.min_password_length` and `auth.min_password_strength`.
 #[must_use]
 pub fn policy(context: &AdminContext) -> PasswordPolicy {
     let config = context.config();
@@ -190,10 +195,10 @@ pub fn policy(context: &AdminContext) -> PasswordPolicy {
     }
 }
 
-/// Hashes a password that the owner of an account has chosen.
+/// Checks the strength of a password that the owner of an account has chosen, and hashes it.
 ///
 /// # Errors
-/// When it is weaker than `auth.min_password_length` and `auth.min_password_strength` allow.
+/// Fails if the password is weaker than `auth.min_password_length` and `auth.min_password_strength` allow.
 pub async fn chosen_by_owner(
     context: &AdminContext,
     account: AccountId,
@@ -211,10 +216,10 @@ pub async fn chosen_by_owner(
             .unwrap_or_default();
         let known = [address.as_str(), snapshot.name(account).unwrap_or_default()];
         policy.check(&password, &known)?;
-        accounts::hash_with(&config.auth, &Secret::new(password)).map_err(|why| why.message)
+        accounts::hash_with(&config.auth, &Secret::new(password)).map_err(|error| error.message)
     });
     match hashed.await? {
         Ok((password, _)) => Ok(password),
-        Err(why) => Err(Problem::usage(why).in_field("password")),
+        Err(error) => Err(Problem::usage(error).in_field("password")),
     }
 }

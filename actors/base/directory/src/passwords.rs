@@ -50,21 +50,21 @@ impl Operation for AccountPassword {
         let snapshot = current_snapshot(context).await?;
         let name = snapshot.name(account.id).unwrap_or_default().to_owned();
         let known = [account.record.address.to_string(), name];
-        let password = self.password.checked(context, call, known).await?;
+        let password = self.password.validate(context, call, known).await?;
 
         record_use(context, call, &account, "set the password").await?;
         let FoundAccount {
             tenant, id, record, ..
         } = account;
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            let (password, notes) = password.stored(&at).await?;
+            let (password, notes) = password.stored(&work_context).await?;
             let set = SetPassword {
                 tenant,
                 account: id,
                 password,
             };
-            commit(&at, Command::SetPassword(set)).await?;
+            commit(&work_context, Command::SetPassword(set)).await?;
             Ok(notes)
         };
         call.change(format!("set the password of {}", record.address.shown()))
@@ -98,7 +98,7 @@ impl From<AppPasswordProtocol> for Protocol {
     }
 }
 
-/// The protocols that keep to a restriction. ManageSieve and ActiveSync do not, so they refuse restricted passwords.
+/// The protocols that enforce a restriction. ManageSieve and ActiveSync do not, so they refuse restricted passwords.
 const RESTRICTED_PROTOCOLS: [Protocol; 5] = [
     Protocol::Smtp,
     Protocol::Pop3,
@@ -107,12 +107,16 @@ const RESTRICTED_PROTOCOLS: [Protocol; 5] = [
     Protocol::Jmap,
 ];
 
-/// The protocols of a restricted password, from those of its request.
+/// Checks the protocols that a request names for a restricted password, and returns them. If it names none, returns all protocols
+/// that enforce restrictions.
 fn restricted_protocols(
     wanted: Vec<Protocol>,
     options: &RestrictionOptions,
 ) -> Result<Vec<Protocol>, Problem> {
-    if let Some(other) = wanted.iter().find(|it| !RESTRICTED_PROTOCOLS.contains(it)) {
+    if let Some(other) = wanted
+        .iter()
+        .find(|protocol| !RESTRICTED_PROTOCOLS.contains(protocol))
+    {
         let problem = Problem::usage(format!("{other} does not take restricted passwords"));
         return Err(problem.in_field("protocol"));
     }
@@ -122,7 +126,7 @@ fn restricted_protocols(
     }
 
     let mut protocols = RESTRICTED_PROTOCOLS.to_vec();
-    protocols.retain(|it| wanted.is_empty() || wanted.contains(it));
+    protocols.retain(|protocol| wanted.is_empty() || wanted.contains(protocol));
     Ok(protocols)
 }
 
@@ -149,7 +153,7 @@ pub struct AppPasswordAdd {
 #[derive(Serialize, JsonSchema)]
 pub struct CreatedAppPassword {
     app_password: String,
-    /// Only for a restricted password.
+    /// What the password may do; present only for a restricted password.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-json-only" = true))]
     restriction: Option<RestrictionDetails>,
@@ -161,13 +165,16 @@ impl Operation for AppPasswordAdd {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let account = find(context, &self.address).await?;
-        let (tenant, id) = (account.tenant, account.id);
-        // The owner notices a new password, but not this: the help desk could read along.
+        let tenant = account.tenant;
+        let id = account.id;
+        // The owner notices a changed password, but not an added app password. So the help desk must not add one, or it could read
+        // the mail unnoticed.
         if call.caller.account != Some((tenant, id)) && !call.caller.scopes.has(Scope::AccountsWrite) {
             return Err(Problem::not_allowed(
                 "an app password for another account needs the scope accounts:write",
             ));
         }
+
         let networks = self
             .password_networks
             .map(|networks| networks.0.0)
@@ -193,15 +200,18 @@ impl Operation for AppPasswordAdd {
         };
 
         record_use(context, call, &account, "added an app password").await?;
-        let (address, name) = (account.record.address, quoted(&self.name));
-        let at = context.clone();
+        let address = account.record.address;
+        let name = quoted(&self.name);
+        let work_context = context.clone();
         let work = async move {
             let password = AppPassword::generate(rand::random());
-            let created = at.clock.timestamp();
-            // The record of a restricted password opens no protocol, so it is useless without its restriction.
+            let created = work_context.clock.timestamp();
+            // The record of a restricted password lists no protocols. So the password grants nothing if its restriction is lost or
+            // ignored.
             let fully_opened = match &restriction {
                 Some(_) => Some(Vec::new()),
-                None => (!protocols.is_empty()).then(|| protocols.clone()),
+                None if protocols.is_empty() => None,
+                None => Some(protocols.clone()),
             };
             let app_password = records::AppPassword {
                 name: self.name,
@@ -226,7 +236,7 @@ impl Operation for AppPasswordAdd {
                 account: id,
                 app_password,
             };
-            commit_app_password(&at, add, side_records, restricted).await?;
+            commit_app_password(&work_context, add, side_records, restricted).await?;
 
             Ok(CreatedAppPassword {
                 app_password: password.reveal().as_str().to_owned(),
@@ -245,7 +255,8 @@ impl Operation for AppPasswordAdd {
     }
 }
 
-/// Commits one batch, so that the password never exists without its networks or its restriction.
+/// Commits an app password in one batch with its other records, so that the password never exists without its network limits or its
+/// restriction.
 async fn commit_app_password(
     context: &AdminContext,
     add: AddAppPassword,
@@ -278,17 +289,17 @@ pub struct AppPasswordList {
 #[derive(Serialize, JsonSchema)]
 pub struct AppPasswordRow {
     name: String,
-    /// Protocols that accept it; null for all.
+    /// Protocols that accept the app password; null for all.
     protocols: Option<Vec<&'static str>>,
     expires: Option<Time>,
     created: Time,
-    /// The networks from which it works; empty for all.
+    /// The networks from which the app password works; empty for all.
     networks: Vec<String>,
-    /// Its last recorded login. Later logins within the same hour are not recorded.
+    /// The last recorded login with the app password. Later logins within the same hour are not recorded.
     last_used: Option<Time>,
-    /// What it may do, in words; null if it is not restricted.
+    /// What the app password may do, in words; null if it is not restricted.
     restricted_to: Option<String>,
-    /// The same for programs.
+    /// What the app password may do, as fields for programs.
     #[schemars(extend("x-code" = true))]
     restriction: Option<RestrictionDetails>,
 }
@@ -321,7 +332,8 @@ impl Operation for AppPasswordList {
 
             rows.push(AppPasswordRow {
                 name: password.name.clone(),
-                protocols: protocols.map(|protocols| protocols.iter().map(|it| it.word()).collect()),
+                protocols: protocols
+                    .map(|protocols| protocols.iter().map(|protocol| protocol.word()).collect()),
                 expires: password.expires.map(Into::into),
                 created: password.created.into(),
                 networks: networks.iter().map(ToString::to_string).collect(),
@@ -355,7 +367,8 @@ impl Operation for AppPasswordRemove {
         let FoundAccount {
             tenant, id, record, ..
         } = find(context, &self.address).await?;
-        let (address, name) = (record.address, self.name);
+        let address = record.address;
+        let name = self.name;
         if !record.app_passwords.iter().any(|known| known.name == name) {
             return Err(Problem::not_found(format!(
                 "{address} has no app password {name:?}"
@@ -391,7 +404,8 @@ impl Operation for IdentityAdd {
         let FoundAccount {
             tenant, id, record, ..
         } = find(context, &self.address).await?;
-        let (address, identity) = (record.address, self.identity.0);
+        let address = record.address;
+        let identity = self.identity.0;
         if let Some(domain) = identity.to_string().strip_prefix("*@") {
             let hint = format!("* is no pattern here: write @{domain} for all addresses of the domain");
             return Err(Problem::usage(hint).in_field("identity"));
@@ -464,7 +478,7 @@ impl Operation for IdentityRemove {
         let known = record
             .identities
             .into_iter()
-            .find(|it| it.is_same(&self.identity));
+            .find(|known| known.is_same(&self.identity));
         let Some(identity) = known else {
             let identity = self.identity.0;
             return Err(Problem::not_found(format!(

@@ -1,4 +1,4 @@
-//! Reading and changing the profile of an account, and the operation on its name.
+//! Reads and changes the profile of an account, and implements the operation `account name`.
 
 use message::{AccountId, EmailAddress, TenantId};
 use operation_schema::{Problem, Spec};
@@ -16,7 +16,7 @@ use crate::{
     argument, commit, make, require_format_level,
 };
 
-/// A full name without spaces around it. It may be empty.
+/// A person's or group's full name, trimmed of surrounding spaces. It may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FullName(pub String);
 
@@ -34,20 +34,20 @@ impl Word for FullName {
     }
 }
 
-/// The profile of an account.
+/// Reads the profile of an account from the store.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn read(context: &AdminContext, tenant: TenantId, account: AccountId) -> Result<Profile, Problem> {
     context
         .read(move |store| people::profile(&store.snapshot(), tenant, account))
         .await
 }
 
-/// A command that changes nothing yet: change its `after`.
+/// Reads an account's profile, and returns a command that leaves it unchanged. The caller then edits the command's `after`.
 ///
 /// # Errors
-/// When the store cannot be read, or a node of the cluster knows no profiles.
+/// Fails if the store cannot be read, or a node of the cluster is too old for profiles.
 pub async fn edit(context: &AdminContext, account: &FoundAccount) -> Result<SetProfile, Problem> {
     require_format_level(context).await?;
     let before = read(context, account.tenant, account.id).await?;
@@ -59,16 +59,16 @@ pub async fn edit(context: &AdminContext, account: &FoundAccount) -> Result<SetP
     })
 }
 
-/// The command for a changed profile.
+/// Wraps a change of a profile in a store command.
 #[must_use]
 pub fn command(set: SetProfile) -> Command {
     Command::SetProfile(Box::new(set))
 }
 
-/// Says why the password of an account cannot be set here, if that is so.
+/// Checks that the password of an account can be set on this server.
 ///
 /// # Errors
-/// When it is a group, or its password is in an LDAP directory.
+/// Fails if the account is a group, or its password is in an LDAP directory.
 pub async fn check_own_password(context: &AdminContext, account: &FoundAccount) -> Result<(), Problem> {
     let address = account.record.address.shown();
     let profile = read(context, account.tenant, account.id).await?;
@@ -96,7 +96,7 @@ pub struct AccountName {
     /// Address of the account
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
-    /// Such as "Alice Miller"; without it the name is removed
+    /// The full name, such as "Alice Miller"; without it the name is removed
     name: Option<Arg<FullName>>,
 }
 
@@ -124,10 +124,11 @@ impl Operation for AccountName {
     }
 }
 
-/// Puts accounts into a group or takes them out of it. Those for which that is so already are not written.
+/// Adds accounts to a group or removes them. Each entry of `members` says whether the account is to be a member. Profiles that need
+/// no change are not written.
 ///
 /// # Errors
-/// When the store cannot be read or written. A repetition does the rest.
+/// Fails if the store cannot be read or written. Some accounts may have been changed by then, and a retry changes the rest.
 pub async fn set_memberships(
     context: &AdminContext,
     (tenant, group): (TenantId, AccountId),
@@ -135,7 +136,8 @@ pub async fn set_memberships(
 ) -> Result<(), Problem> {
     for part in members.chunks(MAX_BATCH).map(<[_]>::to_vec) {
         let read = context.read(move |store| {
-            let (view, mut commands) = (store.snapshot(), Vec::new());
+            let view = store.snapshot();
+            let mut commands = Vec::new();
             for (account, is_member) in part {
                 let before = people::profile(&view, tenant, account)?;
                 let mut after = before.clone();
@@ -144,14 +146,14 @@ pub async fn set_memberships(
                 } else {
                     after.groups.remove(&group)
                 };
-                commands.extend(is_changed.then(|| {
-                    command(SetProfile {
+                if is_changed {
+                    commands.push(command(SetProfile {
                         tenant,
                         account,
                         before,
                         after,
-                    })
-                }));
+                    }));
+                }
             }
             Ok::<_, Problem>(commands)
         });

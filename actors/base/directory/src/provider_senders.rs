@@ -1,8 +1,8 @@
-//! Addresses of connected accounts as senders.
+//! Sending mail from the address of a connected account, which is a user's account at another provider.
 //!
-//! Nothing proves that such an address belongs to the user: only the provider can judge that. So mail from the address goes to the
-//! provider for every recipient, also for local ones, and gets no signature of this server. Each connected account has a queue of
-//! its own, so a failing provider holds up no other mail.
+//! Nothing proves that such an address belongs to the user: only the provider can judge that. So mail from the address goes through
+//! the provider for every recipient, even for local ones, and gets no DKIM signature from this server. Each connected account has
+//! its own queue, so a failing provider holds up no other mail.
 
 use message::{AccountId, DomainName, EmailAddress};
 use operation_schema::Problem;
@@ -15,16 +15,18 @@ use store::{
 
 use crate::DirectorySnapshot;
 
-/// Queues are named like domains. This name can never be in the DNS. RFC 6761 §6.4
+/// The suffix of the queue name of a connected account. Queues are named like domains, and a name under `.invalid` can never exist
+/// in DNS. RFC 6761 §6.4
 const QUEUE_SUFFIX: &str = ".connected-account.invalid";
 
-/// Why mail from an address [is not sent](DirectorySnapshot::is_provider_turned_off), for its sender.
+/// The reason that a user is given when the tenant [has turned off](DirectorySnapshot::is_provider_turned_off) sending through
+/// other providers.
 pub const SENDING_TURNED_OFF: &str = "the organisation has turned off sending through other providers";
 
 /// The name of the queue for mail from a connected account.
 ///
 /// # Errors
-/// If the id is no label of a domain name.
+/// Fails if the id of the connected account is not a valid label of a domain name.
 pub fn provider_queue(source: &ConnectedAccount) -> Result<DomainName, Problem> {
     Ok(DomainName::parse(
         format!("{}{QUEUE_SUFFIX}", source.id).as_bytes(),
@@ -37,17 +39,18 @@ pub fn is_provider_queue(queue: &DomainName) -> bool {
     queue.as_str().ends_with(QUEUE_SUFFIX)
 }
 
-/// Whether a recipient gets a message through the provider of a connected account.
+/// Whether a route delivers through the provider of a connected account.
 #[must_use]
 pub fn leads_to_provider(route: &Route) -> bool {
     route.remote_domain().is_some_and(is_provider_queue)
 }
 
 impl DirectorySnapshot {
-    /// The connected accounts from whose addresses an account can send; none if its organisation has turned that off. Blocks.
+    /// The connected accounts from whose addresses an account can send. Empty if the account's tenant has turned off sending
+    /// through other providers. Does blocking I/O.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn provider_senders(
         &self,
         view: &View,
@@ -59,10 +62,11 @@ impl DirectorySnapshot {
         self.sources_with_outgoing_server(view, account)
     }
 
-    /// Whether an account would send mail from `address` through a provider, had its organisation not turned that off. Blocks.
+    /// Whether mail from `address` would go through a connected account's provider, but the account's tenant has turned that
+    /// feature off. Does blocking I/O.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn is_provider_turned_off(
         &self,
         view: &View,
@@ -93,15 +97,15 @@ impl DirectorySnapshot {
         };
 
         let mut sources = connected_accounts(view, tenant, account)?;
-        // The domain may have moved to this server since the account was connected.
+        // Skip an address whose domain has moved to this server since the account was connected.
         sources.retain(|source| source.send_through.is_some() && self.is_hosted_elsewhere(&source.address));
         Ok(sources)
     }
 
-    /// The connected account through which an account sends mail from `address`. Blocks.
+    /// The connected account through which an account sends mail from `address`. Does blocking I/O.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn provider_sender(
         &self,
         view: &View,

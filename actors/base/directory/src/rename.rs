@@ -24,13 +24,13 @@ use store::{
 };
 
 use super::{
-    accounts::{FoundAccount, domain_of_account, find, find_in, taken},
+    accounts::{FoundAccount, address_taken, domain_of_account, find, find_in},
     argument,
-    domains::{commit_address, foreign},
+    domains::{commit_address, not_in_local_domain},
     has_format_level, profiles,
 };
 
-/// How many of its earlier addresses still log in to an account.
+/// How many former addresses of a renamed account still work as login names.
 pub const MAX_FORMER_LOGINS: usize = 10;
 
 /// Rename an account; its mail stays, and aliases, catch-alls, mailing lists and forwardings follow
@@ -56,16 +56,16 @@ impl Operation for AccountRename {
 }
 
 impl AccountRename {
-    /// The old address and the new one.
+    /// The old address and the new address, in this order.
     #[must_use]
     pub const fn addresses(&self) -> [&EmailAddress; 2] {
         [&self.address.0, &self.new_address.0]
     }
 
-    /// Runs it, with further commands in its batch and further notes in its answer.
+    /// Renames the account. The commands in `more` are committed in the same batch, and `more_notes` are added to the answer.
     ///
     /// # Errors
-    /// When the account cannot have the new address.
+    /// Fails if the account cannot have the new address.
     pub async fn run_with(
         self,
         context: &AdminContext,
@@ -78,20 +78,22 @@ impl AccountRename {
             let account = find(context, &self.address).await?;
             let mut set = profiles::edit(context, &account).await?;
             let former = &mut set.after.former_logins;
-            former.retain(|it| it.lookup_key() != self.new_address.lookup_key());
+            former.retain(|login| login.lookup_key() != self.new_address.lookup_key());
             former.insert(0, account.record.address);
             former.truncate(MAX_FORMER_LOGINS);
             more.push(profiles::command(set));
         }
 
         let renaming = context
-            .read(move |store| find_references(store, &self.address, self.new_address.0, self.keep_alias))
+            .read(move |store| plan_renaming(store, &self.address, self.new_address.0, self.keep_alias))
             .await?;
         let RenameAccount { from, to, .. } = renaming.command.clone();
         more.extend(
             note_former_address(context, renaming.command.tenant, renaming.command.account, &from).await?,
         );
-        let (aliases, domains) = (renaming.command.aliases.len(), renaming.command.domains.len());
+
+        let aliases = renaming.command.aliases.len();
+        let domains = renaming.command.domains.len();
         let option = if renaming.takes_alias { " --keep-alias" } else { "" };
         let change = call
             .change(format!(
@@ -104,6 +106,7 @@ impl AccountRename {
                 argument(&from)
             ))
             .touching(1 + aliases + domains);
+
         let notes = renaming.other_senders.iter().map(|account| {
             let account = account.shown();
             format!(
@@ -118,15 +121,21 @@ impl AccountRename {
                 "{from} neither logs in nor gets mail any more, because it was not kept as an alias (`--keep-alias`)"
             ));
         }
-        let at = context.clone();
+
+        let work_context = context.clone();
         let work = async move {
             let handover =
-                crate::succession::Handover::plan(&at, &to, Some(renaming.command.account)).await?;
+                crate::succession::Handover::plan(&work_context, &to, Some(renaming.command.account)).await?;
 
             let mut commands = renaming.lists;
             commands.insert(0, Command::RenameAccount(renaming.command));
             commands.extend(more);
-            commit_address(&at, handover.batch_with(&at, commands).await?, &to).await?;
+            commit_address(
+                &work_context,
+                handover.batch_with(&work_context, commands).await?,
+                &to,
+            )
+            .await?;
             notes.notes.extend(handover.notes);
             Ok(notes)
         };
@@ -134,10 +143,10 @@ impl AccountRename {
     }
 }
 
-/// The commands that rename an account, with its aliases, catch-alls and mailing lists. Blocks.
+/// Builds the commands that rename an account and update its aliases, catch-alls and mailing lists. Does blocking I/O.
 ///
 /// # Errors
-/// When the account cannot have the new address.
+/// Fails if the account cannot have the new address.
 pub fn commands(
     store: &Store,
     from: &EmailAddress,
@@ -146,16 +155,16 @@ pub fn commands(
 ) -> Result<Vec<Command>, Problem> {
     let Renaming {
         command, mut lists, ..
-    } = find_references(store, from, to, keeps_alias)?;
+    } = plan_renaming(store, from, to, keeps_alias)?;
     lists.insert(0, Command::RenameAccount(command));
     Ok(lists)
 }
 
-/// The command that records the address which an account gives up, so that its meetings can follow. `None` while a cluster has
-/// older nodes.
+/// Builds the command that records the address which an account gives up, so that the account's meetings can be updated. `None`
+/// while a node of the cluster is too old for such records.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn note_former_address(
     context: &AdminContext,
     tenant: TenantId,
@@ -185,19 +194,20 @@ pub async fn note_former_address(
     )?)))
 }
 
-/// The changes that a new address needs.
+/// The planned changes for renaming an account.
 struct Renaming {
     command: RenameAccount,
-    /// The changes of mailing lists.
+    /// The commands that update the members and moderators of mailing lists.
     lists: Vec<Command>,
-    /// Whether the new address is an alias of the account, which it replaces.
+    /// Whether the new address is now an alias of the account. The rename then replaces that alias.
     takes_alias: bool,
-    /// Other accounts that may send as the old address. This is not changed.
+    /// Other accounts that may send as the old address. The rename leaves those identities as they are.
     other_senders: Vec<EmailAddress>,
 }
 
-/// Finds all references to the old address. Blocks.
-fn find_references(
+/// Checks that an account can get the address `to`, and plans the changes to everything that refers to its old address. Does
+/// blocking I/O.
+fn plan_renaming(
     store: &Store,
     from: &EmailAddress,
     to: EmailAddress,
@@ -207,10 +217,12 @@ fn find_references(
         tenant, id, record, ..
     } = find_in(store, from)?;
     let from = record.address;
-    let (key, new_key) = (from.lookup_key(), to.lookup_key());
+    let key = from.lookup_key();
+    let new_key = to.lookup_key();
     if from == to || (key == new_key && keeps_alias) {
-        return Err(taken(&to));
+        return Err(address_taken(&to));
     }
+
     let snapshot = store.snapshot();
     let domain = domain_of_account(&to)?;
     match directory::tenant_of_domain(&snapshot, domain)? {
@@ -220,8 +232,10 @@ fn find_references(
                 "{domain} belongs to another tenant, and an account cannot move to one"
             )));
         }
-        None => return Err(foreign(&to)),
+        None => return Err(not_in_local_domain(&to)),
     }
+
+    // The new address must be free, or belong to the account itself, or be an alias that leads only to the account.
     let mut owners = HashMap::new();
     directory::addresses(&snapshot, tenant, |known| {
         owners.insert(known.address.lookup_key(), (known.address, known.owner));
@@ -229,10 +243,11 @@ fn find_references(
     let takes_alias = match owners.get(&new_key).map(|(_, owner)| owner) {
         None => false,
         Some(AddressOwner::Account(owner)) if *owner == id => false,
-        Some(AddressOwner::Account(_)) => return Err(taken(&to)),
-        Some(AddressOwner::Alias(targets)) if targets.iter().all(|it| it.lookup_key() == key) => true,
-        Some(AddressOwner::Alias(_) | AddressOwner::List(_)) => return Err(taken(&to)),
+        Some(AddressOwner::Account(_)) => return Err(address_taken(&to)),
+        Some(AddressOwner::Alias(targets)) if targets.iter().all(|target| target.lookup_key() == key) => true,
+        Some(AddressOwner::Alias(_) | AddressOwner::List(_)) => return Err(address_taken(&to)),
     };
+
     let aliases = following_aliases(&owners, &key, &to);
     let mut domains = Vec::new();
     directory::domains(&snapshot, tenant, |domain| {
@@ -241,8 +256,9 @@ fn find_references(
         }
     })?;
     check_count(&aliases, &domains)?;
+
     let other_senders = other_senders(store, tenant, id, &key)?;
-    let lists = crate::lists::replacing(&snapshot, tenant, &from, Some(&to))?;
+    let lists = crate::lists::plan_replacing(&snapshot, tenant, &from, Some(&to))?;
     let command = RenameAccount {
         tenant,
         account: id,
@@ -260,15 +276,15 @@ fn find_references(
     })
 }
 
-/// The aliases that lead to the address with this lookup key, with their targets after it is renamed.
+/// The aliases that lead to the address with the lookup key `key`, each with its targets after that address is renamed to `to`.
 fn following_aliases(
     owners: &HashMap<String, (EmailAddress, AddressOwner)>,
     key: &str,
     to: &EmailAddress,
 ) -> Vec<FollowingAlias> {
     let new_key = to.lookup_key();
-    // An address with a +tag that is an alias or account itself does not belong to this account.
-    let refers_to_it = |target: &EmailAddress| {
+    // A target with a `+tag` refers to the renamed account, unless the tagged address is an alias or account of its own.
+    let refers_to_account = |target: &EmailAddress| {
         let exact = target.lookup_key();
         exact == key || (!owners.contains_key(&exact) && target.base().lookup_key() == key)
     };
@@ -276,11 +292,14 @@ fn following_aliases(
     for (named, (address, owner)) in owners {
         if let AddressOwner::Alias(targets) = owner
             && *named != new_key
-            && targets.iter().any(refers_to_it)
+            && targets.iter().any(refers_to_account)
         {
-            let retarget = |target: &EmailAddress| match refers_to_it(target) {
-                true => tagged(to, target.detail()),
-                false => target.clone(),
+            let retarget = |target: &EmailAddress| {
+                if refers_to_account(target) {
+                    with_tag(to, target.detail())
+                } else {
+                    target.clone()
+                }
             };
             aliases.push(FollowingAlias {
                 address: address.clone(),
@@ -304,8 +323,8 @@ fn check_count(aliases: &[FollowingAlias], domains: &[DomainName]) -> Result<(),
     Ok(())
 }
 
-/// The same address with a tag, unless it would be too long for one.
-fn tagged(address: &EmailAddress, tag: Option<&str>) -> EmailAddress {
+/// Adds a `+tag` to an address. Returns the address unchanged if `tag` is `None`, or the result would be too long.
+fn with_tag(address: &EmailAddress, tag: Option<&str>) -> EmailAddress {
     let tagged = tag.and_then(|tag| {
         let local = LocalPart::from_content(&format!("{}+{tag}", address.local().as_str())).ok()?;
         EmailAddress::new(local, address.domain().clone()).ok()
@@ -313,7 +332,7 @@ fn tagged(address: &EmailAddress, tag: Option<&str>) -> EmailAddress {
     tagged.unwrap_or_else(|| address.clone())
 }
 
-/// Other accounts that may send as this address.
+/// The addresses of the other accounts that have the address `key` as an identity, and so may send as it.
 fn other_senders(
     store: &Store,
     tenant: TenantId,
@@ -333,7 +352,7 @@ fn other_senders(
     Ok(senders)
 }
 
-/// The accounts that have had an address, without its tag, and were renamed. Blocks.
+/// The accounts that had this address before they were renamed. A tag in the address is ignored. Does blocking I/O.
 ///
 /// # Errors
 /// Fails if the store cannot be read.

@@ -20,10 +20,10 @@ use store::{
 
 use crate::{accounts::find, argument, commit, require_level};
 
-/// Why the mail of an account that is banned from sending does not leave.
+/// The reason that is given when mail is refused because its account is banned from sending.
 pub const SENDING_BANNED: &str = "an administrator has banned this account from sending";
 
-/// The most networks of one password. Each login compares its client with all of them.
+/// The most networks to which one password can be limited. Each login compares the client's IP address with all of them.
 const MAX_NETWORKS: usize = 64;
 
 /// Whether an account may send.
@@ -47,7 +47,7 @@ impl Sending {
     }
 }
 
-/// Networks that are written as one word, with commas between them. The empty word is the empty list.
+/// A list of IP networks, written as one argument with commas between them. An empty argument is the empty list.
 pub(crate) struct Networks(pub(crate) Vec<Network>);
 
 impl Word for Networks {
@@ -76,36 +76,37 @@ fn with_commas(networks: &[Network]) -> String {
     Vec::from_iter(networks.iter().map(ToString::to_string)).join(",")
 }
 
-/// What the store had when the restrictions of an account were read.
-enum Stored {
+/// The state of an account's restrictions record at the time when it was read.
+enum StoredRestrictions {
     Nothing,
     Record(AccountRestrictions),
     Damaged,
 }
 
-/// A change of the restrictions of an account. Its command is rejected if somebody else changes them first.
+/// A pending change of an account's restrictions. The store rejects its command if somebody else changes the restrictions first.
 pub(crate) struct RestrictionEdit {
     tenant: TenantId,
     account: AccountId,
-    before: Stored,
+    before: StoredRestrictions,
     after: AccountRestrictions,
 }
 
 impl RestrictionEdit {
-    /// Reads the restrictions. Fails if their record is damaged, because a new record would lift the restrictions that were in it.
+    /// Reads an account's restrictions in order to change them. Fails if their record is damaged, because a new record would lift
+    /// the restrictions that the damaged record held.
     pub(crate) async fn begin(
         context: &AdminContext,
         tenant: TenantId,
         account: AccountId,
     ) -> Result<Self, Problem> {
         let edit = Self::begin_or_replace(context, tenant, account).await?;
-        if matches!(edit.before, Stored::Damaged) {
+        if matches!(edit.before, StoredRestrictions::Damaged) {
             return Err(Problem::failed(DAMAGED));
         }
         Ok(edit)
     }
 
-    /// Reads the restrictions. A damaged record counts as one without any.
+    /// Reads an account's restrictions in order to change them. A damaged record counts as having no restrictions.
     async fn begin_or_replace(
         context: &AdminContext,
         tenant: TenantId,
@@ -117,21 +118,22 @@ impl RestrictionEdit {
             .await
     }
 
-    /// Blocks.
+    /// Reads an account's restrictions from a view of the store. Does blocking I/O.
     fn read(view: &View, tenant: TenantId, account: AccountId) -> Result<Self, Problem> {
         let key = ACCOUNT_RESTRICTIONS.named(tenant, &account.to_string());
         let before = match read::record(view, &key) {
-            Ok(Some(record)) => Stored::Record(record),
-            Ok(None) => Stored::Nothing,
-            Err(ReadError::Damaged(_)) => Stored::Damaged,
+            Ok(Some(record)) => StoredRestrictions::Record(record),
+            Ok(None) => StoredRestrictions::Nothing,
+            Err(ReadError::Damaged(_)) => StoredRestrictions::Damaged,
             Err(error) => return Err(error.into()),
         };
         let mut after = match &before {
-            Stored::Record(record) => record.clone(),
-            Stored::Nothing | Stored::Damaged => AccountRestrictions::default(),
+            StoredRestrictions::Record(record) => record.clone(),
+            StoredRestrictions::Nothing | StoredRestrictions::Damaged => AccountRestrictions::default(),
         };
 
-        // The networks of removed app passwords are dropped here. The same view has each password and its networks, or neither.
+        // Drop the networks of app passwords that were removed. A password and its networks are committed together, so this view
+        // has either both or neither.
         let record = directory::account(view, tenant, account)?;
         let record = record.ok_or_else(|| Problem::not_found("the account has just been deleted"))?;
         let existing = Vec::from_iter(
@@ -167,9 +169,9 @@ impl RestrictionEdit {
         };
 
         Ok(Command::Save(match &self.before {
-            Stored::Nothing => save.replacing::<AccountRestrictions>(None)?,
-            Stored::Record(record) => save.replacing(Some(record))?,
-            Stored::Damaged => save,
+            StoredRestrictions::Nothing => save.replacing::<AccountRestrictions>(None)?,
+            StoredRestrictions::Record(record) => save.replacing(Some(record))?,
+            StoredRestrictions::Damaged => save,
         }))
     }
 }
@@ -218,7 +220,7 @@ impl Operation for AccountSet {
             RestrictionEdit::begin(context, account.tenant, account.id).await?
         };
         let mut notes = Vec::new();
-        if matches!(edit.before, Stored::Damaged) {
+        if matches!(edit.before, StoredRestrictions::Damaged) {
             notes.push(
                 "the earlier restrictions were damaged, so app passwords that had networks now work from all"
                     .to_owned(),
@@ -261,9 +263,9 @@ impl Operation for AccountSet {
         }
 
         let command = edit.command()?;
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            commit(&at, command).await?;
+            commit(&work_context, command).await?;
             Ok(Notes::from(notes))
         };
         call.change(effects.join(", and "))

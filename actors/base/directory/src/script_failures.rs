@@ -1,4 +1,5 @@
-//! Which accounts have a Sieve script that fails, for `today`. The node that delivers keeps this in memory; trails have the rest.
+//! Remembers which accounts have a failing Sieve script, for the command `today`. The delivering node keeps this in memory. The
+//! details are in the trails of the messages.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -8,12 +9,12 @@ use parking_lot::Mutex;
 const RETENTION: Duration = Duration::from_hours(24);
 const MAX_ACCOUNTS: usize = 1000;
 
-/// The last failure of each account. Copies share them.
+/// The time and the message of each account's last script failure. Clones share the data.
 #[derive(Clone, Default)]
 pub struct ScriptFailures(Arc<Mutex<BTreeMap<AccountId, (Timestamp, MessageId)>>>);
 
 impl ScriptFailures {
-    /// Notes that the scripts of an account have failed for a message.
+    /// Records that the Sieve scripts of an account have failed for a message.
     pub fn note(&self, account: AccountId, message: MessageId, now: Timestamp) {
         let mut all = self.0.lock();
         all.retain(|_, (at, _)| now.since(*at) < RETENTION);
@@ -27,7 +28,7 @@ impl ScriptFailures {
         self.0.lock().remove(&account);
     }
 
-    /// Those of the last 24 hours, each with its last message.
+    /// The accounts whose scripts have failed within the last 24 hours, each with the last message for which they failed.
     #[must_use]
     pub fn recent(&self, now: Timestamp) -> Vec<(AccountId, MessageId)> {
         let all = self.0.lock();

@@ -56,24 +56,24 @@ pub use self::{
 };
 use super::{access::AccessIndex, dkim_keys::KeyCell};
 
-/// A snapshot of the directory, over all tenants: the names of domains and addresses are unique on a server. Copies share what
-/// is the same in both.
+/// An immutable view of the directory. One snapshot covers all tenants, because domains and addresses are unique on a server.
+/// Clones are cheap: they share all unchanged data.
 #[derive(Clone, Default)]
 pub struct DirectorySnapshot {
-    /// Roles, tokens, sessions and second factors.
+    /// The roles, tokens, web sessions and second factors of all tenants.
     pub access: AccessIndex,
     tenants: Arc<Tenants>,
     domains: HashTrieMapSync<DomainName, DirectoryDomain>,
-    /// Accounts and aliases by the lookup key of their address.
+    /// The account, alias or mailing list that owns each address, by the lookup key of the address.
     addresses: CountedMap<String, AddressOwner>,
     accounts: CountedMap<AccountId, DirectoryAccount>,
     /// The direct members of each group.
     members: HashTrieMapSync<AccountId, HashTrieSetSync<AccountId>>,
-    /// The group that has the public folders of a tenant.
+    /// For each tenant, the group that owns its public folders.
     public_owners: HashTrieMapSync<TenantId, AccountId>,
-    /// How many people of a tenant have a full name with this hash of its shape.
+    /// How many people of a tenant have each full name. The key is a hash of the normalised name.
     names: HashTrieMapSync<(TenantId, names::Shape), u32>,
-    /// The local parts of the aliases with `*` in each domain, the longest first.
+    /// For each domain, the local parts of its wildcard aliases (those with `*`), the longest first.
     patterns: HashTrieMapSync<DomainName, Vec<String>>,
     policy: PolicyIndex,
     validity: validity::ValidityIndex,
@@ -82,59 +82,63 @@ pub struct DirectorySnapshot {
     restricted: restricted_credentials::RestrictedIndex,
     /// The names of the LDAP directories in the configuration.
     ldap_sources: Arc<HashSet<String>>,
-    /// What each tier of the configuration turns off, by the name of the tier.
+    /// The self-service features that each tier of the configuration turns off, by the name of the tier.
     turned_off_by_tier: Arc<HashMap<String, Vec<SelfService>>>,
-    /// The tenants that are still to be read, with the lookups that were made in each.
+    /// The tenants that are not completely read yet, each with the lookups that were already made in that tenant.
     incomplete: HashTrieMapSync<TenantId, HashTrieSetSync<incomplete::Lookup>>,
-    /// Those of them that were loaded before, and lack only some changes.
+    /// The incomplete tenants that were fully loaded before, and lack only some recent changes.
     refreshing: HashTrieSetSync<TenantId>,
-    /// Records and parts of the directory that could not be read. An address that is not found may be in one of them.
+    /// How many records or parts of the directory could not be read. While this is not zero, an address that is not found may still
+    /// exist.
     unreadable: usize,
-    /// Domains whose mail is accepted because of a route of the configuration. `true`: it is discarded.
+    /// Domains whose mail is accepted because of a route in the configuration. The value is `true` if the mail is discarded, and
+    /// `false` if it is relayed.
     routed: Arc<HashMap<DomainName, bool>>,
-    /// Domains whose route leads to another server, which has the addresses that are not here.
-    split: Arc<HashSet<DomainName>>,
-    /// `smtp.tag_separators` without `+`.
+    /// Split domains: their route leads to another server, which has the addresses that do not exist on this one.
+    split_domains: Arc<HashSet<DomainName>>,
+    /// The characters besides `+` that separate a tag from the local part (`smtp.tag_separators`).
     other_separators: String,
     naming: Arc<Naming>,
-    /// `smtp.check_senders` is off.
+    /// Whether `smtp.check_senders` is off, so that accounts may send from addresses that are not their own.
     allows_any_sender: bool,
-    /// `smtp.check_local_senders` is off.
+    /// Whether `smtp.check_local_senders` is off, so that Unix users may send from any address of their tenant.
     allows_any_local_sender: bool,
-    /// The lookup keys of the accounts of relays with `any_sender`.
+    /// The lookup keys of the accounts that belong to relays with the setting `any_sender`.
     unchecked_senders: Arc<[String]>,
-    /// The name of this server, which has a postmaster, too.
+    /// The host name of this server. Mail for the postmaster at this name is accepted, too.
     hostname: Option<DomainName>,
-    /// `auth.default_domain`.
+    /// The domain that is added to a login name without one (`auth.default_domain`).
     default_domain: Option<DomainName>,
-    /// `server.root_mail`.
+    /// The addresses that the configuration names as receivers of mail for root (`server.root_mail`).
     root_mail: Arc<[EmailAddress]>,
-    /// Results of [`postmaster`](Self::postmaster), which looks at all domains. Every change starts a new cache.
+    /// Cache of the results of [`postmaster`](Self::postmaster), which scans all domains. Every change of the directory starts a
+    /// new cache.
     postmasters: Arc<Mutex<HashMap<TenantId, Resolution>>>,
     index: Indexes,
-    /// The key for SCRAM verifiers of unknown accounts and for return paths; none before the first start has created it.
+    /// The secret key for decoy SCRAM verifiers of unknown accounts, and for signing rewritten return paths. `None` until the first
+    /// start of the server has created the key.
     decoy_key: Option<DecoyKey>,
-    /// How many accounts have a SCRAM verifier with so many iterations.
-    iterations: BTreeMap<u32, u64>,
-    /// The iterations of new verifiers.
-    usual_iterations: u32,
-    /// How many accounts that are not suspended have an imported hash.
+    /// For each SCRAM iteration count, the number of accounts whose verifier uses that count.
+    accounts_by_iterations: BTreeMap<u32, u64>,
+    /// The iteration count of new SCRAM verifiers (`auth.scram_iterations`).
+    new_verifier_iterations: u32,
+    /// How many active accounts have a password hash that was imported from other software.
     imported_hashes: usize,
-    /// How many have their password in an LDAP directory.
-    outside_passwords: usize,
+    /// How many active accounts have their password in an LDAP directory.
+    ldap_passwords: usize,
 }
 
-/// All tenants of the server.
+/// All tenants of the server, by id.
 pub type Tenants = BTreeMap<TenantId, DirectoryTenant>;
 
-/// A tenant.
+/// The data of one tenant that the snapshot keeps in memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectoryTenant {
-    /// Its name.
+    /// The name by which commands and routes refer to the tenant.
     pub name: String,
-    /// Its tier, limits and status.
+    /// The tier, limits and status of the tenant.
     pub plan: Arc<TenantPlan>,
-    /// Whether it has a quota.
+    /// Whether the tenant has a storage quota.
     is_limited: bool,
 }
 
@@ -149,71 +153,72 @@ struct DirectoryAccount {
     tenant: TenantId,
     address: EmailAddress,
     credentials: Arc<Credentials>,
-    /// Of the hash in `credentials`. It is kept, because each command of a connection compares it.
+    /// The fingerprint of the password hash in `credentials`. It is cached, because a connection compares it before each command.
     password_fingerprint: Option<Fingerprint>,
-    /// The lookup keys of the addresses that it may send as, beginning with its own.
+    /// The lookup keys of the addresses that the account may send as. The first is the account's own address.
     addresses: Vec<String>,
-    /// The domains in which it may send as any address.
+    /// The domains in which the account may send as any address.
     domains: Vec<DomainName>,
-    /// None if its record cannot be read.
+    /// `None` if the record of the account's INBOX is missing or cannot be read.
     inbox: Option<MailboxId>,
     suspended: Option<Suspension>,
-    /// Whether it has rules or an active script.
+    /// Whether the account has mail rules or an active Sieve script.
     has_scripts: bool,
-    /// Whether it has a quota.
+    /// Whether the account has a storage quota of its own.
     is_limited: bool,
     profile: Arc<Profile>,
-    /// Random, and new whenever its records are read again.
+    /// A random number that changes whenever the account's records are read again from the store.
     revision: u64,
 }
 
 /// The passwords of an account.
 #[derive(Debug, Default)]
 pub struct Credentials {
-    /// The hash of its password.
+    /// The hash of the account's main password, if it has one.
     pub password: Option<PasswordHash>,
-    /// The SCRAM verifier of its password.
+    /// The SCRAM verifier of the account's main password.
     pub scram: Option<ScramVerifier>,
-    /// The passwords of mail programs.
+    /// The app passwords, each made for one mail client.
     pub app_passwords: Vec<AppPassword>,
 }
 
 /// A mailing list with its address and tenant.
 #[derive(Clone)]
 pub struct KnownList {
-    /// Its tenant.
+    /// The tenant that owns the domain of the list.
     pub tenant: TenantId,
-    /// Its address.
+    /// The address to which posts are sent, without a tag.
     pub address: EmailAddress,
-    /// Its settings.
+    /// The posting policy, name and moderators of the list.
     pub settings: MailingList,
 }
 
 impl DirectorySnapshot {
-    /// Where the DKIM keys of a local domain are kept.
+    /// The cache cell for the DKIM keys of a local domain. `None` if the domain is not local.
     pub(super) fn key_cell(&self, domain: &DomainName) -> Option<KeyCell> {
         self.domains.get(domain).map(|domain| Arc::clone(&domain.keys))
     }
 
-    /// The tenant of a local domain.
+    /// The tenant that owns a domain. `None` if the domain is not local.
     pub fn tenant_of_domain(&self, domain: &DomainName) -> Option<TenantId> {
         self.domains.get(domain).map(|domain| domain.tenant)
     }
 
-    /// The domain of an address, if it belongs to this tenant.
+    /// The domain of an address, if that domain belongs to the given tenant.
     pub(crate) fn own_domain(&self, tenant: TenantId, address: &EmailAddress) -> Option<&DirectoryDomain> {
         let domain = self.domains.get(address.domain().name()?)?;
         (domain.tenant == tenant).then_some(domain)
     }
 
-    /// The account of a user of this machine: that of its address, or the only one to which an alias of this name leads. Catch-alls
-    /// do not count.
+    /// The single account that receives mail for an address, such as that of a Unix user: the account with this address, or the
+    /// only account to which an alias with this address leads. Groups and catch-alls do not count.
     pub fn local_user(&self, address: &EmailAddress) -> Option<AccountId> {
         if let AddressOwner::Account(account) = self.addresses.get(&address.lookup_key())?
             && self.group(*account).is_some()
         {
             return None;
         }
+
         match self.resolve(address) {
             Resolution::Local(_, routes) => match routes.as_slice() {
                 [(_, Route::Local(account))] => Some(*account),
@@ -223,35 +228,35 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Whether an address is one of [`Self::own_addresses`].
+    /// Whether an address is the account's own, or an alias that leads only to that account (see [`Self::own_addresses`]).
     pub fn is_own_address(&self, account: AccountId, address: &EmailAddress) -> bool {
         self.address(account)
             .is_some_and(|own| own.lookup_key() == address.lookup_key())
             || self.local_user(address) == Some(account)
     }
 
-    /// The address of an account, then the aliases that lead to it alone.
+    /// The address of an account, followed by the aliases that lead only to that account.
     pub fn own_addresses(&self, account: AccountId) -> Vec<EmailAddress> {
         let mut addresses = Vec::from_iter(self.address(account).cloned());
         addresses.extend(self.own_aliases(account));
         addresses
     }
 
-    /// The account of a normalised login name, with its passwords; none if it is suspended, or a group.
+    /// The account of a normalised login name, with its passwords. `None` if the account is unknown, suspended, or a group.
     pub fn login(&self, name: &str) -> Option<(AccountId, Arc<Credentials>)> {
-        let (id, account) = self.named(name)?;
+        let (id, account) = self.find_by_login_name(name)?;
         let is_active = !self.is_locked(account) && account.profile.group.is_none();
         is_active.then(|| (id, Arc::clone(&account.credentials)))
     }
 
-    /// The account of a normalised login name, even if it is suspended.
+    /// The account of a normalised login name, even if the account is suspended.
     pub fn account(&self, name: &str) -> Option<AccountId> {
-        self.named(name).map(|(id, _)| id)
+        self.find_by_login_name(name).map(|(id, _)| id)
     }
 
-    /// The passwords of a suspended account.
+    /// The passwords of the account with this login name, only if the account or its tenant is suspended.
     pub fn suspended_login(&self, name: &str) -> Option<Arc<Credentials>> {
-        let (_, account) = self.named(name)?;
+        let (_, account) = self.find_by_login_name(name)?;
         self.is_locked(account).then(|| Arc::clone(&account.credentials))
     }
 
@@ -271,22 +276,22 @@ impl DirectorySnapshot {
         self.tenants.get(&tenant).map(|tenant| &*tenant.plan)
     }
 
-    /// The status of a tenant. An unknown one counts as deleted.
+    /// The status of a tenant. An unknown tenant counts as deleted.
     pub fn status(&self, tenant: TenantId) -> Status {
         self.plan(tenant).map_or(Status::Deleted, TenantPlan::status)
     }
 
-    /// Whether a tenant has a feature.
+    /// Whether the plan of a tenant includes a feature.
     pub fn has(&self, tenant: TenantId, feature: Feature) -> bool {
         self.plan(tenant).is_some_and(|plan| plan.has(feature.word()))
     }
 
-    /// A limit of a tenant, if it has one.
+    /// The limit that the plan of a tenant sets for a resource. `None` if the resource is unlimited.
     pub fn limit(&self, tenant: TenantId, resource: Resource) -> Option<u64> {
         self.plan(tenant)?.limit(resource)
     }
 
-    fn named(&self, name: &str) -> Option<(AccountId, &DirectoryAccount)> {
+    fn find_by_login_name(&self, name: &str) -> Option<(AccountId, &DirectoryAccount)> {
         match self.addresses.get(name)? {
             AddressOwner::Account(id) => Some((*id, self.accounts.get(id)?)),
             AddressOwner::Alias(targets) => self.renamed_from(name, targets),
@@ -294,7 +299,7 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The account that had this address, if the alias still leads to it alone.
+    /// The renamed account whose former address is `name`, if the alias at that address still leads only to this account.
     fn renamed_from(&self, name: &str, targets: &[EmailAddress]) -> Option<(AccountId, &DirectoryAccount)> {
         let [target] = targets else { return None };
         let AddressOwner::Account(id) = self.addresses.get(&target.lookup_key())? else {
@@ -303,38 +308,41 @@ impl DirectorySnapshot {
 
         let account = self.accounts.get(id)?;
         let mut former = account.profile.former_logins.iter();
-        former.any(|it| it.lookup_key() == name).then_some((*id, account))
+        former
+            .any(|former_address| former_address.lookup_key() == name)
+            .then_some((*id, account))
     }
 
-    /// How many accounts that are not suspended still have a hash that other software has made.
+    /// How many active accounts still have a password hash that was imported from other software.
     pub const fn imported_hashes(&self) -> usize {
         self.imported_hashes
     }
 
-    /// Whether SCRAM may be offered. Clients choose it before they name the user, and it fails for imported hashes and for
-    /// passwords in an LDAP directory.
+    /// Whether SCRAM may be offered to clients. A client chooses the mechanism before it names the user, and SCRAM fails for
+    /// imported hashes and for passwords in an LDAP directory. So one such account rules SCRAM out for all.
     pub const fn allows_scram(&self) -> bool {
-        self.imported_hashes == 0 && self.outside_passwords == 0
+        self.imported_hashes == 0 && self.ldap_passwords == 0
     }
 
-    /// The passwords of an account, even if it is suspended.
+    /// The passwords of an account, even if the account is suspended.
     pub fn credentials(&self, account: AccountId) -> Option<&Arc<Credentials>> {
         self.accounts.get(&account).map(|account| &account.credentials)
     }
 
-    /// Changes with every change of an account, such as a suspension that has ended meanwhile.
+    /// A number that changes with every change of the account, even with a suspension that has been lifted again.
     pub(crate) fn revision(&self, account: AccountId) -> Option<u64> {
         self.accounts.get(&account).map(|account| account.revision)
     }
 
-    /// The lookup key of each single address that an account may send as besides its own.
+    /// All pairs of an account and the lookup key of another address that the account may send as. Identities for whole domains are
+    /// left out.
     pub(crate) fn identities(&self) -> impl Iterator<Item = (AccountId, &str)> {
         self.accounts
             .iter()
             .flat_map(|(id, account)| account.addresses.iter().skip(1).map(|key| (*id, key.as_str())))
     }
 
-    /// The profile of an account.
+    /// The profile of an account: its full name, its groups, and the LDAP or SCIM source that it comes from.
     pub fn profile(&self, account: AccountId) -> Option<&Profile> {
         self.accounts.get(&account).map(|account| &*account.profile)
     }
@@ -344,30 +352,30 @@ impl DirectorySnapshot {
         Some(self.profile(account)?.name.as_str()).filter(|name| !name.is_empty())
     }
 
-    /// The accounts and groups of all tenants, in no order.
+    /// The ids of the accounts and groups of all tenants, in no particular order.
     pub fn account_ids(&self) -> impl Iterator<Item = AccountId> {
         self.accounts.keys().copied()
     }
 
-    /// The accounts and groups of a tenant, by address.
+    /// The ids of the accounts and groups of a tenant, sorted by address.
     pub fn accounts_of(&self, tenant: TenantId) -> impl Iterator<Item = AccountId> {
         self.accounts_from(tenant, 0)
     }
 
-    /// SCRAM verifiers for unknown accounts, if there is a key for them.
+    /// The generator of decoy SCRAM verifiers for unknown accounts. `None` if the store has no decoy key.
     pub fn decoys(&self) -> Option<Decoys> {
         let key = self.decoy_key.as_ref()?.key;
-        let counts = self.iterations.iter();
+        let counts = self.accounts_by_iterations.iter();
         let counts = counts.map(|(iterations, accounts)| (*iterations, *accounts));
-        Some(Decoys::new(key, counts, self.usual_iterations))
+        Some(Decoys::new(key, counts, self.new_verifier_iterations))
     }
 
-    /// A secret key for one purpose, which is the same on all nodes and after a restart.
+    /// Derives a secret key for one purpose. The key is the same on all nodes and after a restart.
     pub fn derived_key(&self, purpose: &str) -> Option<[u8; 32]> {
         Some(blake3::derive_key(purpose, &self.decoy_key.as_ref()?.key))
     }
 
-    /// The mailing list of an address, which may have a tag.
+    /// The mailing list that has this address. The address may have a `+tag`.
     pub fn list(&self, address: &EmailAddress) -> Option<KnownList> {
         let key = address.base().lookup_key();
         let exact = self.addresses.get(&address.lookup_key());
@@ -381,15 +389,17 @@ impl DirectorySnapshot {
         })
     }
 
-    /// Signs the tokens of a list, with the same key as decoys and return paths: their texts begin differently.
+    /// The signer for the tokens of a mailing list. It shares its key with SCRAM decoys and return paths, which is safe because the
+    /// three kinds of signed text begin differently.
     pub fn list_signer(&self, list: &KnownList) -> Result<ListSigner, Problem> {
         let key = self.decoy_key.as_ref();
         let key = key.ok_or_else(|| Problem::unavailable("the key for tokens of lists cannot be read"))?;
         Ok(ListSigner::new(&key.key, list.settings.id))
     }
 
-    /// Whether an account may send as an address, with any tag: its own, one of its identities in a local domain, an alias that
-    /// leads to it alone, that of a group which allows it, or one of these in an alias domain.
+    /// Whether an account may send as an address, with any tag. Allowed are the account's own address, its identities in a local
+    /// domain, aliases that lead only to the account, the address of a group that lets its members send, and each of these in an
+    /// alias domain.
     pub fn may_send_as(&self, id: AccountId, address: &EmailAddress) -> bool {
         let (Some(account), Domain::Name(domain)) = (self.accounts.get(&id), address.domain()) else {
             return false;
@@ -398,15 +408,17 @@ impl DirectorySnapshot {
             return false;
         }
 
-        // An identity also covers the addresses that only a tag or an alias domain sets apart.
+        // An identity also covers the addresses that differ from it only by a tag or by an alias domain.
         let found = self.owner(address);
         let meant = found
             .as_ref()
             .map_or_else(|| address.base(), |(owned, _)| owned.clone());
         let in_main_domain = self.in_main_domain(&meant).filter(|_| found.is_none());
-        for it in [address, &meant].into_iter().chain(&in_main_domain) {
-            let has_domain = account.domains.contains(it.domain().name().unwrap_or(domain));
-            if has_domain || account.addresses.contains(&it.lookup_key()) {
+        for spelling in [address, &meant].into_iter().chain(&in_main_domain) {
+            let has_domain = account
+                .domains
+                .contains(spelling.domain().name().unwrap_or(domain));
+            if has_domain || account.addresses.contains(&spelling.lookup_key()) {
                 return true;
             }
         }
@@ -418,8 +430,8 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Whether the configuration lets an account send from an address that is not [its own](Self::may_send_as). That of another
-    /// tenant would get that tenant's signature.
+    /// Whether the configuration lets an account send from an address that is not [its own](Self::may_send_as). An address of
+    /// another tenant is never tolerated, because the mail would get that tenant's DKIM signature.
     pub fn tolerates_sender(&self, id: AccountId, address: &EmailAddress) -> bool {
         let Some(account) = self.accounts.get(&id) else {
             return false;
@@ -439,7 +451,7 @@ impl DirectorySnapshot {
         Arc::clone(&self.naming)
     }
 
-    /// Whether a quota applies to an account, its own or that of the tenant.
+    /// Whether a storage quota applies to an account: either the account's own quota or its tenant's.
     pub fn is_limited(&self, account: AccountId) -> bool {
         self.accounts.get(&account).is_some_and(|account| {
             let tenant = self.tenants.get(&account.tenant);
@@ -447,7 +459,7 @@ impl DirectorySnapshot {
         })
     }
 
-    /// The tenant of an account.
+    /// The tenant of an account. `None` if the account is not in the snapshot.
     pub fn tenant(&self, account: AccountId) -> Option<TenantId> {
         self.accounts.get(&account).map(|account| account.tenant)
     }
@@ -464,32 +476,32 @@ impl DirectorySnapshot {
             .is_some_and(|account| account.has_scripts)
     }
 
-    /// The INBOX of an account.
+    /// The id of an account's INBOX. `None` if the account is unknown, or its INBOX could not be read.
     pub fn inbox(&self, account: AccountId) -> Option<MailboxId> {
         self.accounts.get(&account)?.inbox
     }
 
-    /// All tenants.
+    /// All tenants of the server, by id.
     pub const fn tenants(&self) -> &Arc<Tenants> {
         &self.tenants
     }
 
-    /// How many parts of the directory could not be read.
+    /// How many records or parts of the directory could not be read from the store.
     pub const fn unreadable(&self) -> usize {
         self.unreadable
     }
 
-    /// The names of all domains, in no order.
+    /// The names of the local domains of all tenants, in no particular order.
     pub fn domain_names(&self) -> impl Iterator<Item = &DomainName> {
         self.domains.keys()
     }
 
-    /// The number of domains.
+    /// The number of local domains of all tenants.
     pub fn domains(&self) -> usize {
         self.domains.size()
     }
 
-    /// The number of accounts.
+    /// The number of accounts and groups of all tenants.
     pub fn accounts(&self) -> usize {
         self.accounts.size()
     }

@@ -1,7 +1,9 @@
-//! An address is not a person: its next holder inherits nothing.
+//! Keeps the next holder of an address from inheriting the aliases, catch-alls and identities that were meant for the former
+//! holder.
 //!
-//! The aliases of a deleted account stay for as long as it can come back to them. They end when it is deleted for good, or when
-//! somebody else gets its address. Both changes are one batch, so a refusal or a kill loses no alias.
+//! The aliases of a deleted account stay as long as the account can be restored. They are removed when the account is deleted
+//! permanently, or when somebody else gets its address. Each of these changes is one batch with the removal, so a rejected command
+//! or a killed process loses no alias.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -20,23 +22,24 @@ use store::{
 
 use crate::{DirectorySnapshot, argument, commit, current_snapshot, deleted::FoundDeleted};
 
-/// The changes of aliases, catch-alls and identities that were meant for the former holder of an address.
+/// The planned changes to the aliases, catch-alls and identities that were meant for the former holder of an address.
 #[derive(Default)]
 pub struct Handover {
-    /// They belong into the batch that gives the address away, before its other commands.
+    /// The commands that make the changes. They belong at the start of the batch that gives the address away.
     pub commands: Vec<Command>,
-    /// What the administrator is told.
+    /// Notes that tell the administrator what was changed, and what still leads to the address.
     pub notes: Vec<String>,
-    /// The lookup keys of aliases that the new holder is meant to have.
+    /// The lookup keys of the aliases that stay unchanged, because the new holder is meant to have them.
     kept_aliases: BTreeSet<String>,
-    /// Where the aliases lead instead, if their account comes back under another address.
+    /// The address to which aliases are redirected, if their account is restored under another address.
     new_address: Option<EmailAddress>,
 }
 
-/// The lookup keys of the addresses of deleted accounts and of identities. No other address needs a [`Handover`]. Blocks.
+/// The lookup keys of the addresses of deleted accounts, and of all identities. Only these addresses need a [`Handover`]. Does
+/// blocking I/O.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub fn used_addresses(
     view: &View,
     snapshot: &DirectorySnapshot,
@@ -47,20 +50,23 @@ pub fn used_addresses(
     Ok(keys)
 }
 
-/// Like [`used_addresses`], without the identities, which [`DirectorySnapshot::is_identity`] finds faster. Blocks.
+/// The lookup keys of the addresses of a tenant's deleted accounts. Unlike [`used_addresses`], this leaves out identities, which
+/// [`DirectorySnapshot::is_identity`] finds faster. Does blocking I/O.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub fn deleted_addresses(view: &View, tenant: TenantId) -> Result<HashSet<String>, Problem> {
     let deleted = people::deleted_accounts(view, tenant)?.into_iter();
-    Ok(deleted.map(|(_, it)| it.account.address.lookup_key()).collect())
+    Ok(deleted
+        .map(|(_, deleted)| deleted.account.address.lookup_key())
+        .collect())
 }
 
 impl Handover {
-    /// For an unused address that an account is about to get. `holder` is `None` for a new account.
+    /// Plans the handover of an unused address that the account `holder` is about to get. `holder` is `None` for a new account.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub async fn plan(
         context: &AdminContext,
         address: &EmailAddress,
@@ -69,10 +75,11 @@ impl Handover {
         Self::plan_keeping(context, address, holder, BTreeSet::new()).await
     }
 
-    /// The same for a holder who is meant to have these aliases.
+    /// Plans a handover like [`Self::plan`], but leaves the aliases in `kept_aliases` unchanged, because the new holder is meant to
+    /// have them.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub async fn plan_keeping(
         context: &AdminContext,
         address: &EmailAddress,
@@ -118,7 +125,7 @@ impl Handover {
         read.await
     }
 
-    /// Adds the changes for an account that is deleted for good, or that comes back with a `new_address`.
+    /// Adds the changes for an account that gives up its address: it is deleted permanently, or is restored under `new_address`.
     pub(crate) async fn vacate(
         mut self,
         context: &AdminContext,
@@ -141,16 +148,18 @@ impl Handover {
         read.await
     }
 
-    /// One batch with these changes and then `commands`. Only what does not fit into it is written now.
+    /// Builds one batch with the handover's commands, followed by `commands`. Handover commands that do not fit into that batch are
+    /// committed now.
     ///
     /// # Errors
-    /// When the store cannot be written.
+    /// Fails if the store cannot be written.
     pub async fn batch_with(
         &self,
         context: &AdminContext,
         mut commands: Vec<Command>,
     ) -> Result<Command, Problem> {
-        // A rename was planned with the aliases as they are before these changes.
+        // A rename in `commands` was planned against the aliases as they are before the handover. Adjust the rename to the targets
+        // that the handover leaves.
         for command in &mut commands {
             if let Command::RenameAccount(rename) = command {
                 for alias in &mut rename.aliases {
@@ -179,10 +188,11 @@ impl Handover {
 }
 
 impl FoundDeleted {
-    /// The commands that end its aliases, which come before [`Self::purge`]. Blocks.
+    /// Builds the commands that remove this deleted account from aliases and catch-alls. Commit them before [`Self::purge`]. Does
+    /// blocking I/O.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn vacate(&self, view: &View, snapshot: &DirectorySnapshot) -> Result<Vec<Command>, Problem> {
         let address = &self.deleted.account.address;
         let mut handover = Handover::default();
@@ -196,7 +206,8 @@ impl FoundDeleted {
     }
 }
 
-/// Whether what leads to an address was meant for this account, which may be deleted.
+/// Whether `account` is the present or the most recent holder of an address, so that the aliases and catch-alls which point to the
+/// address were meant for that account. The account may be deleted.
 fn is_last_holder(
     view: &View,
     tenant: TenantId,
@@ -209,16 +220,17 @@ fn is_last_holder(
     })
 }
 
-/// Of the deleted accounts that had an address, the one that was deleted last.
+/// The most recently deleted account that had this address.
 fn last_holder(view: &View, tenant: TenantId, address: &EmailAddress) -> Result<Option<AccountId>, Problem> {
     let key = address.lookup_key();
     let deleted = people::deleted_accounts(view, tenant)?.into_iter();
-    let holders = deleted.filter(|(_, it)| it.account.address.lookup_key() == key);
-    Ok(holders.max_by_key(|(_, it)| it.at).map(|(id, _)| id))
+    let holders = deleted.filter(|(_, deleted)| deleted.account.address.lookup_key() == key);
+    Ok(holders.max_by_key(|(_, deleted)| deleted.at).map(|(id, _)| id))
 }
 
 impl Handover {
-    /// The targets that an alias will have, if it is changed.
+    /// The targets that the alias with this lookup key will have after the handover. `None` if the handover does not change the
+    /// alias.
     fn new_targets(&self, key: &str) -> Option<&[EmailAddress]> {
         self.commands.iter().rev().find_map(|command| match command {
             Command::SetAlias(set) if set.address.lookup_key() == key => Some(set.after.as_slice()),
@@ -227,7 +239,8 @@ impl Handover {
         })
     }
 
-    /// Takes an address out of aliases and catch-alls.
+    /// Plans the removal of an address from all aliases and catch-alls of a tenant, or its replacement by `new_address` if that is
+    /// set.
     fn remove_from_aliases(
         &mut self,
         view: &View,
@@ -241,55 +254,15 @@ impl Handover {
             .map(|new| format!(", but to {new}"))
             .unwrap_or_default();
         directory::addresses(view, tenant, |known| {
-            let AddressOwner::Alias(before) = known.owner else {
-                return;
-            };
-            if !before.iter().any(|it| snapshot.stands_for(it, address)) {
-                return;
-            }
-
-            let before = self
-                .new_targets(&known.address.lookup_key())
-                .map_or(before, <[_]>::to_vec);
-            let mut after = Vec::from_iter(
-                before
-                    .iter()
-                    .filter(|it| !snapshot.stands_for(it, address))
-                    .cloned(),
-            );
-            if after.len() == before.len() || self.kept_aliases.contains(&known.address.lookup_key()) {
-                return;
-            }
-            after.extend(self.new_address.clone());
-
-            // An alias without targets would discard mail.
-            if after.is_empty() {
-                self.notes.push(format!(
-                    "the alias {} of the former {address} is deleted",
-                    known.address
-                ));
-                self.commands.push(Command::DeleteAlias(DeleteAlias {
-                    tenant,
-                    address: known.address,
-                }));
-            } else {
-                self.notes.push(format!(
-                    "the alias {} no longer leads to {address}{instead}",
-                    known.address
-                ));
-                self.commands.push(Command::SetAlias(SetAlias {
-                    tenant,
-                    address: known.address,
-                    before: Some(before),
-                    after,
-                }));
+            if let AddressOwner::Alias(targets) = known.owner {
+                self.remove_from_alias(snapshot, tenant, known.address, targets, address, &instead);
             }
         })?;
 
         directory::domains(view, tenant, |domain| {
             if domain
                 .catch_all
-                .is_some_and(|it| snapshot.stands_for(&it, address))
+                .is_some_and(|catch_all| snapshot.stands_for(&catch_all, address))
             {
                 self.notes.push(format!(
                     "the catch-all of {} no longer leads to {address}{instead}",
@@ -305,7 +278,54 @@ impl Handover {
         Ok(())
     }
 
-    /// Ends the right of colleagues to send from an address.
+    /// Plans the removal of `address` from the `targets` of one alias. `instead` ends the note, and names the replacement, if any.
+    fn remove_from_alias(
+        &mut self,
+        snapshot: &DirectorySnapshot,
+        tenant: TenantId,
+        alias: EmailAddress,
+        targets: Vec<EmailAddress>,
+        address: &EmailAddress,
+        instead: &str,
+    ) {
+        if !targets.iter().any(|target| snapshot.stands_for(target, address)) {
+            return;
+        }
+
+        // An earlier command of this handover may have changed the alias already.
+        let before = self
+            .new_targets(&alias.lookup_key())
+            .map_or(targets, <[_]>::to_vec);
+        let others = before
+            .iter()
+            .filter(|target| !snapshot.stands_for(target, address));
+        let mut after: Vec<EmailAddress> = others.cloned().collect();
+        if after.len() == before.len() || self.kept_aliases.contains(&alias.lookup_key()) {
+            return;
+        }
+        after.extend(self.new_address.clone());
+
+        // Delete an alias that has no target left, because such an alias would discard its mail.
+        if after.is_empty() {
+            self.notes
+                .push(format!("the alias {alias} of the former {address} is deleted"));
+            self.commands.push(Command::DeleteAlias(DeleteAlias {
+                tenant,
+                address: alias,
+            }));
+        } else {
+            self.notes
+                .push(format!("the alias {alias} no longer leads to {address}{instead}"));
+            self.commands.push(Command::SetAlias(SetAlias {
+                tenant,
+                address: alias,
+                before: Some(before),
+                after,
+            }));
+        }
+    }
+
+    /// Plans the removal of the identities that let other accounts send as this address.
     fn remove_identities(
         &mut self,
         view: &View,
@@ -313,12 +333,12 @@ impl Handover {
         tenant: TenantId,
         address: &EmailAddress,
     ) -> Result<(), Problem> {
-        for account in snapshot.possibly_sending_as(address) {
+        for account in snapshot.candidate_senders(address) {
             let Some(record) = directory::account(view, tenant, account)? else {
                 continue;
             };
             for identity in record.identities {
-                if matches!(&identity, Identity::Address(it) if snapshot.stands_for(it, address)) {
+                if matches!(&identity, Identity::Address(sender) if snapshot.stands_for(sender, address)) {
                     self.notes.push(format!(
                         "{} may no longer send as {address}, unless you allow that again (`account identity add`)",
                         record.address
@@ -334,7 +354,8 @@ impl Handover {
         Ok(())
     }
 
-    /// Names the colleagues who forward to an address. Their forwarding stays: they may have no other way to get their mail.
+    /// Adds a note for each account that forwards to this address. The forwarding stays, because its owner may have no other way to
+    /// get their mail.
     fn note_forwardings(
         &mut self,
         view: &View,
@@ -344,7 +365,7 @@ impl Handover {
     ) -> Result<(), Problem> {
         for account in snapshot
             .accounts_of(tenant)
-            .filter(|it| snapshot.has_scripts(*it))
+            .filter(|account| snapshot.has_scripts(*account))
         {
             for rule in script::mail_rules(view, tenant, account)?.rules {
                 if let RuleAction::Forward { to, .. } = rule.action
@@ -361,9 +382,10 @@ impl Handover {
         Ok(())
     }
 
-    /// Names the aliases and groups that will still lead to an address. They may have been set up for the new holder.
+    /// Adds a note that names the aliases and groups which will still lead to an address. They may have been set up for the new
+    /// holder.
     fn note_remaining_aliases(&mut self, snapshot: &DirectorySnapshot, address: &EmailAddress) {
-        let mut remaining = snapshot.leading_to(address);
+        let mut remaining = snapshot.aliases_and_groups_leading_to(address);
         remaining.retain(|key| self.new_targets(key).is_none());
         remaining.sort_unstable();
         if !remaining.is_empty() {

@@ -1,7 +1,7 @@
-//! The suppression list of a tenant: addresses on other servers to which its users cannot write for a while, because their server has
-//! refused them permanently, or because their owners have complained.
+//! The suppression list of a tenant: addresses on other servers to which the tenant's users cannot send for a while. An address is
+//! suppressed after a hard bounce, or after its owner has complained about spam.
 //!
-//! Automatic entries expire, because servers and people make mistakes. Mail that an alias forwards is always tried:
+//! Automatic entries expire, because servers and people make mistakes. Mail that an alias forwards is never suppressed, because
 //! nobody would notice that it is missing.
 
 use std::time::Duration;
@@ -30,16 +30,16 @@ use super::{
     tenants::{find, listed, option},
 };
 
-/// How long an address is suppressed that was refused once: servers make mistakes, too.
+/// How long an address is suppressed after its first hard bounce. The time is short, because servers make mistakes.
 const FIRST_TERM: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long when it is refused again, and after a complaint.
+/// How long an address is suppressed after a repeated hard bounce, or after a complaint.
 const LONG_TERM: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Entries that a list shows by default, and at most.
+/// How many entries `suppression list` shows by default. [`MAX_LIMIT`] is the most that it shows.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 10_000;
 
-/// Whether a server says with this status that an address does not exist or is closed. RFC 3463 §3.2, §3.3, RFC 7505 §4.2
+/// Whether an enhanced status code is a hard bounce: the address does not exist or is disabled. RFC 3463 §3.2, §3.3, RFC 7505 §4.2
 pub const fn is_for_good(status: EnhancedCode) -> bool {
     matches!(
         (status.class, status.subject, status.detail),
@@ -47,27 +47,27 @@ pub const fn is_for_good(status: EnhancedCode) -> bool {
     )
 }
 
-async fn entry(node: &Node, tenant: TenantId, address: &EmailAddress) -> Option<Suppression> {
+async fn read_entry(node: &Node, tenant: TenantId, address: &EmailAddress) -> Option<Suppression> {
     let name = address.lookup_key();
     let read = node.read(move |store| saved(&store.snapshot(), &SUPPRESSIONS, tenant, &name));
     match read.await.ok()? {
         Ok(found) => found,
-        Err(why) => {
-            tracing::error!(target: "angarium::directory", %address, %why, "cannot read the suppression list");
+        Err(error) => {
+            tracing::error!(target: "angarium::directory", %address, why = %error, "cannot read the suppression list");
             None
         }
     }
 }
 
-/// The entry because of which the users of a tenant cannot write to an address now.
+/// The suppression entry that keeps a tenant's users from sending to an address now, if there is one.
 pub async fn suppression(node: &Node, tenant: TenantId, address: &EmailAddress) -> Option<Suppression> {
     let now = node.clock.steady();
-    entry(node, tenant, address)
+    read_entry(node, tenant, address)
         .await
         .filter(|entry| entry.holds(now))
 }
 
-/// What users are told who write to a suppressed address.
+/// The text of the refusal that a user gets for mail to a suppressed address.
 pub fn refusal(address: &EmailAddress, entry: &Suppression) -> String {
     let end = entry
         .until
@@ -79,30 +79,30 @@ pub fn refusal(address: &EmailAddress, entry: &Suppression) -> String {
     )
 }
 
-/// Suppresses an address that was refused permanently, or whose owner has complained.
-pub async fn suppress(node: &Node, tenant: TenantId, address: &EmailAddress, why: Reason) {
-    let (before, now) = (entry(node, tenant, address).await, node.clock.steady());
+/// Suppresses an address after a hard bounce or a complaint. An existing entry that lasts at least as long is kept.
+pub async fn suppress(node: &Node, tenant: TenantId, address: &EmailAddress, reason: Reason) {
+    let before = read_entry(node, tenant, address).await;
+    let now = node.clock.steady();
+
+    // A bounce counts as repeated only after an earlier suppression has expired. Mail that was already on its way does not count.
     let is_repeated = before
         .as_ref()
         .is_some_and(|before| before.until.is_some_and(|end| end <= now));
-    let is_refusal = why.kind == ReasonKind::Refused;
-    let until = now
-        + if is_refusal && !is_repeated {
-            FIRST_TERM
-        } else {
-            LONG_TERM
-        };
+    let is_first_refusal = reason.kind == ReasonKind::Refused && !is_repeated;
+    let term = if is_first_refusal { FIRST_TERM } else { LONG_TERM };
+    let until = now + term;
     if before.is_some_and(|before| before.holds(now) && before.until.is_none_or(|end| end >= until)) {
         return;
     }
-    tracing::info!(target: "angarium::queue", %address, %until, %why, "suppressed");
+
+    tracing::info!(target: "angarium::queue", %address, %until, why = %reason, "suppressed");
     let entry = Suppression {
         since: now,
         until: Some(until),
-        why,
+        why: reason,
     };
-    if let Err(why) = save(node, tenant, address, &entry).await {
-        tracing::warn!(target: "angarium::queue", %address, why = why.message, "cannot record a suppression");
+    if let Err(error) = save(node, tenant, address, &entry).await {
+        tracing::warn!(target: "angarium::queue", %address, why = error.message, "cannot record a suppression");
     }
 }
 
@@ -113,7 +113,7 @@ async fn save(
     entry: &Suppression,
 ) -> Result<(), Problem> {
     let save = Save::new(&SUPPRESSIONS, tenant, &address.lookup_key(), entry)
-        .map_err(|why| Problem::failed(why.to_string()))?;
+        .map_err(|error| Problem::failed(error.to_string()))?;
     node.propose(Command::Save(save)).await?;
     Ok(())
 }
@@ -135,10 +135,10 @@ pub struct SuppressionList {
 pub struct SuppressionRow {
     address: String,
     since: Time,
-    /// Null if it does not end by itself.
+    /// When the suppression ends; null if it does not end by itself.
     until: Option<Time>,
     reason: String,
-    /// Null if the server has only one.
+    /// The name of the tenant; null if the server has only one tenant.
     tenant: Option<String>,
 }
 
@@ -153,7 +153,8 @@ impl Operation for SuppressionList {
         let is_wanted = move |name: &String| wanted.as_ref().is_none_or(|wanted| wanted == name);
         let items = context
             .read(move |store| {
-                let (view, mut rows) = (store.snapshot(), Vec::new());
+                let view = store.snapshot();
+                let mut rows = Vec::new();
                 for (tenant, shown) in listed(&view, self.tenant.as_deref())? {
                     for row in saved_after(&view, &SUPPRESSIONS, tenant, None) {
                         if rows.len() == limit {
@@ -195,31 +196,35 @@ impl Operation for SuppressionAdd {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let (address, now) = (self.address.0, context.clock.steady());
+        let address = self.address.0;
+        let now = context.clock.steady();
         let tenant = match &self.tenant {
             Some(name) => find(context, name).await?.id,
             None => context.store.tenant().unwrap_or(DEFAULT_TENANT),
         };
+
         let option = option(context, tenant).await?;
         let before = suppression(context, tenant, &address).await;
         let undo = match before {
-            Some(before) => line_of(&address, &before, now) + &option,
+            Some(before) => add_command_line(&address, &before, now) + &option,
             None => format!("suppression delete {}{option}", argument(&address)),
         };
-        let mut why = call
+
+        let mut reason = call
             .reason
             .clone()
             .unwrap_or_else(|| "by an administrator".to_owned());
-        why.truncate(why.floor_char_boundary(MAX_FACT_OCTETS));
+        reason.truncate(reason.floor_char_boundary(MAX_FACT_OCTETS));
         let entry = Suppression {
             since: now,
             until: self.r#for.map(|term| now + term.0),
-            why: Reason::new(ReasonKind::Operator, why),
+            why: Reason::new(ReasonKind::Operator, reason),
         };
+
         let change = call.change(format!("refuse mail to {address}")).undone_by(undo);
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            save(&at, tenant, &address, &entry).await?;
+            save(&work_context, tenant, &address, &entry).await?;
             Ok(Notes::default())
         };
         change.make(context, work).await
@@ -241,17 +246,21 @@ impl Operation for SuppressionDelete {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let (address, now) = (self.address.0, context.clock.steady());
+        let address = self.address.0;
+        let now = context.clock.steady();
         let tenants = context
             .read(move |store| listed(&store.snapshot(), self.tenant.as_deref()))
             .await?;
-        let (mut found, mut undo) = (Vec::new(), String::new());
+
+        let mut found = Vec::new();
+        let mut undo = String::new();
         for (tenant, _) in tenants {
             if let Some(entry) = suppression(context, tenant, &address).await {
-                undo = line_of(&address, &entry, now) + &option(context, tenant).await?;
+                undo = add_command_line(&address, &entry, now) + &option(context, tenant).await?;
                 found.push(tenant);
             }
         }
+
         let mut change = call
             .change(format!("accept mail to {address} again"))
             .touching(found.len());
@@ -260,11 +269,12 @@ impl Operation for SuppressionDelete {
             [_] => change = change.undone_by(undo),
             _ => {}
         }
-        let at = context.clone();
+
+        let work_context = context.clone();
         let work = async move {
             for tenant in found {
                 let delete = Save::delete(&SUPPRESSIONS, tenant, &address.lookup_key());
-                at.propose(Command::Save(delete)).await?;
+                work_context.propose(Command::Save(delete)).await?;
             }
             Ok(Notes::default())
         };
@@ -272,8 +282,8 @@ impl Operation for SuppressionDelete {
     }
 }
 
-/// The command that makes an entry again for the rest of its time.
-fn line_of(address: &EmailAddress, entry: &Suppression, now: Timestamp) -> String {
+/// The command line that recreates a suppression entry for the rest of its time.
+fn add_command_line(address: &EmailAddress, entry: &Suppression, now: Timestamp) -> String {
     let term = entry.until.map_or_else(String::new, |until| {
         let rest = Duration::from_secs(until.since(now).as_secs().max(1));
         format!(" --for {}", config::print_duration(rest))
@@ -300,7 +310,7 @@ mod tests {
         };
         let address = "a`id`@far.test".parse().unwrap();
         assert_eq!(
-            line_of(&address, &entry, Timestamp::EPOCH),
+            add_command_line(&address, &entry, Timestamp::EPOCH),
             "suppression add 'a`id`@far.test' --reason '550 $(id)'"
         );
         assert!(refusal(&address, &entry).contains("suppression delete 'a`id`@far.test'"));
@@ -311,15 +321,15 @@ mod tests {
         let fixture = Fixture::new().await;
         let address = EmailAddress::parse(b"gone@far.test").unwrap();
         let term = async |kind| {
-            let why = Reason::new(kind, "550 5.1.1");
-            suppress(&fixture.node, DEFAULT_TENANT, &address, why).await;
+            let reason = Reason::new(kind, "550 5.1.1");
+            suppress(&fixture.node, DEFAULT_TENANT, &address, reason).await;
             let entry = suppression(&fixture.node, DEFAULT_TENANT, &address)
                 .await
                 .unwrap();
             entry.until.unwrap().since(entry.since)
         };
         assert_eq!(term(ReasonKind::Refused).await, FIRST_TERM);
-        // Messages that were on their way are not a repetition.
+        // A bounce of a message that was already on its way does not count as a repeated bounce.
         assert_eq!(term(ReasonKind::Refused).await, FIRST_TERM);
         let ended = Suppression {
             since: Timestamp::EPOCH,

@@ -1,4 +1,4 @@
-//! Accounts that have lately written to too many new recipients, and may be stolen.
+//! Marks accounts that have recently sent to too many new recipients, and so may be compromised.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use store::{
     view::View,
 };
 
-/// As long as new recipients are counted.
+/// How long an account stays a suspect. This equals the window in which new recipients are counted.
 const TERM: Duration = Duration::from_hours(24);
 
-/// The command that makes an account a suspect for a day.
+/// Builds the command that marks an account as a suspect for one day.
 ///
 /// # Errors
-/// When the record cannot be encoded.
+/// Fails if the record cannot be encoded.
 pub fn mark(tenant: TenantId, account: AccountId, now: Timestamp) -> Result<Command, RecordError> {
     Save::new(
         &TRACKED,
@@ -29,10 +29,10 @@ pub fn mark(tenant: TenantId, account: AccountId, now: Timestamp) -> Result<Comm
     .map(Command::Save)
 }
 
-/// Whether an account is one now. Blocks.
+/// Whether an account is marked as a suspect at the time `now`. Does blocking I/O.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub fn is_suspect(
     view: &View,
     tenant: TenantId,

@@ -1,8 +1,8 @@
-//! Asks all nodes to end connections now, and to say how many there were.
+//! Asks all nodes to close the connections of suspended or deleted accounts now, and to count those connections.
 //!
 //! These requests can be lost, and no login depends on them: each node [closes](crate::credentials::connections) the connections of
-//! an ended credential by itself. They are for the count that a command reports, for connections without a credential, such as those
-//! of relays, and for nodes with an earlier version.
+//! an ended credential by itself. The requests are needed for the count that a command reports, for connections without a
+//! credential, such as those of relays, and for nodes that run an earlier version.
 
 use std::{future::ready, time::Duration};
 
@@ -13,35 +13,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::Directory;
 
-const SERVICE: &str = "end suspended sessions";
+const END_SUSPENDED_SERVICE: &str = "end suspended sessions";
 const ACCOUNT_SERVICE: &str = "end connections of an account";
 const COUNT_SERVICE: &str = "count logged-in connections";
 const CATCH_UP_SERVICE: &str = "catch up with the directory";
 
-/// How long another node may take to catch up and to ask its sessions.
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for another node to catch up with the directory and to tell its sessions to end.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long another node may take to count its connections. It is short, because a suspension waits for the count.
-const COUNT_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout for another node to count its connections. It is short, because a suspension waits for the count.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whose connections are counted.
+/// The account or tenant whose connections are counted.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[non_exhaustive]
 pub enum Owner {
-    /// One account.
+    /// The connections of one account.
     Account(AccountId),
-    /// All accounts of a tenant.
+    /// The connections of all accounts of a tenant.
     Tenant(TenantId),
 }
 
-/// Counts the connections that are logged in, on all nodes.
+/// Counts the logged-in connections of an account or tenant, on all nodes.
 ///
 /// A command that reports how many sessions it ends must count before its change. Afterwards, the nodes may have closed the
 /// connections by themselves before [`end_sessions`] finds them.
 pub async fn count_connections(context: &AdminContext, owner: Owner) -> usize {
     let directory = context.service::<Directory>();
     let here = directory.map_or(0, |directory| count_connections_here(directory, owner));
-    let elsewhere: Vec<usize> = context.ask_others(COUNT_SERVICE, &owner, COUNT_LIMIT).await;
+    let elsewhere: Vec<usize> = context.ask_others(COUNT_SERVICE, &owner, COUNT_TIMEOUT).await;
     elsewhere.into_iter().fold(here, usize::saturating_add)
 }
 
@@ -53,10 +53,13 @@ fn count_connections_here(directory: &Directory, owner: Owner) -> usize {
     })
 }
 
-/// Tells the sessions of accounts that were just suspended or deleted to end. Returns how many there were.
+/// Tells the sessions of accounts that were just suspended or deleted to end, on all nodes. `is_meant` selects the accounts on this
+/// node. Returns the number of sessions.
 pub async fn end_sessions(context: &AdminContext, is_meant: &(dyn Fn(AccountId) -> bool + Sync)) -> usize {
     let here = end_those_of(context, is_meant).await;
-    let elsewhere: Vec<usize> = context.ask_others(SERVICE, &(), ANSWER_LIMIT).await;
+    let elsewhere: Vec<usize> = context
+        .ask_others(END_SUSPENDED_SERVICE, &(), ANSWER_TIMEOUT)
+        .await;
     elsewhere.into_iter().fold(here, usize::saturating_add)
 }
 
@@ -64,11 +67,11 @@ pub async fn end_sessions(context: &AdminContext, is_meant: &(dyn Fn(AccountId) 
 pub async fn end_connections(context: &AdminContext, account: AccountId) {
     end_those_of(context, &|other| other == account).await;
     context
-        .ask_others::<usize>(ACCOUNT_SERVICE, &account, ANSWER_LIMIT)
+        .ask_others::<usize>(ACCOUNT_SERVICE, &account, ANSWER_TIMEOUT)
         .await;
 }
 
-/// The names of the other nodes that do not confirm that their directory has all changes so far.
+/// The names of the other nodes that do not confirm that their directory has caught up with all changes so far.
 pub async fn nodes_behind(context: &AdminContext) -> Vec<String> {
     let members = context
         .cluster_state(|state| state.members.clone())
@@ -79,20 +82,25 @@ pub async fn nodes_behind(context: &AdminContext) -> Vec<String> {
 
     let answers = others.map(|(number, name)| async move {
         let has_caught_up = context
-            .ask::<bool>(number, CATCH_UP_SERVICE, &(), ANSWER_LIMIT)
+            .ask::<bool>(number, CATCH_UP_SERVICE, &(), ANSWER_TIMEOUT)
             .await;
-        (!has_caught_up.unwrap_or(false)).then_some(name)
+        if has_caught_up.unwrap_or(false) {
+            None
+        } else {
+            Some(name)
+        }
     });
     join_all(answers).await.into_iter().flatten().collect()
 }
 
 async fn end_connections_here(context: AdminContext, directory: Directory, account: AccountId) -> usize {
-    // Otherwise a client could log in again with the old password. A node that cannot catch up ends all its sessions.
+    // Catch up first, or a client could log in again with the old password. A failure is ignored, because a node that cannot catch
+    // up ends all its sessions.
     drop(directory.catch_up().await);
     end_those_of(&context, &|other| other == account).await
 }
 
-/// Lets other nodes end such sessions of this one.
+/// Registers the cluster services through which other nodes count and end this node's connections, and make this node catch up.
 pub fn serve(context: &AdminContext, directory: &Directory) {
     let own_context = context.clone();
     let own_directory = directory.clone();
@@ -112,10 +120,10 @@ pub fn serve(context: &AdminContext, directory: &Directory) {
     });
 
     let shared = (context.clone(), directory.clone());
-    context.serve(SERVICE, move |()| {
+    context.serve(END_SUSPENDED_SERVICE, move |()| {
         let (context, directory) = shared.clone();
         async move {
-            // A node that cannot catch up ends all its sessions.
+            // A failure to catch up is ignored, because such a node ends all its sessions anyway.
             drop(directory.catch_up().await);
             end_those_of(&context, &|account| {
                 let snapshot = directory.snapshot();

@@ -1,4 +1,4 @@
-//! Finds tenants for operations. Those on tenants themselves are in the crate `tenancy`.
+//! Finds tenants on behalf of operations. The operations that manage tenants are in the crate `tenancy`.
 
 use config::ByteSize;
 use message::id::TenantId;
@@ -18,10 +18,10 @@ use store::{
 
 use super::commit;
 
-/// Creates what every store has: the default tenant, and the key for decoy SCRAM verifiers.
+/// Creates the records that every store needs, unless they exist: the default tenant, and the key for decoy SCRAM verifiers.
 ///
 /// # Errors
-/// When the store cannot be written.
+/// Fails if the store cannot be written.
 pub async fn prepare(context: &AdminContext) -> Result<(), Problem> {
     let tenant = CreateTenant {
         tenant: DEFAULT_TENANT,
@@ -30,66 +30,68 @@ pub async fn prepare(context: &AdminContext) -> Result<(), Problem> {
         max_accounts: None,
     };
     let key = KeepDecoyKey { key: rand::random() };
-    // A tenant whose shard is down exists, and changes of other tenants must not need that shard.
+    // If the default tenant's shard is down, that tenant exists already. Skip it, so that changes of other tenants do not need that
+    // shard.
     if context.store.is_available(DEFAULT_TENANT) {
         create(context, Command::CreateTenant(tenant)).await?;
     }
     create(context, Command::KeepDecoyKey(key)).await.map(drop)
 }
 
-/// Creates something unless it exists. Returns whether it is new.
+/// Commits a command that creates a record. Returns `false`, not an error, if the record exists already.
 pub(super) async fn create(context: &AdminContext, command: Command) -> Result<bool, Problem> {
     match commit(context, command).await {
         Ok(_) => Ok(true),
         Err(ProposeError::Rejected(Rejected::Exists(_))) => Ok(false),
-        Err(why) => Err(why.into()),
+        Err(error) => Err(error.into()),
     }
 }
 
-/// A tenant with its usage and limits.
+/// A tenant as it was read from the store, with its usage and limits.
 pub struct FoundTenant {
-    /// Its number.
+    /// The id of the tenant, with which its store keys begin.
     pub id: TenantId,
-    /// Its name.
+    /// The stored record, which has the name of the tenant.
     pub record: Tenant,
-    /// Its usage and quota.
+    /// The storage usage and quota of the tenant.
     pub state: TenantState,
 }
 
-fn found(view: &View, id: TenantId, record: Tenant) -> Result<Option<FoundTenant>, ReadError> {
-    // A tenant without a state is a finding of check store.
+fn read_with_state(view: &View, id: TenantId, record: Tenant) -> Result<Option<FoundTenant>, ReadError> {
+    // A tenant whose state record is missing counts as not found. The command `check store` reports that damage.
     let state = directory::tenant_state(view, id)?;
     Ok(state.map(|state| FoundTenant { id, record, state }))
 }
 
-/// The tenant of this name.
+/// Reads the tenant with this name from the store.
 pub async fn find(context: &AdminContext, name: &str) -> Result<FoundTenant, Problem> {
     let name = name.to_owned();
     context
         .read(move |store| {
             let view = store.snapshot();
             let tenant = match directory::find_tenant(&view, &name)? {
-                Some((id, tenant)) => found(&view, id, tenant)?,
+                Some((id, tenant)) => read_with_state(&view, id, tenant)?,
                 None => None,
             };
-            tenant.ok_or_else(|| unknown(&name))
+            tenant.ok_or_else(|| unknown_tenant(&name))
         })
         .await
 }
 
-fn unknown(name: &str) -> Problem {
+fn unknown_tenant(name: &str) -> Problem {
     Problem::not_found(format!("there is no tenant {name:?}"))
 }
 
-/// The tenants whose records a list shows: one or all. They are named if the server has several.
+/// The tenants whose records a `list` operation shows: the tenant named `only`, or else all. Each comes with its name only if the
+/// server has several tenants.
 ///
 /// # Errors
-/// When there is no such tenant, or the store cannot be read.
+/// Fails if there is no such tenant, or the store cannot be read.
 pub fn listed(view: &View, only: Option<&str>) -> Result<Vec<(TenantId, Option<String>)>, Problem> {
-    // A tenant that is named can be listed while the shard of another one is down.
+    // Listing all tenants fails while any shard is down. A tenant that was asked for by name can still be found directly.
     let tenants = directory::tenants(view);
     if let (Err(store::engine::StoreError::Unavailable(_)), Some(name)) = (&tenants, only) {
-        let (id, tenant) = directory::find_tenant(view, name)?.ok_or_else(|| unknown(name))?;
+        let (id, tenant) = directory::find_tenant(view, name)?.ok_or_else(|| unknown_tenant(name))?;
         return Ok(vec![(id, Some(tenant.name))]);
     }
 
@@ -102,12 +104,12 @@ pub fn listed(view: &View, only: Option<&str>) -> Result<Vec<(TenantId, Option<S
         .map(|(id, tenant)| (id, has_several.then_some(tenant.name)))
         .collect();
     match only {
-        Some(name) if wanted.is_empty() => Err(unknown(name)),
+        Some(name) if wanted.is_empty() => Err(unknown_tenant(name)),
         _ => Ok(wanted),
     }
 }
 
-/// The option that names a tenant, unless it is the default one.
+/// The command-line option ` --tenant NAME` for a tenant, with a leading space. Empty for the default tenant.
 pub async fn option(context: &AdminContext, tenant: TenantId) -> Result<String, Problem> {
     if tenant == DEFAULT_TENANT {
         return Ok(String::new());
@@ -119,7 +121,7 @@ pub async fn option(context: &AdminContext, tenant: TenantId) -> Result<String, 
     Ok(name.map_or_else(String::new, |name| format!(" --tenant {name}")))
 }
 
-/// Limits with those changed that were given.
+/// Applies the options `--size` and `--messages` to a quota. A limit whose option is not given stays as it is.
 pub(super) fn changed_limits(
     before: Limits,
     size: Option<Arg<Limit<ByteSize>>>,
@@ -131,13 +133,14 @@ pub(super) fn changed_limits(
     }
 }
 
-/// The options that set these limits.
+/// The command-line options that set this quota.
 pub(super) fn limit_options(limits: Limits) -> String {
-    let (size, messages) = (Limit(limits.octets.map(ByteSize::bytes)), Limit(limits.messages));
+    let size = Limit(limits.octets.map(ByteSize::bytes));
+    let messages = Limit(limits.messages);
     format!("--size {size} --messages {messages}")
 }
 
-/// What these limits allow, such as "5 GB in at most 1000 messages".
+/// Describes a quota in words, such as "5 GB in at most 1000 messages".
 pub(super) fn limits_in_words(limits: Limits) -> String {
     match (limits.octets.map(operation_schema::text::size), limits.messages) {
         (Some(size), Some(messages)) => format!("{size} in at most {messages} messages"),

@@ -44,7 +44,7 @@ pub(crate) fn account(number: u8) -> AccountId {
     AccountId::new(Id::from_bytes([number; 16]))
 }
 
-/// A running directory actor, its index, and a context whose operations use it.
+/// Starts a directory actor. Returns its directory, and a context whose operations publish through that actor.
 fn start(fixture: &Fixture) -> (Directory, AdminContext) {
     let directory = Directory::default();
     let args = Args {
@@ -103,7 +103,7 @@ pub(crate) fn create_alias(tenant: TenantId, alias: &str, target: &str) -> Comma
     })
 }
 
-/// What sessions can find out.
+/// Describes everything that sessions can learn from a snapshot, so that two snapshots can be compared.
 pub(crate) fn described(snapshot: &DirectorySnapshot, accounts: &[AccountId]) -> String {
     let mut text = format!(
         "{:?} {} {}\n",
@@ -139,7 +139,7 @@ pub(crate) fn described(snapshot: &DirectorySnapshot, accounts: &[AccountId]) ->
     text + &format!("{:?}", iterations.collect::<Vec<_>>())
 }
 
-/// After each command the index answers as one that was read from the beginning.
+/// After each command, the updated snapshot gives the same answers as a snapshot that is read from scratch.
 #[tokio::test]
 async fn the_index_follows_every_change() {
     let fixture = Fixture::new().await;
@@ -233,7 +233,7 @@ async fn the_index_follows_every_change() {
             tenant,
             name: name("tenant.example"),
         }),
-        // The name moves to another tenant.
+        // The domain name moves to another tenant.
         create_domain(DEFAULT_TENANT, "tenant.example"),
         create_alias(DEFAULT_TENANT, "info@tenant.example", LOGIN),
         Command::DeleteTenant(DeleteTenant {
@@ -303,7 +303,7 @@ async fn what_can_be_read_is_served() {
     let snapshot = read();
     for (text, expected) in [
         (LOGIN, to(LOGIN, fixture.account)),
-        // Its mail waits until the account can be read.
+        // Mail for the damaged account waits until the account can be read.
         ("bob@example.org", to("bob@example.org", account(3))),
         ("carol@example.org", to("carol@example.org", account(4))),
         ("info@example.org", Resolution::Unreadable),

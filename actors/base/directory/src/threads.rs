@@ -1,4 +1,4 @@
-//! Tells the thread pool which accounts belong together.
+//! Tells the thread pool which tenant each account belongs to, so that the pool can share its threads fairly among tenants.
 
 use std::sync::Arc;
 
@@ -7,9 +7,9 @@ use runtime::node::Node;
 use crate::Directory;
 
 impl Directory {
-    /// Makes the work of accounts count for the share that their tenant has of the node's threads.
+    /// Makes the work of each account count towards its tenant's share of the node's thread pool.
     pub fn share_threads_by_tenant(&self, node: &Node) {
-        // Not the whole directory: in a cluster it holds the node, and neither would be dropped.
+        // Capture only the snapshot. In a cluster the whole directory holds the node, so capturing it would make a reference cycle.
         let snapshot = Arc::clone(&self.snapshot);
         node.find_tenants_with(move |account| snapshot.load().tenant(account));
     }

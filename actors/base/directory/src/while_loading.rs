@@ -1,5 +1,5 @@
-//! What callers do while the directory loads: look up the few records that they need, or wait.
-//! With a complete directory each of these functions returns at once.
+//! Lets callers work while the directory loads: they look up the few records that they need, or wait. Once the directory is
+//! complete, each of these functions returns at once.
 
 use std::time::Duration;
 
@@ -13,17 +13,17 @@ use crate::{
     Directory, DirectorySnapshot, LOADING_LIMIT, Resolution, snapshot::incomplete::Certainty, still_loading,
 };
 
-/// How long a client waits for a lookup, before it gets a temporary error.
-const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout of a lookup. After it, the client gets a temporary error.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Waiting polls, because nothing announces that a shard has gone down.
+/// How often a waiting caller checks the progress of loading. It must poll, because nothing announces that a shard has gone down.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Directory {
-    /// Makes the snapshot certain about where mail for an address goes.
+    /// Loads into the snapshot the records that decide where mail for an address goes.
     ///
     /// # Errors
-    /// A temporary one, if that needs the whole tenant or the store cannot be read.
+    /// Fails with a temporary error if the answer needs the whole tenant, or the store cannot be read.
     pub async fn look_up_address(&self, address: &EmailAddress) -> Result<(), Problem> {
         if self.snapshot.load().is_complete() {
             return Ok(());
@@ -32,7 +32,8 @@ impl Directory {
         Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_address(&address))).await
     }
 
-    /// [`Self::resolve`] after [`Self::look_up_address`].
+    /// Loads the records that an address needs, and then finds where its mail goes. A failed lookup gives
+    /// [`Resolution::Unreadable`].
     pub async fn look_up_and_resolve(&self, address: &EmailAddress) -> Resolution {
         match self.look_up_address(address).await {
             Ok(()) => self.resolve(address),
@@ -40,10 +41,10 @@ impl Directory {
         }
     }
 
-    /// Makes the snapshot [know](DirectorySnapshot::knows_login) a normalised login name.
+    /// Loads into the snapshot the [records for a login](DirectorySnapshot::knows_login) with a normalised name.
     ///
     /// # Errors
-    /// A temporary one, if the store cannot be read.
+    /// Fails with a temporary error if the store cannot be read.
     pub async fn look_up_login(&self, name: &str) -> Result<(), Problem> {
         if self.is_cut_off_from(name) {
             return Err(still_loading());
@@ -55,26 +56,26 @@ impl Directory {
         Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_login(&name))).await
     }
 
-    /// Replaces a further login name by the address of its account. Any other name stays as it is. Each login does this first, so
-    /// that all names of an account share its failed attempts and its limits.
+    /// Replaces an additional login name by the address of its account, and returns any other name unchanged. Each login does this
+    /// first, so that all names of an account share one count of failed attempts and the same limits.
     ///
     /// # Errors
-    /// A temporary one, if the store cannot be read.
+    /// Fails with a temporary error if the store cannot be read.
     pub async fn resolve_login_name(&self, name: LoginName) -> Result<LoginName, Problem> {
         let Some(owner) = self.snapshot().login_name_owner(name.given()) else {
             return Ok(name);
         };
 
-        // An account that has this name as its address comes first, and may not be loaded yet.
+        // An account that has this name as its address takes precedence, and may not be loaded yet.
         self.look_up_login(name.key()).await?;
         self.look_up_account(owner.tenant, owner.account).await?;
         Ok(self.snapshot().with_address_of_owner(name))
     }
 
-    /// Puts an account into the snapshot, if the tenant has it.
+    /// Loads an account into the snapshot, if the tenant has that account.
     ///
     /// # Errors
-    /// A temporary one, if the store cannot be read.
+    /// Fails with a temporary error if the store cannot be read.
     pub async fn look_up_account(&self, tenant: TenantId, account: AccountId) -> Result<(), Problem> {
         if self.snapshot.load().is_complete() {
             return Ok(());
@@ -82,14 +83,15 @@ impl Directory {
         Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_account(tenant, account))).await
     }
 
-    /// Reads a token or session again, if its tenant may lack changes.
+    /// Re-reads a token or web session, if the snapshot may lack changes of its tenant.
     ///
     /// # Errors
-    /// A temporary one, if the store cannot be read.
+    /// Fails with a temporary error if the store cannot be read.
     pub async fn look_up_credential(&self, id: String) -> Result<(), Problem> {
         Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_credential(&id))).await
     }
 
+    /// Makes lookups until `question` has a certain answer. Every failure, including the timeout, becomes [`still_loading`].
     async fn look_up(
         &self,
         question: impl Fn(&DirectorySnapshot) -> Certainty + Send + 'static,
@@ -116,20 +118,21 @@ impl Directory {
             });
             edited.await
         };
-        match timeout(LOOKUP_LIMIT, lookups).await {
+        match timeout(LOOKUP_TIMEOUT, lookups).await {
             Ok(Ok(Ok(Certainty::Certain))) => Ok(()),
             _ => Err(still_loading()),
         }
     }
 
-    /// Whether this node cannot reach the shard of a tenant. Other nodes may, and may have changed what the snapshot says.
+    /// Whether this cluster node cannot reach the shard of a tenant. Other nodes may still reach the shard and change the tenant,
+    /// so the snapshot may be stale.
     pub fn is_cut_off(&self, tenant: TenantId) -> bool {
         self.member
             .get()
             .is_some_and(|(node, _)| !node.store.is_available(tenant))
     }
 
-    /// The same for the tenant of a lookup key or a normalised login name.
+    /// Whether this cluster node cannot reach the shard of the tenant to which a lookup key or normalised login name belongs.
     pub fn is_cut_off_from(&self, name: &str) -> bool {
         self.member.get().is_some()
             && self
@@ -138,8 +141,9 @@ impl Directory {
                 .is_some_and(|tenant| self.is_cut_off(tenant))
     }
 
-    /// Whether a tenant is not loaded although its shard is up. Work for all tenants waits while this is so. It need not wait for
-    /// a shard that is down, whose tenants can be neither read nor changed, nor for a tenant whose reads keep failing.
+    /// Whether any tenant is not loaded although its shard is up. Work that covers all tenants waits while this is true. Such work
+    /// need not wait for a shard that is down, whose tenants can be neither read nor changed, nor for a tenant whose reads keep
+    /// failing.
     pub fn is_loading(&self) -> bool {
         let snapshot = self.snapshot();
         if snapshot.is_complete() {
@@ -158,10 +162,10 @@ impl Directory {
         missing.any(|tenant| is_main_down || (node.store.is_available(tenant) && !stuck.contains(&tenant)))
     }
 
-    /// Waits until a tenant is loaded or, without one, until the directory is no longer [loading](Self::is_loading).
+    /// Waits until `tenant` is loaded. If `tenant` is `None`, waits until the directory is no longer [loading](Self::is_loading).
     ///
     /// # Errors
-    /// A temporary one after `limit`, or when the tenant's shard is down.
+    /// Fails with a temporary error after the timeout `limit`, or if the tenant's shard is down.
     pub async fn wait_for(&self, tenant: Option<TenantId>, limit: Duration) -> Result<(), Problem> {
         self.wait_until(limit, move |snapshot| {
             tenant.is_some_and(|tenant| snapshot.is_loaded(tenant))
@@ -174,10 +178,10 @@ impl Directory {
         }
     }
 
-    /// Waits until the snapshot has enough, or the directory is no longer [loading](Self::is_loading).
+    /// Waits until `has_enough` accepts the snapshot, or the directory is no longer [loading](Self::is_loading).
     ///
     /// # Errors
-    /// A temporary one after `limit`.
+    /// Fails with a temporary error after the timeout `limit`.
     pub async fn wait_until(
         &self,
         limit: Duration,
@@ -193,10 +197,10 @@ impl Directory {
         Ok(())
     }
 
-    /// Waits for the whole tenant of a normalised login name, and looks the name up.
+    /// Waits until the tenant of a normalised login name is loaded, and then looks the name up.
     ///
     /// # Errors
-    /// A temporary one after [`LOADING_LIMIT`], or when the tenant's shard is down.
+    /// Fails with a temporary error after [`LOADING_LIMIT`], or if the tenant's shard is down.
     pub async fn wait_for_login(&self, name: &str) -> Result<(), Problem> {
         let Some(tenant) = self.snapshot().incomplete_tenant_of(name) else {
             return Ok(());
@@ -205,7 +209,7 @@ impl Directory {
         self.look_up_login(name).await
     }
 
-    /// The service that lets `status` show how far the loading is.
+    /// The service through which the command `status` shows the progress of loading.
     pub fn progress_service(&self) -> DirectoryProgress {
         let directory = self.clone();
         DirectoryProgress(Box::new(move || directory.progress()))

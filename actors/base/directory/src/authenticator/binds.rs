@@ -1,4 +1,5 @@
-//! Keeps wrong passwords from locking an account in its LDAP directory, where that would also lock the person's computer.
+//! Limits failed LDAP binds. Too many wrong passwords would lock the account in its LDAP directory, and so lock the person out of
+//! their computer, too.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -7,10 +8,11 @@ use message::{AccountId, time::Tick};
 
 use crate::ldap::BindAnswer;
 
-/// Active Directory forgets failures after 10 to 30 minutes.
-const MEMORY: Duration = Duration::from_secs(30 * 60);
+/// How long a failed bind is remembered. Active Directory forgets failures after 10 to 30 minutes.
+const FAILURE_RETENTION: Duration = Duration::from_secs(30 * 60);
 
-/// The passwords that were passed on lately, and were wrong or have no answer yet.
+/// For each account, keyed hashes of the passwords that were recently sent to the LDAP server, and were wrong or have no answer
+/// yet.
 pub(super) struct FailedBinds {
     key: [u8; 32],
     accounts: HashMap<AccountId, Vec<Bind>>,
@@ -22,12 +24,15 @@ struct Bind {
     is_refused: bool,
 }
 
-/// What to do with a password.
+/// Whether a password may be sent to the LDAP server.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum BindAdmission {
+    /// Send the password in a bind.
     Ask,
-    /// A phone with an old password tries it again and again.
+    /// Refuse without a bind, because the server has refused this password before. A phone with an old password retries again and
+    /// again.
     KnownWrong,
+    /// Throttle the login, because the account has reached its limit of failed binds.
     Wait,
 }
 
@@ -39,7 +44,8 @@ impl FailedBinds {
         }
     }
 
-    /// A password counts as wrong until [`Self::finish`], so that attempts at the same time do not exceed the limit.
+    /// Decides whether a password may be sent to the LDAP server. The password counts as a failure until [`Self::finish`], so that
+    /// concurrent attempts cannot exceed the limit.
     pub(super) fn admit(
         &mut self,
         now: Tick,
@@ -49,7 +55,7 @@ impl FailedBinds {
     ) -> BindAdmission {
         let password = blake3::keyed_hash(&self.key, password.expose());
         let binds = self.accounts.entry(account).or_default();
-        binds.retain(|bind| now.since(bind.at) < MEMORY);
+        binds.retain(|bind| now.since(bind.at) < FAILURE_RETENTION);
 
         match binds.iter().find(|bind| bind.password == password) {
             Some(bind) if bind.is_refused => BindAdmission::KnownWrong,
@@ -66,7 +72,7 @@ impl FailedBinds {
         }
     }
 
-    /// Notes the answer of the directory, or that there was none.
+    /// Records the LDAP server's answer to a bind, or that the bind got no answer.
     pub(super) fn finish(
         &mut self,
         account: AccountId,
@@ -79,7 +85,7 @@ impl FailedBinds {
         };
 
         match answer {
-            // The directory has reset its count, too.
+            // After a successful bind the LDAP server resets its count of failures, too.
             Ok(BindAnswer::Accepted) => binds.clear(),
             Ok(BindAnswer::Wrong) => binds
                 .iter_mut()
@@ -112,6 +118,9 @@ mod tests {
         binds.finish(account, &guess, &Err("down".to_owned()));
         assert_eq!(binds.admit(start, account, &other, 2), BindAdmission::Ask);
 
-        assert_eq!(binds.admit(start + MEMORY, account, &old, 2), BindAdmission::Ask);
+        assert_eq!(
+            binds.admit(start + FAILURE_RETENTION, account, &old, 2),
+            BindAdmission::Ask
+        );
     }
 }

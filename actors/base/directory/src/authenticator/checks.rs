@@ -12,12 +12,13 @@ use store::{
 
 use crate::{Directory, DirectorySnapshot, accounts::hash_with};
 
-/// What the password of an account is compared with.
+/// The stored password of an account, against which a login is checked.
 #[derive(Clone)]
-pub(super) struct Reference {
+pub(super) struct StoredPassword {
     pub(super) tenant: TenantId,
     pub(super) account: AccountId,
-    /// For a password in a directory, one that only names the entry in the cache of verified passwords.
+    /// The hash of the password. For a password in an LDAP directory, this is a decoy hash that serves only as the key in the cache
+    /// of verified passwords.
     pub(super) hash: PasswordHash,
     pub(super) entry: Option<Arc<LdapEntry>>,
 }
@@ -28,8 +29,9 @@ pub(super) struct LdapEntry {
     pub(super) name: String,
 }
 
-impl Reference {
-    /// `None` if the account has no password. Its own counts again if its directory is not in the configuration any more.
+impl StoredPassword {
+    /// Finds the stored password of an account. `None` if the account has no password. If the account's LDAP directory was removed
+    /// from the configuration, the local hash `own` applies again.
     pub(super) fn of(
         snapshot: &DirectorySnapshot,
         config: &Config,
@@ -47,7 +49,8 @@ impl Reference {
 
         let hash = match &entry {
             Some(entry) => {
-                // Nothing tells this server of a new password there, so any change of the account ends what is cached.
+                // The LDAP server does not announce a new password. So the cache key includes the account's revision, and any
+                // change of the account invalidates the cached password.
                 let named = format!("{} {}", snapshot.revision(account)?, entry.name);
                 let salt = *blake3::hash(named.as_bytes()).as_bytes().first_chunk()?;
                 PasswordHash::decoy(salt, Cost::default())
@@ -63,16 +66,17 @@ impl Reference {
     }
 }
 
-/// A password that is right.
+/// The result of a hash comparison in which the password was right.
 pub(super) struct Verified {
-    pub(super) reference: Reference,
-    /// What replaces an imported hash.
+    pub(super) reference: StoredPassword,
+    /// The new hash that replaces an imported one, if the imported hash may be replaced.
     replacement: Option<Password>,
 }
 
-/// Computes one hash of the configured cost in every case. Blocks.
+/// Compares a password with the stored hash. Also computes one hash of the configured cost for an unknown account and for a
+/// mismatch with an imported hash, so that the timing reveals neither. Blocks the thread while hashing.
 pub(super) fn compare(
-    reference: Option<Reference>,
+    reference: Option<StoredPassword>,
     password: &Secret,
     decoy: &PasswordHash,
     auth: &AuthConfig,
@@ -98,14 +102,15 @@ pub(super) fn compare(
         _ => {}
     }
 
-    // The compiler must not remove the unused hash.
+    // `black_box` keeps the compiler from optimising away the decoy hash, whose result is unused.
     black_box(decoy.verify(&prepared));
     None
 }
 
 impl Verified {
-    /// Stores the new hash, if there is one. If that fails, the login succeeds, and the next one tries again.
-    pub(super) async fn replace_hash(self, directory: &Directory) -> Reference {
+    /// Stores the replacement for an imported hash, if there is one. If the write fails, the login still succeeds, and the next
+    /// login retries.
+    pub(super) async fn replace_hash(self, directory: &Directory) -> StoredPassword {
         let Self {
             mut reference,
             replacement,
@@ -124,8 +129,8 @@ impl Verified {
         match (directory.commit(Command::Rehash(rehash)).await, hash) {
             (Ok(_), Ok(hash)) => reference.hash = hash,
             (Ok(_), Err(_)) => {}
-            (Err(why), _) => {
-                tracing::info!(target: "angarium::authenticator", account = %reference.account, %why, "cannot replace an imported password hash");
+            (Err(error), _) => {
+                tracing::info!(target: "angarium::authenticator", account = %reference.account, why = %error, "cannot replace an imported password hash");
             }
         }
         reference

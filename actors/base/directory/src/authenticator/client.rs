@@ -1,4 +1,4 @@
-//! Asks the authenticator about a password, and finds out which credential it is.
+//! The client side of the authenticator: verifies a password, and identifies it as the main password or a certain app password.
 
 use std::time::Duration;
 
@@ -8,35 +8,35 @@ use supervision::{Address, CallError};
 use super::{LoginAttempt, Msg, PasswordResult};
 use crate::{Directory, credentials::CredentialRef};
 
-/// The longest time for an answer of the authenticator: its queue and the delay of a refusal. It is shorter than the time for a
-/// turn of a connection.
+/// Timeout for an answer of the authenticator, which includes the time in its queue and the delay of a refusal. It is shorter than
+/// the time limit for one turn of a connection.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 
-/// How often a right password is verified while its account keeps changing.
+/// The most times that a right password is verified again because its account changed during the verification.
 const MAX_ROUNDS: usize = 3;
 
-/// Why a password gives no login.
+/// Why a login with a password is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PasswordRefusal {
-    /// See [`PasswordResult::Wrong`].
+    /// The account does not exist, or the password is wrong.
     Wrong,
-    /// See [`PasswordResult::Throttled`].
+    /// There were too many failed logins. See [`PasswordResult::Throttled`].
     Throttled,
-    /// See [`PasswordResult::Busy`].
+    /// The password cannot be checked now, and the client should retry later. See [`PasswordResult::Busy`].
     Busy,
-    /// The authenticator has not answered.
+    /// The authenticator did not answer in time, or is not running.
     Unanswered,
 }
 
-/// Verifies a password, and returns the credential that it is.
+/// Verifies a password, and returns a reference to the matching credential: the main password or an app password.
 ///
-/// The credential must be the same before and after the verification. Otherwise a login with the old password could be bound to a
-/// new one, and outlive the change. It also differs when this very login replaces an imported hash; the second round then finds the
-/// password in the cache.
+/// The credential must be the same before and after the verification. Otherwise a login with the old password could be bound to the
+/// new password, and outlive the change. The credential also changes when this very login replaces an imported hash. The second
+/// round then finds the password in the cache.
 ///
 /// # Errors
-/// Why the password gives no login.
+/// Fails if the password is wrong, the client is throttled, or the authenticator is busy or does not answer.
 pub async fn verify_password(
     authenticator: &Address<Msg>,
     directory: &Directory,

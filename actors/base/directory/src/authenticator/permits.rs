@@ -1,28 +1,29 @@
-//! Permits limit the log-ins in progress, in all and for each client address and network, so that one client cannot block the others.
+//! Permits limit the logins in progress: in total, for each client IP address, and for each network. So one client cannot block the
+//! others.
 
 use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 use auth::throttle::PeerPrefix;
 use parking_lot::Mutex;
 
-/// A network may have as many times the permits of one address.
+/// The limit for one network is this many times the limit for one IP address.
 const NETWORK_FACTOR: u32 = 4;
 
-/// A number of permits. Copies share them.
+/// A pool of login permits. Clones share the pool.
 #[derive(Clone)]
 pub(super) struct LoginPermits {
     issued: Arc<Mutex<IssuedPermits>>,
     limits: PermitLimits,
 }
 
-/// The number of permits.
+/// The most permits that may be in use at the same time. An IP address is "known" if the account has logged in from it before.
 #[derive(Clone, Copy)]
 pub(super) struct PermitLimits {
-    /// In all.
+    /// The limit for all clients together.
     pub(super) all: u32,
-    /// For all unknown addresses together.
+    /// Clients with an unknown IP address get no permit while this many permits are in use.
     pub(super) unknown: u32,
-    /// For one unknown address.
+    /// The limit for one unknown IP address.
     pub(super) per_address: u32,
 }
 
@@ -32,10 +33,11 @@ struct IssuedPermits {
     by_source: HashMap<PeerPrefix, u32>,
 }
 
-/// A permit for one log-in. It is returned when this is dropped.
+/// A permit for one login in progress. Dropping it returns the permit to the pool.
 pub struct LoginPermit {
     issued: Arc<Mutex<IssuedPermits>>,
-    /// The address and its network; none for a known address.
+    /// The client's IP address and network, for which this permit is counted. `None` for a known address, which has no limit of its
+    /// own.
     sources: Option<[PeerPrefix; 2]>,
 }
 
@@ -47,7 +49,7 @@ impl LoginPermits {
         }
     }
 
-    /// Issues a permit, if there is one left. An address is known if the account has logged in from it before.
+    /// Issues a permit, unless a limit is reached. An IP address is known if the account has logged in from it before.
     pub(super) fn take(&self, peer: IpAddr, is_known_address: bool) -> Option<LoginPermit> {
         let PermitLimits {
             all,
@@ -55,7 +57,12 @@ impl LoginPermits {
             per_address,
         } = self.limits;
         let mut issued = self.issued.lock();
-        let sources = (!is_known_address).then(|| [PeerPrefix::address(peer), PeerPrefix::network(peer)]);
+
+        let sources = if is_known_address {
+            None
+        } else {
+            Some([PeerPrefix::address(peer), PeerPrefix::network(peer)])
+        };
         if let Some(sources) = &sources {
             let limits = [per_address, per_address.saturating_mul(NETWORK_FACTOR)];
             let count = |source| issued.by_source.get(source).copied().unwrap_or(0);
@@ -71,6 +78,7 @@ impl LoginPermits {
         if issued.all >= all {
             return None;
         }
+
         issued.all += 1;
         for source in sources.iter().flatten() {
             *issued.by_source.entry(*source).or_default() += 1;

@@ -84,7 +84,7 @@ async fn only_the_password_of_the_account_is_correct() {
         ("bob@example.org", PASSWORD, false),
         ("alice", PASSWORD, false),
         ("", "", false),
-        // From the cache.
+        // This login is answered from the cache of verified passwords.
         (LOGIN, PASSWORD, true),
         (LOGIN, "secret ", false),
     ] {
@@ -101,7 +101,7 @@ async fn only_the_password_of_the_account_is_correct() {
     }
 }
 
-/// Attacks 13 and 28: neither the answer nor its cost tells whether an account exists.
+/// Neither the answer nor its cost tells whether an account exists.
 #[tokio::test]
 async fn every_refusal_costs_one_hash() {
     let fixture = Fixture::new().await;
@@ -114,7 +114,7 @@ async fn every_refusal_costs_one_hash() {
         ("nobody@example.org", "wrong"),
         ("nobody@elsewhere.example", "wrong"),
         ("no name", "wrong"),
-        // They look like app passwords.
+        // These wrong passwords have the form of app passwords.
         (LOGIN, "0123-4567-89ab-cdef-ghjk-mnpq"),
         ("nobody@example.org", "0123-4567-89ab-cdef-ghjk-mnpq"),
     ]) {
@@ -167,7 +167,7 @@ async fn a_restricted_app_password_works_only_with_its_restriction() {
         created: fixture.clock.timestamp(),
         expires: None,
     };
-    // This is all that an earlier version asks.
+    // An earlier version of the server checks only this.
     let now = fixture.clock.timestamp();
     assert!(!Protocol::ALL.iter().any(|protocol| record.opens(*protocol, now)));
 
@@ -264,7 +264,6 @@ async fn an_account_without_a_password_looks_like_an_unknown_one() {
     assert_eq!(correct, PasswordResult::Correct(fixture.account));
 }
 
-/// Attack 28.
 #[tokio::test]
 async fn an_address_with_many_failures_is_throttled_and_others_are_not() {
     let fixture = Fixture::new().await;
@@ -310,7 +309,7 @@ async fn unknown_addresses_wait_a_limited_time_for_an_account_under_attack() {
     let waited = start.elapsed();
     assert!(waited >= Duration::from_secs(5), "{waited:?}");
     assert!(waited < Duration::from_secs(7), "{waited:?}");
-    // Now the address is known.
+    // The account has now logged in from this IP address, so the address is known.
     let start = tokio::time::Instant::now();
     verify(&authenticator, attempt(LOGIN, ELSEWHERE), PASSWORD).await;
     assert!(start.elapsed() < Duration::from_secs(1));

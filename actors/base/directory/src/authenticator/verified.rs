@@ -1,14 +1,14 @@
-//! The cache of verified passwords. It belongs to the process, which passes it on at a restart.
+//! The cache of verified passwords. The cache belongs to the process, which hands it to its successor at a restart.
 
 use std::sync::Arc;
 
 use auth::PasswordCache;
 use parking_lot::{Mutex, MutexGuard};
 
-/// Verified passwords that are kept in memory: about 100 octets each.
+/// The most verified passwords that are cached. Each takes about 100 bytes.
 const MAX_CACHED: usize = 100_000;
 
-/// The cache. Clones share it.
+/// A handle to the cache of verified passwords. Clones share the cache.
 #[derive(Clone, Debug)]
 pub struct VerifiedPasswords(Arc<Mutex<PasswordCache>>);
 
@@ -22,7 +22,7 @@ impl Default for VerifiedPasswords {
 }
 
 impl VerifiedPasswords {
-    /// Locks the cache.
+    /// Locks the cache of verified passwords until the guard is dropped.
     pub fn lock(&self) -> MutexGuard<'_, PasswordCache> {
         self.0.lock()
     }

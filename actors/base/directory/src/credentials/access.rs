@@ -1,7 +1,7 @@
-//! The one value that says what a credential may do within its account.
+//! [`Access`], the single value that says what a credential may do within its account.
 //!
-//! Every protocol takes an [`Access`] at the login, and asks it besides the account's own rights. A restriction never changes, so the
-//! value holds as long as [the credential does](crate::DirectorySnapshot::check_credential).
+//! Every protocol gets an [`Access`] at login, and checks it in addition to the account's own rights. A restriction never changes,
+//! so the value stays correct as long as [the credential is valid](crate::DirectorySnapshot::check_credential).
 
 use std::sync::Arc;
 
@@ -13,22 +13,22 @@ pub use store::record::restriction::{McpScope, Restriction};
 
 use crate::Directory;
 
-/// `lr`: reading a folder, without setting `\Seen`.
+/// The IMAP ACL rights `lr`: reading a folder, without setting `\Seen`.
 pub(crate) const READING: Rights = Rights::LOOKUP.with(Rights::READ);
 
-/// `lisw`: adding drafts with their flags.
+/// The IMAP ACL rights `lisw`: adding drafts with their flags.
 const DRAFTING: Rights = Rights::LOOKUP
     .with(Rights::INSERT)
     .with(Rights::SEEN)
     .with(Rights::WRITE);
 
-/// `lrswite`: all that can be done with the messages of a folder, and nothing with the folder itself.
+/// The IMAP ACL rights `lrswite`: every action on the messages of a folder, but none on the folder itself.
 pub(crate) const CHANGING: Rights = READING
     .with(DRAFTING)
     .with(Rights::DELETE_MESSAGES)
     .with(Rights::EXPUNGE);
 
-/// What a credential may do within its account. It only takes rights away, and never adds one.
+/// What a credential may do within its account. An `Access` can only reduce the account's rights, never extend them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access(Option<Arc<Restriction>>);
 
@@ -39,25 +39,25 @@ impl From<Restriction> for Access {
 }
 
 impl Access {
-    /// All that the account may do.
+    /// Unrestricted access: the credential may do everything that the account may do.
     pub const FULL: Self = Self(None);
 
-    /// The access of a credential that has ended, or whose restriction cannot be read.
+    /// No access at all. Used for a credential that has ended, or whose restriction cannot be read.
     #[must_use]
     pub fn nothing() -> Self {
         Restriction::default().into()
     }
 
-    /// Whether the credential may do all that its account may.
+    /// Whether the credential may do everything that its account may do.
     #[must_use]
     pub const fn is_unrestricted(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Refuses a restricted credential. `what` is the subject of the refusal, such as the name of a method.
+    /// Checks that the credential is unrestricted. `what` names the refused action in the error message, such as a JMAP method.
     ///
     /// # Errors
-    /// That it is not allowed.
+    /// Fails with "not allowed" if the credential is restricted.
     pub fn require_unrestricted(&self, what: &str) -> Result<(), Problem> {
         if self.is_unrestricted() {
             return Ok(());
@@ -71,7 +71,7 @@ impl Access {
         self.0.as_deref()
     }
 
-    /// Those of the account's rights to a mailbox that the credential has too.
+    /// The credential's rights to a mailbox: the account's rights `granted`, reduced by the restriction.
     #[must_use]
     pub fn rights(&self, mailbox: MailboxId, granted: Rights) -> Rights {
         let Some(restriction) = self.restriction() else {
@@ -90,10 +90,11 @@ impl Access {
         granted.without(Rights::ALL.without(allowed))
     }
 
-    /// Whether no folder that the account can read is hidden from the credential.
+    /// Whether the credential may read every folder that the account can read.
     #[must_use]
     pub fn reads_all_folders(&self) -> bool {
-        self.restriction().is_none_or(|it| it.reads_all_folders)
+        self.restriction()
+            .is_none_or(|restriction| restriction.reads_all_folders)
     }
 
     /// The folder to which a restricted credential may add drafts.
@@ -102,7 +103,8 @@ impl Access {
         self.restriction()?.drafts
     }
 
-    /// Whether the credential may send from an address, provided that the account may. A tag makes another address.
+    /// Whether the credential may send from an address, provided that the account may. An address with a tag counts as a different
+    /// address.
     #[must_use]
     pub fn may_send(&self, from: &EmailAddress) -> bool {
         let Some(restriction) = self.restriction() else {
@@ -110,22 +112,27 @@ impl Access {
         };
 
         let wanted = from.lookup_key();
-        restriction.senders.iter().any(|it| it.lookup_key() == wanted)
+        restriction
+            .senders
+            .iter()
+            .any(|sender| sender.lookup_key() == wanted)
     }
 
     /// The addresses that a restriction names for sending. Empty for an unrestricted credential.
     #[must_use]
     pub fn listed_senders(&self) -> &[EmailAddress] {
-        self.restriction().map_or(&[], |it| &it.senders)
+        self.restriction().map_or(&[], |restriction| &restriction.senders)
     }
 
     /// Whether there is any address from which the credential may send.
     #[must_use]
     pub fn may_send_at_all(&self) -> bool {
-        self.restriction().is_none_or(|it| !it.senders.is_empty())
+        self.restriction()
+            .is_none_or(|restriction| !restriction.senders.is_empty())
     }
 
-    /// The highest access to collections of a kind. With `None` they are hidden.
+    /// The highest access level that the credential has to calendars, address books or other collections of this kind. `None` if
+    /// those collections are hidden.
     #[must_use]
     pub fn collections(&self, kind: CollectionKind) -> Option<AccessLevel> {
         let Some(restriction) = self.restriction() else {
@@ -139,7 +146,7 @@ impl Access {
         }
     }
 
-    /// The scopes for mail, calendars and contacts of which the credential can make any use.
+    /// The API scopes for mail, calendars and contacts that are of any use with this credential's restriction.
     #[must_use]
     pub fn scopes(&self) -> Scopes {
         let Some(restriction) = self.restriction() else {
@@ -165,10 +172,10 @@ impl Access {
         Scopes::of(&scopes)
     }
 
-    /// Empty, unless the credential is a token for MCP.
+    /// The groups of MCP tools that the credential may use. Empty unless the credential is a token for MCP.
     #[must_use]
     pub fn mcp_scopes(&self) -> &[McpScope] {
-        self.restriction().map_or(&[], |it| &it.mcp)
+        self.restriction().map_or(&[], |restriction| &restriction.mcp)
     }
 
     /// Whether the credential is a token for MCP with this scope.
@@ -178,13 +185,13 @@ impl Access {
     }
 }
 
-/// The access of the caller of an operation.
+/// What the credential of an operation's caller may do within its account.
 ///
-/// A [`Caller`] can name only a token or a session. Without one it is unrestricted, so a protocol that takes restricted app
-/// passwords must not run operations for them.
+/// A [`Caller`] can refer only to a token or a web session. A caller with neither counts as unrestricted. So a protocol that
+/// accepts restricted app passwords must not run operations for such logins.
 ///
 /// # Errors
-/// When the caller has a token or a session, and the server is not running.
+/// Fails if the caller has a token or a session, and the server is not running.
 pub fn of_caller(context: &AdminContext, caller: &Caller) -> Result<Access, Problem> {
     let Some(id) = &caller.credential else {
         return Ok(Access::FULL);

@@ -1,10 +1,10 @@
-//! The credentials of open connections.
+//! Watches the credentials of open connections, so that a connection ends with its credential.
 //!
-//! A connection checks its credential in each turn, so a busy one needs nothing more. An idle one has no turns: the directory's
-//! actor watches all credentials, and wakes the connections of those that have ended.
+//! A connection checks its credential each time it handles input, so a busy connection needs nothing more. For idle connections,
+//! the directory actor checks all credentials, and wakes each connection whose credential has ended.
 //!
-//! A node that is cut off from its cluster or its database cannot learn that a credential has ended. After [`CUT_OFF_LIMIT`] it
-//! closes the connections that it can no longer vouch for.
+//! A node that is cut off from its cluster or its database cannot learn that a credential has ended. After [`CUT_OFF_LIMIT`], such
+//! a node closes the connections whose credentials it cannot verify.
 
 use std::{
     collections::HashMap,
@@ -28,25 +28,27 @@ use tokio::{
 use super::{CredentialRef, Ended, Purpose, access::Access};
 use crate::{Args, Directory, DirectorySnapshot};
 
-/// How long a node that is cut off keeps its logged-in connections.
+/// How long a node that is cut off from its cluster or database keeps logged-in connections open.
 pub const CUT_OFF_LIMIT: Duration = Duration::from_secs(30);
 
-/// How often credentials are checked while the directory does not change: they also end by time.
+/// How often all credentials are checked even if the directory does not change, because credentials also expire.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The pause after a round of checks is so many times as long as the round, which bounds its share of a core.
+/// The pause after a round of checks lasts this many times as long as the round took, which bounds the CPU time of the checks.
 const PAUSE_FACTOR: u32 = 20;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
-/// Credentials that are checked before other tasks get their turn.
+/// How many credentials are checked before the task yields to other tasks.
 const CHECKED_AT_ONCE: usize = 1024;
 
-/// A connection that has logged in.
+/// A logged-in connection that can be told when its credential may no longer be used.
 pub trait Holder: Send + Sync {
-    /// Its credential has ended. The connection must check it now, instead of waiting for the client.
+    /// Called when the connection's credential has ended. The connection must check the credential now, instead of waiting for the
+    /// client.
     fn recheck(&self);
 
-    /// The node is cut off. The connection must close, and tell the client to try again. This is repeated every few seconds.
+    /// Called when the node is cut off from its cluster or database. The connection must close, and tell the client to try again.
+    /// The call is repeated every few seconds.
     fn close(&self);
 }
 
@@ -55,12 +57,12 @@ pub trait Holder: Send + Sync {
 pub(crate) struct OpenCredentials {
     entries: Mutex<HashMap<u64, Arc<Entry>>>,
     next_number: AtomicU64,
-    /// Notified after each new snapshot.
+    /// Notified whenever a new snapshot is published, so that all credentials are checked again.
     pub(crate) changed: Notify,
 }
 
 impl OpenCredentials {
-    /// Counts the connections of some accounts whose credentials have not ended.
+    /// Counts the connections whose credential has not ended and whose account `is_meant` accepts.
     pub(crate) fn count(&self, is_meant: impl Fn(AccountId) -> bool) -> usize {
         let entries = self.entries.lock();
         let valid = entries.values().filter(|entry| entry.ended.get().is_none());
@@ -74,7 +76,7 @@ struct Entry {
     credential: CredentialRef,
     protocol: Protocol,
     holder: Weak<dyn Holder>,
-    /// An end is final, even if a suspension is lifted before the connection has its next turn.
+    /// Why the credential has ended. Once set, this is final, even if a suspension is lifted before the connection checks again.
     ended: OnceLock<Ended>,
 }
 
@@ -88,7 +90,7 @@ impl Entry {
     }
 }
 
-/// The credential of one connection. It is watched until this is dropped.
+/// The credential of one connection. The credential is watched until this value is dropped.
 pub struct HeldCredential {
     entry: Arc<Entry>,
     access: Access,
@@ -109,10 +111,10 @@ impl HeldCredential {
         &self.access
     }
 
-    /// Decides whether the connection may go on. This reads only memory.
+    /// Checks that the connection's credential is still valid. Reads only memory.
     ///
     /// # Errors
-    /// Why the credential has ended.
+    /// Fails with the reason why the credential has ended.
     pub fn check(&self, directory: &Directory, now: Timestamp) -> Result<(), Ended> {
         self.entry.check(&directory.snapshot.load(), now)
     }
@@ -124,7 +126,7 @@ impl Drop for HeldCredential {
     }
 }
 
-/// The credential of a stream or a long poll, which has nothing to do but wait for its end.
+/// A watched credential for a stream or a long poll, which only needs to wait until the credential ends.
 pub struct CredentialEnd {
     signal: Arc<EndSignal>,
     _held: HeldCredential,
@@ -144,14 +146,14 @@ impl Holder for EndSignal {
 }
 
 impl CredentialEnd {
-    /// Returns when the credential has ended, or the node has been cut off for too long. Cancel safe.
+    /// Waits until the credential has ended, or the node has been cut off for too long. Cancel safe.
     pub async fn wait(&self) {
         self.signal.0.notified().await;
     }
 }
 
 impl Directory {
-    /// Like [`Self::hold`], for a holder that only waits.
+    /// Begins to watch a credential, like [`Self::hold`], and returns a value with which a stream or long poll can await its end.
     #[must_use]
     pub fn end_of(&self, credential: CredentialRef, protocol: Protocol) -> CredentialEnd {
         let signal = Arc::<EndSignal>::default();
@@ -199,14 +201,16 @@ pub(crate) async fn watch(Args { node, directory }: Args) {
     }
 }
 
-/// One round of checks. Takes and returns since when the tenants that have connections are cut off.
+/// Checks the credentials of all connections once. `cut_off_before` and the result say since when each tenant with connections has
+/// been unreachable.
 async fn check_all(
     node: &Node,
     directory: &Directory,
     cut_off_before: &HashMap<TenantId, Instant>,
 ) -> HashMap<TenantId, Instant> {
     let entries = Vec::from_iter(directory.open_credentials.entries.lock().values().cloned());
-    // After the list: an earlier snapshot might not know the password of a connection that has just logged in.
+    // Take the snapshot after listing the connections. An earlier snapshot might lack the password of a connection that has just
+    // logged in.
     let snapshot = directory.snapshot();
     let now = node.clock.timestamp();
     let is_node_cut_off = node.unready().is_some();
@@ -230,7 +234,8 @@ async fn check_all(
             if is_node_cut_off || directory.is_cut_off(tenant) {
                 let since = cut_off_before.get(&tenant).copied().unwrap_or_else(Instant::now);
                 cut_off_since.insert(tenant, since);
-                // Two intervals early: the cut may have come just after a round, and a connection may need a second call.
+                // Start closing two intervals before the limit: the node may have been cut off just after a round, and a connection
+                // may need a second call.
                 if since.elapsed() + 2 * CHECK_INTERVAL >= CUT_OFF_LIMIT {
                     holder.close();
                 }

@@ -1,7 +1,7 @@
-//! What a tenant's requirement of a second factor means for web sessions.
+//! Applies a tenant's requirement of a second factor to web sessions.
 //!
-//! A session that owes a factor after its deadline is refused like one that has ended, so no route has to know of the rule. Only
-//! the requests that set up a factor accept it.
+//! If an account still lacks a second factor after its deadline, its sessions are refused as if they had ended. So no HTTP route
+//! has to know of the rule. Only the requests that set up a second factor accept such a session.
 
 use message::time::Timestamp;
 use store::record::access::{CredentialKind, StoredCredential};
@@ -9,8 +9,8 @@ use store::record::access::{CredentialKind, StoredCredential};
 use super::rights::password_digest;
 use crate::DirectorySnapshot;
 
-/// What a session from the OpenID provider stores in place of the digest of the password. It also changes with the password,
-/// and tells such a session from others without a new field in the record.
+/// The value that a session from the OpenID provider stores in place of the password digest. The value still changes with the
+/// password, and marks the session as coming from the provider without a new field in the record.
 #[must_use]
 pub fn provider_digest(password: Option<[u8; 32]>) -> [u8; 32] {
     blake3::derive_key(
@@ -19,7 +19,8 @@ pub fn provider_digest(password: Option<[u8; 32]>) -> [u8; 32] {
     )
 }
 
-/// By when the user of a session must set up a second factor. `None` for tokens, and if none is owed.
+/// The deadline by which the user of a web session must set up a second factor. `None` for tokens, for sessions from the OpenID
+/// provider, and if the account need not set one up.
 #[must_use]
 pub fn deadline(snapshot: &DirectorySnapshot, record: &StoredCredential) -> Option<Timestamp> {
     let CredentialKind::Session { password, .. } = &record.kind else {
@@ -35,7 +36,7 @@ pub fn deadline(snapshot: &DirectorySnapshot, record: &StoredCredential) -> Opti
     (!is_from_provider).then_some(deadline)
 }
 
-/// Whether a session may do nothing but set up a second factor.
+/// Whether the deadline for a second factor has passed, so that the session may do nothing but set one up.
 #[must_use]
 pub fn is_overdue(snapshot: &DirectorySnapshot, record: &StoredCredential, now: Timestamp) -> bool {
     deadline(snapshot, record).is_some_and(|deadline| deadline <= now)

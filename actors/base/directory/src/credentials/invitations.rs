@@ -1,4 +1,5 @@
-//! Whether the maker of an invitation could still set the password of its account. The link works only so long.
+//! An invitation link works only as long as its creator could still set the password of the invited account. This module checks
+//! that.
 
 use message::{AccountId, TenantId, Timestamp};
 use store::{
@@ -9,22 +10,24 @@ use store::{
 use super::{Ended, Fingerprint, Purpose, provenance::provenance_name};
 use crate::DirectorySnapshot;
 
-/// The name of the record that says who has made an invitation.
+/// The name of the provenance record that says who created an invitation.
 #[must_use]
 pub fn name_of_maker(account: AccountId, invitation: &Invitation) -> String {
     provenance_name(account, "invitation", Fingerprint::of(&invitation.hash))
 }
 
-/// An invitation without a known maker may be that of a help desk, from before its target became an administrator.
+/// Whether an invitation to this account works only if its creator is recorded. That is so for an administrator who has a password:
+/// the help desk may have created the invitation before the account got its role.
 #[must_use]
 pub fn needs_known_maker(snapshot: &DirectorySnapshot, account: AccountId) -> bool {
     snapshot.access.roles.contains_key(&account) && snapshot.password_fingerprint(account).is_some()
 }
 
-/// Why an invitation does not work because of its maker, if that is so. Blocks.
+/// The reason why an invitation is void because of its creator, such as a lost role. `None` if the creator is no obstacle. Does
+/// blocking I/O.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub fn end_by_maker(
     view: &View,
     snapshot: &DirectorySnapshot,
@@ -32,12 +35,13 @@ pub fn end_by_maker(
     invitation: &Invitation,
     now: Timestamp,
 ) -> Result<Option<Ended>, StoreError> {
-    Ok(
-        match saved(view, &PROVENANCES, tenant, &name_of_maker(account, invitation))? {
-            Some(maker) => snapshot
-                .check_credential(&maker.credential, Purpose::Takeover(account), now)
-                .err(),
-            None => needs_known_maker(snapshot, account).then_some(Ended::Outranked),
-        },
-    )
+    let Some(maker) = saved(view, &PROVENANCES, tenant, &name_of_maker(account, invitation))? else {
+        if needs_known_maker(snapshot, account) {
+            return Ok(Some(Ended::Outranked));
+        }
+        return Ok(None);
+    };
+
+    let checked = snapshot.check_credential(&maker.credential, Purpose::Takeover(account), now);
+    Ok(checked.err())
 }

@@ -16,7 +16,7 @@ use crate::Directory;
 /// How often work that waits for another server checks its credential.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The credential of a request that may take long, with all that is needed to check it.
+/// The credential of a long-running request, together with the directory and clock that are needed to check it.
 #[derive(Clone)]
 pub struct RequestCredential {
     directory: Directory,
@@ -26,7 +26,7 @@ pub struct RequestCredential {
 }
 
 impl RequestCredential {
-    /// A credential that must stay good for `purpose`.
+    /// Wraps a credential that must stay valid for `purpose` while the request runs.
     #[must_use]
     pub fn new(directory: &Directory, clock: Clock, credential: CredentialRef, purpose: Purpose) -> Self {
         Self {
@@ -37,10 +37,11 @@ impl RequestCredential {
         }
     }
 
-    /// The token or web session of a caller. `None` on the administration socket, where nothing can end.
+    /// The token or web session of an operation's caller. `None` for a caller on the administration socket, who has no credential
+    /// that could end.
     ///
     /// # Errors
-    /// When the token or session has just been deleted.
+    /// Fails if the token or session has just been deleted.
     pub fn of_caller(
         context: &AdminContext,
         caller: &Caller,
@@ -57,36 +58,37 @@ impl RequestCredential {
         Ok(Some(Self::new(directory, context.clock, credential, purpose)))
     }
 
-    /// What the request has presented.
+    /// The credential with which the request was authenticated.
     #[must_use]
     pub const fn credential(&self) -> &CredentialRef {
         &self.credential
     }
 
-    /// The same bytes, but an error instead of each piece that comes after the end of the credential.
+    /// Wraps a byte stream so that it yields an error in place of each chunk once the credential has ended.
     pub fn guard(self, pieces: ByteStream) -> ByteStream {
-        let guarded = pieces.map(move |piece| match self.end() {
+        let guarded = pieces.map(move |piece| match self.end_reason() {
             Some(ended) => Err(io::Error::other(ended.to_string())),
             None => piece,
         });
         guarded.boxed()
     }
 
-    /// Waits until a credential has ended, and returns the error for its request. Without a credential this waits for ever.
+    /// Waits until the credential has ended, and returns the error for its request. If `credential` is `None`, this waits forever.
     pub async fn until_ended(credential: Option<Self>) -> Problem {
         let Some(credential) = credential else {
             return pending().await;
         };
         loop {
-            if let Some(ended) = credential.end() {
+            if let Some(ended) = credential.end_reason() {
                 return Problem::failed(format!("stopped, because {ended}"));
             }
             sleep(CHECK_INTERVAL).await;
         }
     }
 
-    /// The request has passed a login, so it goes on while the directory cannot tell more.
-    fn end(&self) -> Option<Ended> {
+    /// Why the credential has ended, if it has. A directory that is still loading does not stop the request, which has already
+    /// passed a login.
+    fn end_reason(&self) -> Option<Ended> {
         let snapshot = self.directory.snapshot();
         let checked = snapshot.check_credential(&self.credential, self.purpose, self.clock.timestamp());
         checked.err().filter(|ended| *ended != Ended::NotLoaded)

@@ -1,7 +1,8 @@
 //! The names of the [provenance](super::provenance) records of scheduled mail and of public links.
 //!
-//! Both end in many ways, some of them inside commands of the store. So nothing removes their records directly: the sweeper asks
-//! [`is_orphan`]. The name of a link's record depends on the link's secret, so a record that is left never applies to a later link.
+//! Scheduled mail and links can end in many ways, some of them inside store commands. So nothing removes their provenance records
+//! directly: the sweeper finds them with [`is_orphan`]. The name of a link's record depends on the link's secret, so a leftover
+//! record never applies to a later link.
 
 use message::{AccountId, MessageId, TenantId, mailbox::Uid};
 use store::{
@@ -16,20 +17,21 @@ const SCHEDULED_MAIL: &str = "mail";
 const COLLECTION_LINK: &str = "collection-link";
 const FILE_LINK: &str = "file-link";
 
-/// For a message in the spool that its sender wants to be sent later.
+/// The name of the provenance record of a spooled message that is scheduled to be sent later.
 #[must_use]
 pub fn scheduled_mail(sender: AccountId, message: MessageId) -> String {
     provenance_name(sender, SCHEDULED_MAIL, message)
 }
 
-/// For the public link of a collection.
+/// The name of the provenance record of a collection's public link.
 #[must_use]
 pub fn collection_link(key: MailboxKey, secret: &[u8]) -> String {
     let id = format!("{}/{}", key.mailbox, Fingerprint::of(secret));
     provenance_name(key.account, COLLECTION_LINK, id)
 }
 
-/// For the public link of a file. `property` is the stored property with the secret.
+/// The name of the provenance record of a file's public link. `property` is the value of the stored property that contains the
+/// link's secret.
 #[must_use]
 pub fn file_link(key: MailboxKey, file: Uid, property: &str) -> String {
     let fingerprint = Fingerprint::of(property.as_bytes());
@@ -37,14 +39,15 @@ pub fn file_link(key: MailboxKey, file: Uid, property: &str) -> String {
     provenance_name(key.account, FILE_LINK, id)
 }
 
-/// Whether a record has one of these names, and its mail or link is certainly gone. Blocks.
+/// Whether a provenance record belongs to scheduled mail or a public link that certainly no longer exists. Does blocking I/O.
 #[must_use]
 pub fn is_orphan(view: &View, tenant: TenantId, name: &str) -> bool {
-    thing_exists(view, tenant, name) == Some(false)
+    mail_or_link_exists(view, tenant, name) == Some(false)
 }
 
-/// `None` if the name is of another kind, or the store cannot be read.
-fn thing_exists(view: &View, tenant: TenantId, name: &str) -> Option<bool> {
+/// Whether the scheduled mail or public link that a provenance record names still exists. `None` if the record is of another kind,
+/// or the store cannot be read.
+fn mail_or_link_exists(view: &View, tenant: TenantId, name: &str) -> Option<bool> {
     let key = |owner: &str, id: &str| Some(MailboxKey::new(tenant, owner.parse().ok()?, id.parse().ok()?));
 
     match Vec::from_iter(name.split('/'))[..] {

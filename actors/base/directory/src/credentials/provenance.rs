@@ -1,7 +1,7 @@
-//! Records which credential has made a link, a subscription or a deferred action, and checks that credential later.
+//! Records which credential created a link, a subscription or a deferred action, so that the credential can be checked later.
 //!
-//! Things from before these records existed have none, nor have those made while a node of the cluster was older. Each kind of
-//! thing has its own rule for that case.
+//! An object has no provenance record if it was created before these records existed, or while a node of the cluster ran an older
+//! version. Each kind of object has its own rule for that case.
 
 use message::{TenantId, Timestamp};
 use operation_schema::Problem;
@@ -17,22 +17,23 @@ pub use store::key::credential::provenance_name;
 use super::CredentialRef;
 use crate::CREDENTIAL_FORMAT_LEVEL;
 
-/// Whether all nodes know the records of [`store::record::credential`].
+/// Whether all nodes of the cluster understand the records of [`store::record::credential`].
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn can_be_recorded(node: &Node) -> Result<bool, Problem> {
-    // The members of the cluster are not in the view of a tenant.
+    // Use the store of the whole server, because a tenant's view does not include the members of the cluster.
     let mut whole = node.clone();
     whole.store = node.store.of_tenant(None);
     node.try_read(move |_| whole.has_format_level(CREDENTIAL_FORMAT_LEVEL))
         .await
 }
 
-/// The command that records a maker. Commit it in one batch with the thing that is made. `None` while a node is older.
+/// Builds the command that records which credential created an object. Commit the command in one batch with that object. `None`
+/// while a node of the cluster is too old for such records.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn record(
     node: &Node,
     tenant: TenantId,
@@ -52,16 +53,16 @@ pub async fn record(
     )?)))
 }
 
-/// The command that forgets a maker.
+/// Builds the command that deletes a provenance record.
 #[must_use]
 pub fn removal(tenant: TenantId, name: &str) -> Command {
     Command::Save(Save::delete(&PROVENANCES, tenant, name))
 }
 
-/// The recorded maker, if there is one.
+/// Reads the credential that created an object, if the object has a provenance record.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn read(node: &Node, tenant: TenantId, name: &str) -> Result<Option<CredentialRef>, Problem> {
     let found = node.read_saved(PROVENANCES, tenant, name).await?;
     Ok(found.map(|provenance| provenance.credential))

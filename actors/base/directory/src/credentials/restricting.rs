@@ -1,5 +1,5 @@
-//! Makes restricted app passwords and tokens: turns the options of a request into a [`Restriction`], and commits that together with
-//! the credential. Nothing changes a restriction later.
+//! Creates restricted app passwords and tokens: turns the options of a request into a [`Restriction`], and commits the restriction
+//! together with the credential. A restriction is never changed later.
 
 mod details;
 
@@ -35,12 +35,13 @@ use super::{
 };
 use crate::{commit, current_snapshot, require_level};
 
-/// The most folders and senders of one credential. All restrictions of an account share one record.
+/// The most folders in one restriction. This and [`MAX_SENDERS`] keep the record small that holds all restrictions of an account.
 const MAX_FOLDERS: usize = 100;
 const MAX_SENDERS: usize = 20;
 
-/// How often a credential is committed while others of the same account get in its way.
-const ATTEMPTS: usize = 10;
+/// The most attempts to commit a restricted credential. An attempt fails if another credential of the account is added at the same
+/// time.
+const MAX_COMMIT_ATTEMPTS: usize = 10;
 
 /// The access to calendars or contacts.
 #[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
@@ -117,7 +118,7 @@ pub struct TokenRestrictionOptions {
 }
 
 impl RestrictionOptions {
-    /// Whether the credential is to be restricted.
+    /// Whether any restricting option is given, so that the new credential will be restricted.
     #[must_use]
     pub const fn is_given(&self) -> bool {
         !self.folder.is_empty() || self.has_more_than_folders()
@@ -131,7 +132,7 @@ impl RestrictionOptions {
             || self.contacts.is_some()
     }
 
-    /// Refuses a protocol in which a password with these options could do nothing.
+    /// Refuses a protocol in which an app password with these restrictions could do nothing.
     pub(crate) fn check_use_in(&self, protocol: Protocol) -> Result<(), Problem> {
         let reads_all = self.read_only && self.folder.is_empty();
         let reads_inbox = reads_all || self.folder.iter().any(|name| name.eq_ignore_ascii_case("INBOX"));
@@ -150,7 +151,7 @@ impl RestrictionOptions {
         Err(Problem::usage(text).in_field("protocol"))
     }
 
-    /// Finds the folders and checks the senders. `None` if no option is given.
+    /// Builds the restriction: looks up the folders and checks the sender addresses. `None` if no option is given.
     pub(crate) async fn restriction(
         &self,
         context: &AdminContext,
@@ -191,15 +192,16 @@ impl RestrictionOptions {
             reads_all_folders: self.read_only && self.folder.is_empty(),
             folders,
             drafts: self.drafts.then(|| find_drafts(&all)).transpose()?,
-            senders: self.senders(context, account).await?,
+            senders: self.check_senders(context, account).await?,
             calendars: self.calendars.map(Into::into),
             contacts: self.contacts.map(Into::into),
             mcp: Vec::new(),
         })
     }
 
-    /// The account may lose an address later, so this check only finds mistakes. Submission checks each message again.
-    async fn senders(
+    /// Checks that the account may send from each address, and removes duplicates. This only catches mistakes, because the account
+    /// may lose an address later. Submission checks each message again.
+    async fn check_senders(
         &self,
         context: &AdminContext,
         account: AccountId,
@@ -224,22 +226,22 @@ impl RestrictionOptions {
 }
 
 impl TokenRestrictionOptions {
-    /// Whether the token is to be restricted.
+    /// Whether any restricting option is given, so that the new token will be restricted.
     #[must_use]
     pub const fn is_given(&self) -> bool {
         self.common.is_given() || !self.mcp.is_empty() || self.all_folders
     }
 
-    /// Whether the request names folders, so that its answer tells which folders exist.
+    /// Whether the request names folders. If so, its answer reveals which folders exist.
     #[must_use]
     pub const fn names_folders(&self) -> bool {
         !self.common.folder.is_empty()
     }
 
-    /// Finds the folders and checks the senders. `None` if no option is given.
+    /// Builds the restriction: looks up the folders and checks the sender addresses. `None` if no option is given.
     ///
     /// # Errors
-    /// When the options contradict each other, the account lacks a folder or an address, or a node of the cluster is older.
+    /// Fails if the options contradict each other, the account lacks a folder or an address, or a node of the cluster is too old.
     pub async fn restriction(
         &self,
         context: &AdminContext,
@@ -305,7 +307,8 @@ impl TokenRestrictionOptions {
     }
 }
 
-/// Whether a move into this folder, or out of it, deletes mail in the end, trains the filter, or cancels a planned action.
+/// Whether moving mail into or out of this folder has side effects: it eventually deletes the mail, trains the spam filter, or
+/// cancels a scheduled action.
 const fn has_side_effects(entry: &MailboxEntry) -> bool {
     matches!(
         entry.mailbox.special_use,
@@ -328,19 +331,20 @@ fn find_drafts(all: &[MailboxEntry]) -> Result<MailboxId, Problem> {
     Ok(found.ok_or_else(missing)?.id)
 }
 
-/// Commits the `commands` that make a credential in one batch with its restriction.
+/// Commits the `commands` that create a credential, in one batch with the credential's restriction.
 ///
 /// # Errors
-/// Why the store has rejected them.
+/// Fails if the store rejects the batch or cannot be written, or other credentials of the account keep being added at the same
+/// time.
 pub async fn commit_restricted(
     context: &AdminContext,
     (tenant, account): (TenantId, AccountId),
     credential: RestrictedCredential,
     commands: Vec<Command>,
 ) -> Result<(), Problem> {
-    for _ in 0..ATTEMPTS {
+    for _ in 0..MAX_COMMIT_ATTEMPTS {
         let added = credential.clone();
-        let read = context.read(move |store| addition(&store.snapshot(), tenant, account, added));
+        let read = context.read(move |store| prepare_addition(&store.snapshot(), tenant, account, added));
         let mut batch = vec![Command::Save(read.await?)];
         batch.extend(commands.iter().cloned());
 
@@ -355,8 +359,9 @@ pub async fn commit_restricted(
     ))
 }
 
-/// Adds a credential to the record of its account, and drops those that were removed. Blocks.
-fn addition(
+/// Builds the write that adds a restricted credential to its account's record, and drops the entries of credentials that no longer
+/// exist. Does blocking I/O.
+fn prepare_addition(
     view: &View,
     tenant: TenantId,
     account: AccountId,
@@ -375,14 +380,14 @@ fn addition(
     let before: Option<RestrictedCredentials> =
         match read::record(view, &RESTRICTED_CREDENTIALS.named(tenant, &name)) {
             Ok(before) => before,
-            // The credentials of a damaged record open nothing, and a new record does not change that.
+            // Overwrite a damaged record. The credentials in it already had no access, and a new record does not change that.
             Err(ReadError::Damaged(_)) => return Ok(save(vec![added])?),
             Err(error) => return Err(error.into()),
         };
     let record = read::directory::account(view, tenant, account)?;
     let record = record.ok_or_else(|| Problem::not_found("the account has just been deleted"))?;
 
-    // The same view has each credential and its restriction, or neither.
+    // A credential and its restriction are committed together, so this view has either both or neither.
     let mut kept = Vec::new();
     for known in before.iter().flat_map(|before| &before.0) {
         let exists = match &known.source {

@@ -1,5 +1,5 @@
-//! What a token or a web session permits now. The rights are worked out from the snapshot at every use, so that a change applies
-//! to the next request.
+//! What a token or a web session permits now. The rights are computed from the snapshot at every use, so that a change applies to
+//! the next request.
 
 use std::iter;
 
@@ -13,21 +13,21 @@ use store::record::access::{CredentialKind, Grant, Maker};
 
 use super::{
     factor_rule,
-    roles::{ARCHIVE, RoleName, includes, role_of},
+    roles::{ARCHIVE_SCOPES, RoleName, includes, role_of},
     sessions,
 };
 use crate::{DirectorySnapshot, access::IndexedCredential};
 
 /// The scopes with which a caller can take over an account.
-const TAKEOVER: Scopes = Scopes::of(&[Scope::PasswordsWrite, Scope::AccountsWrite, Scope::RolesWrite]);
+const TAKEOVER_SCOPES: Scopes = Scopes::of(&[Scope::PasswordsWrite, Scope::AccountsWrite, Scope::RolesWrite]);
 
 /// A role with all or some of its scopes.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Rights {
-    /// The role, and what it applies to.
+    /// The role, with the tenant, domains or account that the role applies to.
     pub grant: Grant,
-    /// All scopes of the role, or those that a token was given.
+    /// All scopes of the role, or only the scopes that a token was given.
     pub scopes: Scopes,
 }
 
@@ -41,16 +41,17 @@ impl From<Grant> for Rights {
 }
 
 impl Rights {
-    /// A role with these scopes.
+    /// Combines a role with a set of scopes. The scopes are not checked against the role.
     #[must_use]
     pub const fn new(grant: Grant, scopes: Scopes) -> Self {
         Self { grant, scopes }
     }
 
-    /// The rights of a credential. A session has the role of its account here, even if [that has lapsed](sessions::keeps_role).
+    /// The current rights of a token or web session. A session gets the role of its account here, even if [the session's use of
+    /// that role has timed out](sessions::keeps_role).
     ///
     /// # Errors
-    /// Why the credential is not valid.
+    /// Fails if the credential has expired or ended, or its account is overdue to set up a second factor.
     pub fn of(
         snapshot: &DirectorySnapshot,
         credential: &IndexedCredential,
@@ -61,10 +62,10 @@ impl Rights {
         Ok(rights)
     }
 
-    /// The rights that a credential would have if its account owed no second factor.
+    /// The rights of a token or web session, ignoring whether its account is overdue to set up a second factor.
     ///
     /// # Errors
-    /// Why the credential is not valid.
+    /// Fails if the credential has expired or ended for any other reason.
     pub fn unless_overdue(
         snapshot: &DirectorySnapshot,
         credential: &IndexedCredential,
@@ -78,11 +79,11 @@ impl Rights {
         Ok(rights)
     }
 
-    /// The rights that a credential would have if it had been used lately. A remembered device has had all the time that its tenant
-    /// allows, so it gets no more.
+    /// The rights of a token or web session, ignoring the idle timeout. A session on a remembered device still has its idle
+    /// timeout, because that is already the longest time that its tenant allows.
     ///
     /// # Errors
-    /// Why the credential is not valid.
+    /// Fails if the credential has expired or ended for any other reason.
     pub fn unless_idle(
         snapshot: &DirectorySnapshot,
         credential: &IndexedCredential,
@@ -95,31 +96,33 @@ impl Rights {
         Self::granted(snapshot, credential, now)
     }
 
-    /// Whether these rights include a role with all its scopes. An administrator may appoint an auditor without being one.
+    /// Whether these rights include a role with all its scopes. Reading the archive is not required, so that an administrator may
+    /// appoint an auditor without being one.
     #[must_use]
     pub fn has_all_of(&self, snapshot: &DirectorySnapshot, role: &Grant) -> bool {
-        let needed = RoleName::of(role).scopes().without(ARCHIVE);
+        let needed = RoleName::of(role).scopes().without(ARCHIVE_SCOPES);
         includes(snapshot, &self.grant, role) && is_subset(needed, self.scopes)
     }
 
-    /// Whether these rights reach an account, and nothing could be gained by taking that account over.
+    /// Whether these rights cover an account, and their holder could gain no further rights by taking that account over.
     #[must_use]
     pub fn outrank(&self, snapshot: &DirectorySnapshot, account: AccountId) -> bool {
         let Some(tenant) = snapshot.tenant(account) else {
             return false;
         };
         let role = snapshot.access.roles.get(&account);
-        let could_gain =
-            overlap(self.scopes, TAKEOVER) && role.is_some_and(|role| !self.has_all_of(snapshot, role));
+        let could_gain = overlap(self.scopes, TAKEOVER_SCOPES)
+            && role.is_some_and(|role| !self.has_all_of(snapshot, role));
 
         includes(snapshot, &self.grant, &Grant::Owner(tenant, account)) && !could_gain
     }
 
-    /// Whether these rights allow making a way into an account, such as an invitation.
+    /// Whether these rights allow creating a means of access to an account, such as an invitation.
     pub(super) fn can_take_over(&self, snapshot: &DirectorySnapshot, account: AccountId) -> bool {
-        overlap(self.scopes, TAKEOVER) && self.outrank(snapshot, account)
+        overlap(self.scopes, TAKEOVER_SCOPES) && self.outrank(snapshot, account)
     }
 
+    /// The rights of a credential, without the checks for the idle timeout and for an overdue second factor.
     fn granted(
         snapshot: &DirectorySnapshot,
         credential: &IndexedCredential,
@@ -145,6 +148,8 @@ impl Rights {
                 require_api(snapshot, tenant)?;
             }
         }
+
+        // A token has only the scopes that it was given, and a restricted token only those that its restriction can use.
         let mut rights = Self::from(record.grant.clone());
         if let CredentialKind::Token { scopes, .. } = &record.kind {
             rights.scopes = scopes.iter().filter_map(|name| Scope::named(name)).collect();
@@ -155,9 +160,12 @@ impl Rights {
                 || Problem::unauthorized("the restriction of the token cannot be read; make a new token");
             rights.scopes = access.ok_or_else(lost)?.scopes();
         }
+
+        // The credential must not exceed what its creator could grant today.
         let grantable = grantable(snapshot, &record.maker, &record.grant, now);
         let is_within = grantable.is_some_and(|scopes| is_subset(rights.scopes, scopes));
-        // No role has this scope, so the maker's right to give it was checked when the token was made.
+        // The scope for masks is added after that comparison, because no role has it. The creator's right to grant it was checked
+        // when the token was made.
         if let CredentialKind::Token { scopes, .. } = &record.kind
             && scopes.iter().any(|name| name == Scopes::MASKS_WRITE)
         {
@@ -167,6 +175,8 @@ impl Rights {
             is_within,
             "whoever created the token or session no longer has its rights",
         )?;
+
+        // A web session ends when the password changes, and has the current role of its account.
         if let CredentialKind::Session { password, .. } = &record.kind
             && let Some(account) = record.grant.account()
         {
@@ -177,7 +187,8 @@ impl Rights {
     }
 }
 
-/// Checks that the login with which the session of an account began would still pass.
+/// Checks that the login which started a web session would still succeed: the password, the access epoch and the passkey are
+/// unchanged.
 fn check_login(
     snapshot: &DirectorySnapshot,
     session: &IndexedCredential,
@@ -193,7 +204,8 @@ fn check_login(
     let Some(details) = snapshot.session_details(session) else {
         return Ok(());
     };
-    // The digest above knows only the local hash, which stays when an LDAP directory takes over the account.
+    // The digest covers only the local password hash, which stays when an LDAP directory takes over the account. The fingerprint
+    // detects that case.
     require(
         details.password == snapshot.password_fingerprint(account),
         "the password was changed",
@@ -228,17 +240,17 @@ fn require_factor(
     )
 }
 
-/// Checks that a tenant may use tokens.
+/// Checks that a tenant may use API tokens.
 ///
 /// # Errors
-/// That its tier lacks the feature.
+/// Fails if the tier of the tenant lacks the feature `api`.
 pub fn require_api(snapshot: &DirectorySnapshot, tenant: TenantId) -> Result<(), Problem> {
-    match snapshot.has(tenant, Feature::Api) {
-        true => Ok(()),
-        false => Err(Problem::not_allowed(
+    if !snapshot.has(tenant, Feature::Api) {
+        return Err(Problem::not_allowed(
             "the tier of the tenant lacks the feature \"api\"; an operator can add it",
-        )),
+        ));
     }
+    Ok(())
 }
 
 fn is_active(snapshot: &DirectorySnapshot, account: AccountId) -> bool {
@@ -249,20 +261,21 @@ fn is_subset(some: Scopes, all: Scopes) -> bool {
     some.without(all) == Scopes::default()
 }
 
-/// Whether two sets have a scope in common.
+/// Whether two sets of scopes have a scope in common.
 #[must_use]
 pub fn overlap(some: Scopes, others: Scopes) -> bool {
     some.without(others) != some
 }
 
-/// Changes with every new password of an account, because its hash has a new salt.
+/// A digest of the account's password hash. It changes whenever a password is set, even the same one, because each hash has a new
+/// salt.
 #[must_use]
 pub fn password_digest(snapshot: &DirectorySnapshot, account: AccountId) -> Option<[u8; 32]> {
     let (_, credentials) = snapshot.login(&snapshot.address(account)?.lookup_key())?;
     Some(blake3::hash(credentials.password.as_ref()?.to_phc().as_bytes()).into())
 }
 
-/// The scopes that a maker can give to a credential with this role; `None` if it cannot give the role.
+/// The scopes that `maker` can give to a credential with the role `grant`. `None` if `maker` cannot give that role at all.
 #[must_use]
 pub fn grantable(
     snapshot: &DirectorySnapshot,
@@ -292,7 +305,7 @@ pub fn grantable(
     includes(snapshot, &own.grant, grant).then_some(own.scopes)
 }
 
-/// A credential, the one that has made it, and so on.
+/// Iterates over a credential, the credential that created it, the creator of that one, and so on.
 pub fn chain<'s>(
     snapshot: &'s DirectorySnapshot,
     credential: &'s IndexedCredential,
@@ -303,10 +316,11 @@ pub fn chain<'s>(
     })
 }
 
-/// The rights of a credential depend on its own tenant, and on the tenants of all who have made it.
+/// Checks that all tenants are loaded on which the rights of a credential depend: its own tenant, and the tenants of its chain of
+/// creators.
 ///
 /// # Errors
-/// A temporary one, while such a tenant is not loaded.
+/// Fails with a temporary error while one of these tenants is not loaded.
 pub fn require_tenants(snapshot: &DirectorySnapshot, credential: &IndexedCredential) -> Result<(), Problem> {
     if snapshot.is_complete() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The roles: their names, their scopes, and which includes which.
+//! The administrative roles: their names, their scopes, and which role includes which other.
 
 use message::id::AccountId;
 use operation_schema::{Scope::*, Scopes};
@@ -22,7 +22,7 @@ pub enum RoleName {
 }
 
 impl RoleName {
-    /// The name of this role.
+    /// The name of the role in a grant, without the tenant, domains or account.
     #[must_use]
     pub const fn of(grant: &Grant) -> Self {
         match grant {
@@ -35,7 +35,7 @@ impl RoleName {
         }
     }
 
-    /// As in commands and JSON.
+    /// The name of the role as it is written in commands and JSON.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -63,13 +63,16 @@ impl RoleName {
         }
     }
 
-    /// The scopes of a session with this role. No role opens other people's mail, except that an auditor reads the archive.
+    /// The scopes of a web session with this role. No role may read other people's mail, except that an auditor reads the archive.
     #[must_use]
     pub const fn scopes(self) -> Scopes {
         match self {
             Self::Owner => OWNER,
             Self::Auditor => AUDITOR,
-            _ => self.possible_scopes().without(Scopes::MAIL).without(ARCHIVE),
+            _ => self
+                .possible_scopes()
+                .without(Scopes::MAIL)
+                .without(ARCHIVE_SCOPES),
         }
     }
 }
@@ -96,7 +99,7 @@ const HELP_DESK: Scopes = Scopes::of(&[
     TokensWrite,
     TrailsRead,
 ]);
-pub(super) const ARCHIVE: Scopes = Scopes::of(&[ArchiveRead]);
+pub(super) const ARCHIVE_SCOPES: Scopes = Scopes::of(&[ArchiveRead]);
 const AUDITOR: Scopes = Scopes::of(&[ArchiveRead, AuditRead, TokensRead, TokensWrite]);
 const OWNER: Scopes = Scopes::of(&[
     AccountsRead,
@@ -108,14 +111,15 @@ const OWNER: Scopes = Scopes::of(&[
     MailSend,
 ]);
 
-/// The role of an account.
+/// The role of an account. An account without an administrative role is the owner of itself. `None` if the account is unknown.
 #[must_use]
 pub fn role_of(snapshot: &DirectorySnapshot, account: AccountId) -> Option<Grant> {
     let owner = Grant::Owner(snapshot.tenant(account)?, account);
     Some(snapshot.access.roles.get(&account).cloned().unwrap_or(owner))
 }
 
-/// Whether a role includes another. It includes the owner of an account only if it includes the role of that account, too.
+/// Whether the role `wide` includes the role `narrow`. If `narrow` is the owner of an account, `wide` must also include that
+/// account's administrative role.
 #[must_use]
 pub fn includes(snapshot: &DirectorySnapshot, wide: &Grant, narrow: &Grant) -> bool {
     if wide == narrow || *wide == Grant::Operator {
@@ -131,7 +135,7 @@ pub fn includes(snapshot: &DirectorySnapshot, wide: &Grant, narrow: &Grant) -> b
         (Grant::TenantAdmin(_), _) => true,
         (Grant::HelpDesk(_), Grant::Owner(..)) => role.is_none(),
         (Grant::DomainAdmin(_, own), Grant::DomainAdmin(_, others)) => {
-            others.iter().all(|it| own.contains(it))
+            others.iter().all(|domain| own.contains(domain))
         }
         (Grant::DomainAdmin(_, own), Grant::Owner(_, account)) => {
             let domain = snapshot

@@ -1,4 +1,4 @@
-//! How long a web session lasts. One session has three lifetimes:
+//! How long a web session lasts. One session has three lifetimes. A "proof" is the login, or a later re-authentication.
 //!
 //! | for | it lasts |
 //! |---|---|
@@ -6,8 +6,9 @@
 //! | its administrative role | an hour after the last administrative request, and at most 12 hours after the last proof |
 //! | sensitive operations | ten minutes after the last proof; the crate `access` checks that |
 //!
-//! A session without [details](SessionDetails) cannot lose its role alone, so that of an administrator ends after an idle hour. Such
-//! are sessions without an account, those of earlier versions, and those begun while a node of the cluster was older.
+//! A session without [details](SessionDetails) cannot lose its role while staying logged in, so for an administrator the whole
+//! session ends after an idle hour. Details are missing for sessions without an account, sessions of earlier versions, and sessions
+//! that began while a node of the cluster ran an older version.
 
 use std::time::Duration;
 
@@ -18,19 +19,20 @@ use crate::{DirectorySnapshot, access::IndexedCredential};
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// How long the session of an account lasts if it is used all the time.
+/// The maximum lifetime of an account's web session, even if the session is used all the time.
 pub const LIFETIME: Duration = Duration::from_hours(30 * 24);
-/// The same on a remembered device.
+/// The maximum lifetime of a web session on a remembered device.
 pub const REMEMBERED_LIFETIME: Duration = Duration::from_hours(365 * 24);
 
-/// A session that is not remembered ends when it is not used for so long.
-const OWNER_IDLE: Duration = Duration::from_hours(12);
-/// An administrative role lapses when it is not used for so long.
-const ROLE_IDLE: Duration = Duration::from_hours(1);
-/// An administrative role lapses so long after the last proof, even if it is used.
+/// The idle timeout of a web session on a device that is not remembered.
+const SESSION_IDLE_TIMEOUT: Duration = Duration::from_hours(12);
+/// A session loses its administrative role when the role is not used for this long.
+const ROLE_IDLE_TIMEOUT: Duration = Duration::from_hours(1);
+/// A session loses its administrative role this long after the user last authenticated, even if the role is in use.
 const ROLE_LIFETIME: Duration = Duration::from_hours(12);
 
-/// The idle time after which a session ends, if it is on a remembered device and its tenant allows those.
+/// The idle timeout of a session on a remembered device. `None` if the device is not remembered, or the tenant does not allow
+/// remembered devices.
 #[must_use]
 pub fn remembered_for(snapshot: &DirectorySnapshot, session: &IndexedCredential) -> Option<Duration> {
     if !snapshot.session_details(session)?.is_remembered {
@@ -50,14 +52,15 @@ pub fn end_if_unused(snapshot: &DirectorySnapshot, session: &IndexedCredential, 
     let end = match remembered_for(snapshot, session) {
         Some(idle) => last_used + idle,
         None if is_owner || snapshot.session_details(session).is_some() => {
-            (last_used + OWNER_IDLE).min(record.created + LIFETIME)
+            (last_used + SESSION_IDLE_TIMEOUT).min(record.created + LIFETIME)
         }
-        None => last_used + ROLE_IDLE,
+        None => last_used + ROLE_IDLE_TIMEOUT,
     };
     record.expires.map_or(end, |expires| expires.min(end))
 }
 
-/// Whether a valid session may use the administrative role of its account. `proved` is its login, or a later proof.
+/// Whether a valid session may use the administrative role of its account. `proved` is when the user last authenticated: at the
+/// login, or again later.
 #[must_use]
 pub fn keeps_role(
     snapshot: &DirectorySnapshot,
@@ -72,7 +75,8 @@ pub fn keeps_role(
         return true;
     };
 
-    // Work after a later proof does not count: this request may come with a copy of the cookie from before that proof.
+    // Ignore uses of the role that followed a later authentication: this request may come with a stolen copy of the cookie from
+    // before that authentication.
     let role_uses = [*last_administered, session.administered_here()]
         .into_iter()
         .flatten();
@@ -81,10 +85,11 @@ pub fn keeps_role(
         .map(|used| used.at)
         .chain([proved]);
 
-    is_within(ROLE_LIFETIME, proved, now) && times.any(|time| is_within(ROLE_IDLE, time, now))
+    is_within(ROLE_LIFETIME, proved, now) && times.any(|time| is_within(ROLE_IDLE_TIMEOUT, time, now))
 }
 
-/// Whether something has happened lately. A time far in the future, from a clock that was wrong, does not count.
+/// Whether `happened` is less than `limit` away from `now`. A time far in the future, from a clock that was wrong, does not count
+/// as recent.
 #[must_use]
 pub fn is_within(limit: Duration, happened: Timestamp, now: Timestamp) -> bool {
     now.since(happened) < limit && happened.since(now) < limit

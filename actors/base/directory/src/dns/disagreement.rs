@@ -1,4 +1,4 @@
-//! What to do if only some name servers have a record. Waiting helps only if the servers with the record have the newest
+//! Advice for the case that only some name servers have the right record. Waiting helps only if those servers have the newest
 //! version of the zone. Otherwise the faulty version spreads to all servers.
 
 use net::Resolver;
@@ -12,7 +12,7 @@ pub(super) struct ServerAnswer<'s> {
     pub(super) fault: Option<String>,
 }
 
-/// The serial number of the zone that contains `name`.
+/// The SOA serial number of the zone that contains `name`.
 pub(super) async fn zone_serial(resolver: &Resolver, name: &str) -> Option<u32> {
     let mut name = name;
     loop {
@@ -24,7 +24,7 @@ pub(super) async fn zone_serial(resolver: &Resolver, name: &str) -> Option<u32> 
     }
 }
 
-/// The advice for answers of which some have a fault, and some have none.
+/// The advice for the administrator when some name servers have the right record and others do not.
 pub(super) fn advice(answers: &[ServerAnswer<'_>]) -> String {
     let (wrong, right): (Vec<_>, Vec<_>) = answers.iter().partition(|answer| answer.fault.is_some());
     let names = Vec::from_iter(wrong.iter().map(|answer| answer.server)).join(", ");
@@ -46,7 +46,7 @@ pub(super) fn advice(answers: &[ServerAnswer<'_>]) -> String {
         );
     }
 
-    // Some providers never change the serial number.
+    // The serial numbers do not decide: some DNS providers never change them.
     let fault = wrong.first().and_then(|answer| answer.fault.as_deref());
     format!(
         "the name servers disagree: wait if you have just corrected it, and otherwise correct it at {names}, where {}",
@@ -55,7 +55,7 @@ pub(super) fn advice(answers: &[ServerAnswer<'_>]) -> String {
 }
 
 impl ServerAnswer<'_> {
-    /// Serial numbers wrap around. RFC 1982 §3.2
+    /// Compares zone serial numbers, which wrap around. RFC 1982 §3.2
     fn is_newer_than(&self, other: &Self) -> bool {
         let both = self.serial.zip(other.serial);
         both.is_some_and(|(own, other)| own.wrapping_sub(other).cast_signed() > 0)

@@ -1,21 +1,21 @@
-//! Where the records of a local domain are looked up.
+//! Chooses the name servers at which the records of a local domain are looked up.
 
 use config::Config;
 use message::DomainName;
 use net::{DnsError, DnsSettings, DnsZone, Resolver};
 
-/// Resolvers with empty caches. They ask the name servers of a domain and of this host, if those can be reached.
+/// Resolvers with empty caches. They query the authoritative name servers of a domain and of this host, if those can be reached.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Lookups {
-    /// Takes the first answer.
+    /// A resolver that accepts the answer of any of the name servers.
     pub any: Resolver,
-    /// One for each name server of the domain, with its name. Empty if only the system's resolver answers.
+    /// One resolver for each name server of the domain, with the server's name. Empty if only the system's resolver answers.
     pub each: Vec<(String, Resolver)>,
 }
 
 impl Lookups {
-    /// At least one.
+    /// All resolvers: one for each name server, followed by [`Self::any`]. The result is never empty.
     pub fn resolvers(&self) -> Vec<&Resolver> {
         self.each
             .iter()
@@ -24,15 +24,16 @@ impl Lookups {
             .collect()
     }
 
-    /// Finds the name servers.
+    /// Finds the authoritative name servers of the domain and of this host, and creates the resolvers.
     ///
     /// # Errors
-    /// When the DNS servers of the system cannot be found out.
+    /// Fails if the DNS servers of the system cannot be determined.
     pub async fn new(domain: &DomainName, config: &Config) -> Result<Self, DnsError> {
         let settings = DnsSettings::of(config);
         let allow_private = config.outbound.allow_private;
 
-        // The host may not be in DNS yet, and the resolver would remember that.
+        // Search for the zone of the host's parent domain. The host name may not be in DNS yet, and the system's resolver would
+        // cache that negative answer.
         let host = config.server.hostname.as_str();
         let above_host = host
             .split_once('.')
@@ -49,7 +50,7 @@ impl Lookups {
 
         let mut each = Vec::new();
         for (name, zone) in of_domain.iter().flat_map(DnsZone::each_server) {
-            // Of two equal zones, the later one is asked.
+            // If the host is in the same zone as the domain, the resolver asks the later entry, so the single server comes last.
             let zones = Vec::from_iter(of_host.iter().cloned().chain([zone]));
             each.push((name.to_owned(), Resolver::of_zones(&settings, &zones)?));
         }

@@ -1,4 +1,4 @@
-//! The records that a domain needs, and their comparison with those that are published.
+//! The DNS records that a domain needs, and their comparison with the published records.
 
 use std::fmt;
 
@@ -18,28 +18,30 @@ use super::{
 };
 use crate::discovery;
 
-/// Octets of one string in a TXT record. RFC 1035 §3.3
-const MAX_STRING: usize = 255;
-/// The strictest policy of DMARC.
+/// The most bytes in one string of a TXT record. RFC 1035 §3.3
+const MAX_TXT_STRING_BYTES: usize = 255;
+/// The DMARC tag for the strictest policy.
 const REJECT: &str = "p=reject";
 
-/// A record that a domain needs.
+/// A DNS record that a domain needs.
 pub(super) struct Record {
     name: String,
     kind: Kind,
-    /// As [`Record::published`] returns it.
+    /// The data of the record, in the format that [`Record::published`] returns.
     value: String,
-    /// What a published record must contain, between blanks or semicolons: one of these. The rest is up to the administrator.
+    /// A published record is good enough if it contains one of these texts, delimited by spaces or semicolons. The rest of the
+    /// record is up to the administrator.
     needed: Vec<String>,
 }
 
 enum Kind {
-    /// With the domain, and all hosts that may get its mail.
+    /// An MX record. Holds the domain, and all hosts that may receive the domain's mail.
     Mx(DomainName, Vec<String>),
-    /// With all hosts of this server.
+    /// An SRV record. Holds all host names of this server.
     Srv(Vec<String>),
     Cname,
-    /// With the beginning of the text, because a name can have records for several purposes.
+    /// A TXT record. Holds the prefix that identifies the record, such as `v=spf1`, because one name can have TXT records for
+    /// several purposes.
     Txt(&'static str),
 }
 
@@ -64,10 +66,13 @@ impl Kind {
     }
 }
 
-/// The records of a domain for the services that this server has.
+/// Lists the DNS records that a domain needs for the services that this server offers.
 pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec<Record> {
     let name = &domain.name;
-    let is_receiver = config.listeners.values().any(|it| it.protocol == Protocol::Smtp);
+    let is_receiver = config
+        .listeners
+        .values()
+        .any(|listener| listener.protocol == Protocol::Smtp);
     let known_hosts = Vec::from_iter(
         config
             .hostnames()
@@ -84,8 +89,9 @@ pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement)
         )
     };
     let mut records = Vec::from_iter(config.hostnames().into_iter().filter(|_| is_receiver).map(mx));
-    records.extend(for_spf(name, config));
-    records.extend(domain.dkim_keys.iter().filter_map(|key| for_dkim(name, key)));
+    records.extend(spf_records(name, config));
+    records.extend(domain.dkim_keys.iter().filter_map(|key| dkim_record(name, key)));
+
     let policy = |label: &str, version, tags: &str| {
         Record::new(
             format!("{label}.{name}"),
@@ -106,18 +112,21 @@ pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement)
         dmarc.needed = vec![REJECT.to_owned()];
     }
     records.push(dmarc);
+
     records.extend(
         config
             .listeners
             .values()
-            .filter_map(|it| for_listener(name, config, it)),
+            .filter_map(|listener| listener_record(name, config, listener)),
     );
-    records.extend(reports.map(|reports| policy("_smtp._tls", "v=TLSRPTv1", &reports)));
-    records.extend(for_web(name, config, is_receiver, enforcement));
+    if let Some(reports) = reports {
+        records.push(policy("_smtp._tls", "v=TLSRPTv1", &reports));
+    }
+    records.extend(web_records(name, config, is_receiver, enforcement));
     records
 }
 
-fn for_spf(domain: &DomainName, config: &Config) -> Vec<Record> {
+fn spf_records(domain: &DomainName, config: &Config) -> Vec<Record> {
     let record = |name: &DomainName, mechanisms: &str, needed: &[&str]| {
         Record::new(
             name,
@@ -126,27 +135,30 @@ fn for_spf(domain: &DomainName, config: &Config) -> Vec<Record> {
             needed,
         )
     };
+
     let mut senders = Vec::from_iter(config.mail_sources().into_iter().map(|source| source.name));
     senders.dedup();
     let hosts = Vec::from_iter(senders.iter().map(|sender| format!("a:{sender}"))).join(" ");
     let mut records = vec![record(domain, &hosts, &[&hosts, "mx"])];
-    // Bounces have no sender: the name in EHLO is checked instead. RFC 7208 §2.4
+
+    // Bounces have a null sender, for which SPF checks the EHLO name instead. So each sending host in the domain needs an SPF
+    // record, too. RFC 7208 §2.4
     senders.retain(|sender| sender.as_str().ends_with(&format!(".{domain}")));
     records.extend(senders.iter().map(|sender| record(sender, "a", &["a"])));
     records
 }
 
-/// `None` for a damaged key, which is reported when it should sign.
-pub(super) fn for_dkim(domain: &DomainName, key: &DkimKey) -> Option<Record> {
+/// The TXT record that publishes a DKIM key. `None` for a damaged key, which is reported when the key is loaded for signing.
+pub(super) fn dkim_record(domain: &DomainName, key: &DkimKey) -> Option<Record> {
     let value = SigningKey::parse(&key.private_key).ok()?.record();
     let public = value.rsplit(' ').next()?.to_owned();
     let name = format!("{}._domainkey.{domain}", key.selector);
     Some(Record::new(name, Kind::Txt(""), value, &[&public]))
 }
 
-/// The SRV record by which mail programs find a public listener.
-fn for_listener(domain: &DomainName, config: &Config, listener: &Listener) -> Option<Record> {
-    // RFC 6186, RFC 8314 §5.1, RFC 5804 §1.8
+/// The SRV record by which mail clients find a public listener.
+fn listener_record(domain: &DomainName, config: &Config, listener: &Listener) -> Option<Record> {
+    // The service names are from RFC 6186, RFC 8314 §5.1 and RFC 5804 §1.8.
     let service = match (listener.protocol, listener.tls) {
         (Protocol::Submission, TlsMode::Implicit) => "submissions",
         (Protocol::Submission, TlsMode::Starttls) => "submission",
@@ -157,6 +169,7 @@ fn for_listener(domain: &DomainName, config: &Config, listener: &Listener) -> Op
         (Protocol::ManageSieve, TlsMode::Starttls) => "sieve",
         _ => return None,
     };
+
     let public = listener.bind.iter().find(|address| !address.ip().is_loopback())?;
     let target = format!("{} {}.", public.port(), config.server.hostname);
     let name = format!("_{service}._tcp.{domain}");
@@ -168,8 +181,13 @@ fn for_listener(domain: &DomainName, config: &Config, listener: &Listener) -> Op
     ))
 }
 
-/// The records that lead to a web listener: for the setup of mail, calendar and contact programs, and for MTA-STS.
-fn for_web(domain: &DomainName, config: &Config, is_receiver: bool, enforcement: Enforcement) -> Vec<Record> {
+/// The records that point to the web listener: for the automatic setup of mail, calendar and contact clients, and for MTA-STS.
+fn web_records(
+    domain: &DomainName,
+    config: &Config,
+    is_receiver: bool,
+    enforcement: Enforcement,
+) -> Vec<Record> {
     let Some((host, port)) = discovery::web_host(config) else {
         return Vec::new();
     };
@@ -181,23 +199,28 @@ fn for_web(domain: &DomainName, config: &Config, is_receiver: bool, enforcement:
     };
     let alias = |label| record(label, Kind::Cname, "", format!("{host}."));
     let service = |label| record(label, Kind::srv(config), "0 1 ", format!("{port} {host}."));
+
     let mut records = vec![
         alias("autoconfig"),
         alias("autodiscover"),
         service("_autodiscover._tcp"),
     ];
-    // RFC 8620 §2.2
-    records.extend(config.web.jmap.then(|| service("_jmap._tcp")));
-    // RFC 6764 §3, §4
-    for label in ["_caldavs._tcp", "_carddavs._tcp"]
-        .into_iter()
-        .filter(|_| config.groupware.dav)
-    {
-        let path = record(label, Kind::Txt("path="), "", "path=/dav/".to_owned());
-        records.extend([service(label), path]);
+
+    // The SRV record for JMAP autodiscovery. RFC 8620 §2.2
+    if config.web.jmap {
+        records.push(service("_jmap._tcp"));
     }
+    // The SRV and TXT records by which clients find CalDAV and CardDAV. RFC 6764 §3, §4
+    if config.groupware.dav {
+        for label in ["_caldavs._tcp", "_carddavs._tcp"] {
+            let path = record(label, Kind::Txt("path="), "", "path=/dav/".to_owned());
+            records.extend([service(label), path]);
+        }
+    }
+
     if is_receiver {
-        // Other servers fetch the policy again when its id changes. RFC 8461 §3.1
+        // The id is a checksum of the MTA-STS policy, because other servers fetch the policy again when the id changes.
+        // RFC 8461 §3.1
         let id = crc32fast::hash(discovery::mta_sts_policy_with(config, enforcement).as_bytes());
         records.push(alias("mta-sts"));
         records.push(record(
@@ -220,7 +243,7 @@ impl Record {
         }
     }
 
-    /// Compares it with what each name server has.
+    /// Compares this record with the answer of each name server, and returns the row for the report.
     pub(super) async fn check(mut self, lookups: Result<Lookups, DnsError>) -> DnsRow {
         let looked_up = async { self.look_up(&lookups?).await };
         let (state, detail) = looked_up
@@ -268,7 +291,7 @@ impl Record {
         Ok(self.compare(&published))
     }
 
-    /// What is published under the name for the same purpose.
+    /// Looks up the published records that have this record's name, type and purpose.
     async fn published(&self, resolver: &Resolver) -> Result<Vec<String>, DnsError> {
         match &self.kind {
             Kind::Mx(domain, _) => {
@@ -297,9 +320,10 @@ impl Record {
             .any(|needed| words.contains(&format!(" {needed} ")))
     }
 
-    /// Changes the value so that pasting it loses nothing: a record that is enough stays, and SPF keeps its other senders.
+    /// Adapts the suggested value to the published records, so that pasting the suggestion loses nothing. A record that is good
+    /// enough stays, SPF keeps its other senders, and DMARC keeps its other tags.
     fn keep_published(&mut self, published: &[String]) {
-        // Such a text cannot be shown as a line of a zone file.
+        // Ignore texts with quotes, backslashes or unprintable bytes, which cannot be shown as a line of a zone file.
         let is_plain = |text: &&String| {
             text.bytes()
                 .all(|byte| (b' '..=b'~').contains(&byte) && !b"\"\\".contains(&byte))
@@ -318,7 +342,8 @@ impl Record {
         }
     }
 
-    /// Why other records make this one useless.
+    /// Describes another published record that defeats this one, such as an MX record for a foreign host. `None` if there is no
+    /// conflict.
     fn conflict(&self, published: &[String]) -> Option<String> {
         match &self.kind {
             Kind::Mx(_, known_hosts) => {
@@ -340,7 +365,8 @@ impl Record {
                     "mail programs are also sent to {foreign} Delete that record"
                 ))
             }
-            // RFC 7208 §4.5, RFC 6376 §3.6.2.2, RFC 9989 §4.10, RFC 8460 §3, RFC 8461 §3.1
+            // SPF, DKIM, DMARC, TLSRPT and MTA-STS each allow only one record. RFC 7208 §4.5, RFC 6376 §3.6.2.2, RFC 9989 §4.10,
+            // RFC 8460 §3, RFC 8461 §3.1
             Kind::Txt(_) if published.len() > 1 => Some(format!(
                 "there must be only one such record, but published are: {}",
                 published.join(", ")
@@ -366,7 +392,7 @@ impl Record {
     }
 }
 
-/// A DMARC record that rejects all failing mail, with the other tags of this one.
+/// Rewrites a DMARC record so that it rejects all failing mail. Tags other than `p`, `pct` and `t` are kept.
 #[must_use]
 pub fn with_reject(record: &str) -> String {
     let others = record.split(';').skip(1).map(str::trim).filter(|tag| {
@@ -379,7 +405,7 @@ pub fn with_reject(record: &str) -> String {
     Vec::from_iter(["v=DMARC1", REJECT].into_iter().chain(others)).join("; ")
 }
 
-/// As in a zone file. RFC 1035 §5.1
+/// Formats the record as a line of a zone file. RFC 1035 §5.1
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, value, .. } = self;
@@ -387,7 +413,7 @@ impl fmt::Display for Record {
             Kind::Mx(..) | Kind::Srv(_) | Kind::Cname => write!(f, "{name}. IN {} {value}", self.kind.name()),
             Kind::Txt(_) => {
                 write!(f, "{name}. IN TXT")?;
-                let mut strings = value.as_bytes().chunks(MAX_STRING);
+                let mut strings = value.as_bytes().chunks(MAX_TXT_STRING_BYTES);
                 strings.try_for_each(|string| write!(f, " \"{}\"", String::from_utf8_lossy(string)))
             }
         }

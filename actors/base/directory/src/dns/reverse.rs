@@ -1,5 +1,5 @@
-//! The reverse names (PTR) of the addresses from which mail is sent. Large providers refuse mail from an address whose reverse
-//! name does not lead back to it.
+//! Checks reverse DNS (PTR records) for the IP addresses from which mail is sent. Large providers refuse mail from an address whose
+//! reverse name does not resolve back to that address.
 
 use std::net::IpAddr;
 
@@ -8,10 +8,10 @@ use net::{DnsError, Resolver};
 
 use super::{DnsRow, DnsState};
 
-/// Addresses of a name that are checked.
+/// The most IP addresses of one mail source whose reverse DNS is checked.
 const MAX_ADDRESSES: usize = 8;
 
-/// A row for each address of the source, or one that says why there is none.
+/// Checks reverse DNS for a mail source. Returns a row for each IP address, or one row that says why no address could be checked.
 pub(super) async fn check(resolver: Result<Resolver, DnsError>, source: MailSource) -> Vec<DnsRow> {
     let host = source.name.as_str();
     let lookup = async {
@@ -21,38 +21,39 @@ pub(super) async fn check(resolver: Result<Resolver, DnsError>, source: MailSour
     };
     let (resolver, published) = match lookup.await {
         Ok(found) => found,
-        Err(why) => return vec![row(host, host, DnsState::NotChecked, Some(why.to_string()))],
+        Err(error) => return vec![row(host, host, DnsState::NotChecked, Some(error.to_string()))],
     };
 
-    // Others do not see a private address, but that of a gateway, which the name should have.
+    // Other servers do not see a private address, but the address of a NAT gateway. The host name should resolve to that gateway,
+    // so check the host's published addresses.
     let mut addresses = source.addresses;
     if addresses.is_empty() || addresses.iter().any(is_private) {
         addresses.clone_from(&published);
     }
     if addresses.is_empty() {
-        let why = format!("{host} has no address: publish its A or AAAA record first");
-        return vec![row(host, host, DnsState::NotChecked, Some(why))];
+        let detail = format!("{host} has no address: publish its A or AAAA record first");
+        return vec![row(host, host, DnsState::NotChecked, Some(detail))];
     }
 
     let mut rows = Vec::new();
     for address in addresses.into_iter().take(MAX_ADDRESSES) {
         let (state, detail) = match resolver.ptr(address).await {
             Ok(answer) => compare(host, address, &answer.records, &published),
-            Err(why) => (DnsState::NotChecked, Some(why.to_string())),
+            Err(error) => (DnsState::NotChecked, Some(error.to_string())),
         };
         rows.push(row(&Resolver::reverse_name(address), host, state, detail));
     }
     rows
 }
 
-/// `names` are the reverse names of the address, and `published` the addresses of the host.
+/// Checks forward-confirmed reverse DNS. `names` are the PTR records of `address`, and `published` are the IP addresses of `host`.
 pub(super) fn compare(
     host: &str,
     address: IpAddr,
     names: &[Box<str>],
     published: &[IpAddr],
 ) -> (DnsState, Option<String>) {
-    // Many providers set no reverse name for IPv6, and mail that leaves from such an address is returned.
+    // Many providers set no PTR record for IPv6, and mail that is sent from such an address bounces.
     let way_out = if address.is_ipv6() {
         "; or send only over IPv4, with that address alone in outbound.sources"
     } else {
@@ -69,8 +70,8 @@ pub(super) fn compare(
         );
     }
     if !published.contains(&address) {
-        let why = format!("it does not lead back: {host} does not have the address {address}");
-        return (DnsState::Different, Some(why));
+        let detail = format!("it does not lead back: {host} does not have the address {address}");
+        return (DnsState::Different, Some(detail));
     }
     (DnsState::Published, None)
 }
@@ -83,7 +84,7 @@ fn row(name: &str, host: &str, state: DnsState, detail: Option<String>) -> DnsRo
         state_code: state,
         value: format!("{host}."),
         detail,
-        // A comment, because the record does not belong into the zone of the domain.
+        // The zone file gets only a comment, because a PTR record does not belong in the domain's zone.
         line: format!("; the reverse name (PTR) of the address of {host}, at {name}"),
     }
 }

@@ -30,13 +30,14 @@ impl DnsState {
         }
     }
 
-    /// Whether DNS has answered, and lacks the right value.
+    /// Whether DNS has answered, and the record is missing or has another value.
     #[must_use]
     pub const fn is_wrong(self) -> bool {
         matches!(self, Self::Missing | Self::Different)
     }
 
-    /// Reads a state as versions up to 1.1.0 wrote it, which had no codes. These texts are frozen: they do not follow [`Self::text`].
+    /// Parses a state as versions up to 1.1.0 wrote it, before states had codes. These texts are frozen: they must not change when
+    /// [`Self::text`] does.
     #[must_use]
     pub fn from_released_text(text: &str) -> Option<Self> {
         match text {

@@ -1,4 +1,5 @@
-//! When each app password has last logged in. Some clients log in with every request, so a password's time is written once an hour.
+//! Records when each app password was last used to log in. Some clients log in with every request, so the time is written at most
+//! once an hour.
 
 use message::{AccountId, TenantId, Timestamp};
 use operation_schema::Problem;
@@ -17,10 +18,10 @@ use store::{
 };
 use supervision::boxed;
 
-use super::{ATTEMPTS, LoginRecorder};
+use super::{LoginRecorder, MAX_WRITE_ATTEMPTS};
 
 impl LoginRecorder {
-    /// Notes a login with the app password whose hash has this fingerprint. The login does not wait for the write.
+    /// Records a login with the app password whose hash has this fingerprint. The login does not wait for the write.
     pub fn record_app_password(&self, tenant: TenantId, account: AccountId, password: Fingerprint) {
         let now = self.node.clock.latest();
         if !self.is_new_in_period((account, password), now) {
@@ -40,7 +41,8 @@ impl LoginRecorder {
     }
 }
 
-/// The last logins of an account's app passwords. They decide nothing, so a damaged record counts as none. Blocks.
+/// Reads when each app password of an account last logged in. The times are only informative, so a damaged record counts as
+/// missing. Does blocking I/O.
 pub(crate) fn last_uses(
     view: &View,
     tenant: TenantId,
@@ -67,8 +69,9 @@ async fn save(
         return Ok(());
     }
 
-    for _ in 0..ATTEMPTS {
-        let read = node.try_read(move |store| with_use(&store.snapshot(), tenant, account, password, now));
+    for _ in 0..MAX_WRITE_ATTEMPTS {
+        let read =
+            node.try_read(move |store| prepare_last_use(&store.snapshot(), tenant, account, password, now));
         let Some(save) = read.await? else {
             return Ok(());
         };
@@ -80,8 +83,9 @@ async fn save(
     Err(Problem::unavailable("the record keeps changing"))
 }
 
-/// Sets the time of one password, and drops the times of removed ones. `None` if the account was deleted. Blocks.
-fn with_use(
+/// Builds the write that sets the last use of one app password, and drops the times of removed passwords. `None` if the account was
+/// deleted. Does blocking I/O.
+fn prepare_last_use(
     view: &View,
     tenant: TenantId,
     account: AccountId,
@@ -91,7 +95,12 @@ fn with_use(
     let Some(record) = read::directory::account(view, tenant, account)? else {
         return Ok(None);
     };
-    let existing = Vec::from_iter(record.app_passwords.iter().map(|it| Fingerprint::of(&it.hash)));
+    let existing = Vec::from_iter(
+        record
+            .app_passwords
+            .iter()
+            .map(|password| Fingerprint::of(&password.hash)),
+    );
 
     let before = last_uses(view, tenant, account)?;
     let mut after = before.clone().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Reads the addresses for a list. In a large directory, the indexes of the snapshot say which records are worth reading.
+//! Reads the addresses for a `list` operation. In a large directory, the indexes of the snapshot select the records that are worth
+//! reading from the store.
 
 use std::{iter, sync::Arc};
 
@@ -14,16 +15,16 @@ use store::{
 
 use crate::{Directory, DirectorySnapshot, snapshot::index::AddressKind};
 
-/// Reading so many addresses from the store is quick, and needs no contact with the other nodes.
-const SMALL_DIRECTORY: usize = 1000;
-/// Records that are read together.
-const BATCH: usize = 64;
+/// Up to this many addresses, the store is scanned without an index. That is quick, and needs no contact with the other nodes.
+const MAX_SCANNED_ADDRESSES: usize = 1000;
+/// How many address records are read from the store in one batch.
+const RECORDS_PER_BATCH: usize = 64;
 
 pub(crate) struct AddressSource {
-    /// `None` if the store is scanned, as it is when no server runs.
+    /// The snapshot whose indexes are searched. `None` if the store is scanned instead, as when no server runs.
     snapshot: Option<Arc<DirectorySnapshot>>,
     kinds: &'static [AddressKind],
-    /// Only aliases whose targets have this lookup key are wanted.
+    /// If set, only the aliases that have a target with this lookup key are wanted.
     pub(crate) target: Option<String>,
 }
 
@@ -38,15 +39,16 @@ impl AddressSource {
             return source;
         };
 
-        // A snapshot that is behind the store would hide new addresses.
-        if directory.snapshot().address_count() > SMALL_DIRECTORY && directory.catch_up().await.is_ok() {
+        // Use the snapshot only after catching up. A snapshot that is behind the store would hide new addresses.
+        if directory.snapshot().address_count() > MAX_SCANNED_ADDRESSES && directory.catch_up().await.is_ok()
+        {
             source.snapshot = Some(directory.snapshot());
         }
         source
     }
 
-    /// The addresses after a lookup key that contain a text and are in one of the domains, if any are given. The caller must filter
-    /// out others, also of other kinds. Blocks.
+    /// Yields a tenant's addresses after the lookup key `after` that contain `text` and are in one of `domains`, if any are given.
+    /// May also yield other addresses, even of other kinds, which the caller must filter out. Does blocking I/O.
     pub(crate) fn read<'a>(
         &'a self,
         view: &'a View,
@@ -67,7 +69,11 @@ impl AddressSource {
 
         if let Some(target) = &self.target {
             let aliases = snapshot.aliases_with_target(target).into_iter();
-            return Box::new(records(view, tenant, aliases.filter(move |key| *key > after)));
+            return Box::new(read_records(
+                view,
+                tenant,
+                aliases.filter(move |key| *key > after),
+            ));
         }
 
         let mut endings = Vec::from_iter(domains.iter().map(|domain| format!("@{domain}")));
@@ -79,19 +85,20 @@ impl AddressSource {
             for kind in self.kinds {
                 let texts = [text.to_lowercase(), ending.clone()];
                 let keys = snapshot.search_addresses(tenant, *kind, &texts, after);
-                searches.push(keys.filter(move |key| texts.iter().all(|text| may_show(key, text))));
+                searches.push(keys.filter(move |key| texts.iter().all(|text| may_contain(key, text))));
             }
         }
-        Box::new(records(view, tenant, merged(searches)))
+        Box::new(read_records(view, tenant, merge_sorted(searches)))
     }
 }
 
-/// An international address is not shown as its lookup key is written, so only its record can decide.
-fn may_show(key: &str, text: &str) -> bool {
+/// Whether the displayed form of an address may contain `text`. An international address is displayed differently from its lookup
+/// key, so it always passes here, and is filtered by its record.
+fn may_contain(key: &str, text: &str) -> bool {
     key.contains(text) || key.contains("xn--") || !key.is_ascii()
 }
 
-/// The union of sorted sequences, in order.
+/// Merges sorted sequences into one sorted sequence without duplicates.
 fn merged<'a>(sequences: Vec<impl Iterator<Item = &'a str>>) -> impl Iterator<Item = &'a str> {
     let mut sequences = Vec::from_iter(sequences.into_iter().map(Iterator::peekable));
     iter::from_fn(move || {
@@ -106,13 +113,13 @@ fn merged<'a>(sequences: Vec<impl Iterator<Item = &'a str>>) -> impl Iterator<It
     })
 }
 
-fn records<'a>(
+fn read_records<'a>(
     view: &'a View,
     tenant: TenantId,
     mut keys: impl Iterator<Item = &'a str>,
 ) -> impl Iterator<Item = Result<Address, StoreError>> {
     let batches = iter::from_fn(move || {
-        let batch = Vec::from_iter(keys.by_ref().take(BATCH));
+        let batch = Vec::from_iter(keys.by_ref().take(RECORDS_PER_BATCH));
         if batch.is_empty() {
             return None;
         }

@@ -36,45 +36,56 @@ impl Operation for ListMemberAdd {
         let directory = current_snapshot(context).await?;
         for member in &self.members {
             check_target(member)?;
-            if directory.list(member).is_some_and(|it| it.tenant == list.tenant) {
-                let why = format!("{} is a list; an alias can lead to several lists", member.0);
-                return Err(Problem::failed(why));
+            if directory
+                .list(member)
+                .is_some_and(|other| other.tenant == list.tenant)
+            {
+                let error = format!("{} is a list; an alias can lead to several lists", member.0);
+                return Err(Problem::failed(error));
             }
         }
-        let wanted = BTreeMap::from_iter(self.members.into_iter().map(|it| (member_number(&it), it.0)));
-        let count = missing(context, &list, &wanted).await?.len();
+
+        let wanted = BTreeMap::from_iter(
+            self.members
+                .into_iter()
+                .map(|member| (member_number(&member), member.0)),
+        );
+        let count = missing_members(context, &list, &wanted).await?.len();
         if count == 0 {
             return Ok(Changed {
                 receipt: None,
                 answer: None,
             });
         }
+
         let change = call.change(format!("add or resume members of {}", list.address));
-        let work = add(context.clone(), list, wanted);
+        let work = add_members(context.clone(), list, wanted);
         change.touching(count).make(context, work).await
     }
 }
 
-/// The records that make addresses active members, unless they are already.
-async fn missing(
+/// The member records to write so that all `wanted` addresses are active members. Addresses that are active members already are
+/// left out.
+async fn missing_members(
     context: &AdminContext,
     list: &KnownList,
     wanted: &BTreeMap<u64, EmailAddress>,
 ) -> Result<Vec<ListMember>, Problem> {
     let known = list.all_members(context).await?.into_iter();
-    let known = HashMap::<_, _>::from_iter(known.map(|it| (member_number(&it.address), it)));
-    if known.len() + wanted.keys().filter(|it| !known.contains_key(it)).count() > MAX_LIST_MEMBERS {
+    let known = HashMap::<_, _>::from_iter(known.map(|member| (member_number(&member.address), member)));
+    if known.len() + wanted.keys().filter(|number| !known.contains_key(number)).count() > MAX_LIST_MEMBERS {
         return Err(Problem::failed(format!(
             "a list has at most {MAX_LIST_MEMBERS} members"
         )));
     }
+
     let record = |(number, address): (&u64, &EmailAddress)| {
         let before = known.get(number);
         before
-            .is_none_or(|it| it.suspended.is_some())
+            .is_none_or(|member| member.suspended.is_some())
             .then(|| ListMember {
                 address: address.clone(),
-                since: before.map_or(context.clock.timestamp(), |it| it.since),
+                since: before.map_or(context.clock.timestamp(), |member| member.since),
                 bounces: Vec::new(),
                 last_bounce: None,
                 suspended: None,
@@ -83,22 +94,23 @@ async fn missing(
     Ok(wanted.iter().filter_map(record).collect())
 }
 
-/// Adds members in batches. The store rejects a batch if another request has added members or deleted the list meanwhile.
-async fn add(
+/// Adds members in batches. The store rejects a batch if another request has added members or deleted the list meanwhile. The list
+/// is then read again.
+async fn add_members(
     context: AdminContext,
     mut list: KnownList,
     wanted: BTreeMap<u64, EmailAddress>,
 ) -> Result<Notes, Problem> {
     loop {
-        let members = missing(&context, &list, &wanted).await?;
-        let mut batch = vec![list.revised(list.settings.clone())];
+        let members = missing_members(&context, &list, &wanted).await?;
+        let mut batch = vec![list.revision_command(list.settings.clone())];
         for member in members.iter().take(MAX_BATCH - 1) {
             batch.push(Command::Save(list.saving(member)?));
         }
         match context.propose_until_taken(Command::Batch(Batch(batch))).await {
             Ok(()) if members.len() < MAX_BATCH => return Ok(Notes::default()),
             Ok(()) | Err(ProposeError::Rejected(Rejected::Stale(_))) => {}
-            Err(why) => return Err(why.into()),
+            Err(error) => return Err(error.into()),
         }
         list = KnownList::find(&context, &list.address).await?;
     }
@@ -119,8 +131,10 @@ impl Operation for ListMemberRemove {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let (list, member) = (KnownList::find(context, &self.address).await?, self.member.0);
-        let (address, number) = (&list.address, member_number(&member));
+        let list = KnownList::find(context, &self.address).await?;
+        let member = self.member.0;
+        let address = &list.address;
+        let number = member_number(&member);
         if list.member(context, number).await?.is_none() {
             return Err(Problem::not_found(format!(
                 "{member} is not a member of {address}"
@@ -139,7 +153,7 @@ pub struct ListMemberList {
     /// Address of the list
     #[schemars(extend("format" = "list"))]
     address: Arg<EmailAddress>,
-    /// Only those whose address contains this
+    /// Only members whose address contains this text
     search: Option<String>,
 }
 
@@ -147,7 +161,7 @@ pub struct ListMemberList {
 #[derive(Serialize, JsonSchema)]
 pub struct ListMemberRow {
     member: String,
-    /// Since when it gets no posts.
+    /// Since when the member gets no posts.
     suspended: Option<Time>,
     since: Time,
     last_bounce: Option<String>,
@@ -163,13 +177,13 @@ impl Operation for ListMemberList {
             .all_members(context)
             .await?;
         let search = self.search.unwrap_or_default().to_lowercase();
-        members.retain(|it| it.address.lookup_key().contains(&search));
-        members.sort_by_cached_key(|it| (it.suspended.is_none(), it.address.lookup_key()));
-        let row = |it: ListMember| ListMemberRow {
-            member: it.address.shown().to_string(),
-            suspended: it.suspended.map(Time),
-            since: it.since.into(),
-            last_bounce: it.last_bounce,
+        members.retain(|member| member.address.lookup_key().contains(&search));
+        members.sort_by_cached_key(|member| (member.suspended.is_none(), member.address.lookup_key()));
+        let row = |member: ListMember| ListMemberRow {
+            member: member.address.shown().to_string(),
+            suspended: member.suspended.map(Time),
+            since: member.since.into(),
+            last_bounce: member.last_bounce,
         };
         Ok(members.into_iter().map(row).collect())
     }

@@ -23,7 +23,7 @@ use store::{
 use super::{KnownList, propose_all};
 use crate::{
     argument, commit,
-    domains::{check_new_alias, check_target, commit_address, unknown_targets},
+    domains::{check_new_alias, check_target, commit_address, note_unknown_targets},
     listing::{AddressSource, Listing},
     snapshot::index::AddressKind,
 };
@@ -58,20 +58,21 @@ impl ListOptions {
         };
         list.name = self.name.unwrap_or(list.name);
         if let Some(moderators) = self.moderators {
-            list.moderators = moderators.into_iter().map(|it| it.0).collect();
+            list.moderators = moderators.into_iter().map(|moderator| moderator.0).collect();
         }
+
         if list.name.len() > MAX_LIST_NAME_OCTETS || list.name.contains(char::is_control) {
-            let why = format!("the name must be one line of at most {MAX_LIST_NAME_OCTETS} bytes");
-            return Err(Problem::usage(why).in_field("name"));
+            let error = format!("the name must be one line of at most {MAX_LIST_NAME_OCTETS} bytes");
+            return Err(Problem::usage(error).in_field("name"));
         }
         let least = usize::from(list.policy == PostingPolicy::Moderated);
         if !(least..=MAX_MODERATORS).contains(&list.moderators.len()) {
-            let why = format!("this list needs {least} to {MAX_MODERATORS} moderators");
-            return Err(Problem::usage(why).in_field("moderators"));
+            let error = format!("this list needs {least} to {MAX_MODERATORS} moderators");
+            return Err(Problem::usage(error).in_field("moderators"));
         }
         list.moderators
             .iter()
-            .try_for_each(|it| check_target(it).map(drop))?;
+            .try_for_each(|moderator| check_target(moderator).map(drop))?;
         Ok(list)
     }
 }
@@ -79,7 +80,7 @@ impl ListOptions {
 /// Add a mailing list
 #[derive(Deserialize, JsonSchema)]
 pub struct MailingListAdd {
-    /// Its address, in a local domain
+    /// Address of the new list, in a local domain
     address: Arg<EmailAddress>,
     #[serde(flatten)]
     options: ListOptions,
@@ -92,9 +93,9 @@ impl Operation for MailingListAdd {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let address = self.address.0;
         if !is_list_address(&address) {
-            let why =
+            let error =
                 format!("a list has at most {MAX_LIST_LOCAL_PART} of a-z, 0-9, -, _ and . before the @");
-            return Err(Problem::usage(why).in_field("address"));
+            return Err(Problem::usage(error).in_field("address"));
         }
         let after = self.options.apply(MailingList {
             id: context.ids.id(),
@@ -103,34 +104,36 @@ impl Operation for MailingListAdd {
             moderators: Vec::new(),
             revision: 0,
         })?;
+
         let wanted = address.clone();
         let tenant = context
             .read(move |store| {
                 let view = store.snapshot();
                 let tenant = check_new_alias(&view, &wanted)?;
-                match plan(&view, tenant)?.has(Feature::Lists.word()) {
-                    true => Ok(tenant),
-                    false => Err(Problem::not_allowed(
+                if !plan(&view, tenant)?.has(Feature::Lists.word()) {
+                    return Err(Problem::not_allowed(
                         "the tier of the tenant has no mailing lists",
-                    )),
+                    ));
                 }
+                Ok(tenant)
             })
             .await?;
+
         let change = call
             .change(format!("add the mailing list {address}"))
             .undone_by(format!("mailing-list delete {address}"));
-        let at = context.clone();
+        let work_context = context.clone();
         let work = async move {
-            let mut notes = unknown_targets(&at, &address, after.moderators.clone()).await?;
+            let mut notes = note_unknown_targets(&work_context, &address, after.moderators.clone()).await?;
             let set = SetList {
                 tenant,
                 address: address.clone(),
                 before: None,
                 after,
             };
-            commit_address(&at, Command::SetList(Box::new(set)), &address).await?;
+            commit_address(&work_context, Command::SetList(Box::new(set)), &address).await?;
 
-            if crate::discovery::web_host(&at.config()).is_none() {
+            if crate::discovery::web_host(&work_context.config()).is_none() {
                 let note = "members can unsubscribe only by mail: one-click needs web.url, or a public web listener with TLS";
                 notes.notes.push(note.to_owned());
             }
@@ -161,23 +164,25 @@ impl Operation for MailingListSet {
         } = &list;
         let after = self.options.apply(settings.clone())?;
         let mut change = call.change(format!("change the mailing list {address}"));
-        // No command line says "no moderators".
+        // Offer no undo for adding the first moderators, because the command line cannot express an empty list of moderators.
         if after.moderators.is_empty() || !settings.moderators.is_empty() {
             let policy = format!("{:?}", settings.policy).to_lowercase();
             let moderators = settings
                 .moderators
                 .iter()
-                .map(|it| format!(" --moderators {}", argument(it)));
-            let (name, moderators) = (argument(&settings.name), String::from_iter(moderators));
+                .map(|moderator| format!(" --moderators {}", argument(moderator)));
+            let name = argument(&settings.name);
+            let moderators = String::from_iter(moderators);
             change = change.undone_by(format!(
                 "mailing-list set {address} --policy {policy} --name {name}{moderators}"
             ));
         }
 
-        let notes = unknown_targets(context, address, after.moderators.clone()).await?;
-        let (at, command) = (context.clone(), list.revised(after));
+        let notes = note_unknown_targets(context, address, after.moderators.clone()).await?;
+        let work_context = context.clone();
+        let command = list.revision_command(after);
         let work = async move {
-            commit(&at, command).await?;
+            commit(&work_context, command).await?;
             Ok(notes)
         };
         change.make(context, work).await
@@ -208,15 +213,21 @@ impl Operation for MailingListDelete {
             .change(what)
             .with("members", members.len())
             .touching(members.len() + 1);
-        let at = context.clone();
-        // The members first, so that it can be repeated after a crash.
+        let work_context = context.clone();
+        // Delete the members before the list, so that the operation can be repeated after a crash.
         let work = async move {
-            let removals = members.iter().map(|it| list.removal(member_number(&it.address)));
-            propose_all(&at, removals.collect()).await?;
-            let has_no_new_members = list.revised(list.settings.clone());
+            let removals = members
+                .iter()
+                .map(|member| list.removal(member_number(&member.address)));
+            propose_all(&work_context, removals.collect()).await?;
+            let has_no_new_members = list.revision_command(list.settings.clone());
             let KnownList { tenant, address, .. } = list;
             let delete = Command::DeleteAlias(DeleteAlias { tenant, address });
-            commit(&at, Command::Batch(Batch(vec![has_no_new_members, delete]))).await?;
+            commit(
+                &work_context,
+                Command::Batch(Batch(vec![has_no_new_members, delete])),
+            )
+            .await?;
             Ok(Notes::default())
         };
         change.make(context, work).await
@@ -226,7 +237,7 @@ impl Operation for MailingListDelete {
 /// List the mailing lists
 #[derive(Deserialize, JsonSchema)]
 pub struct MailingListList {
-    /// Only those that have this member
+    /// Only the lists that have this member
     member: Option<Arg<EmailAddress>>,
     #[serde(flatten)]
     listing: Listing,
@@ -239,7 +250,7 @@ pub struct MailingListRow {
     policy: ListPolicy,
     name: String,
     moderators: Vec<String>,
-    /// Null if the server has only one, or the list was named.
+    /// The name of the tenant; null if the server has only one tenant, or a single list was requested.
     tenant: Option<String>,
 }
 
@@ -253,7 +264,11 @@ impl MailingListRow {
                 PostingPolicy::Moderated => ListPolicy::Moderated,
             },
             name: list.name,
-            moderators: list.moderators.iter().map(|it| it.shown().to_string()).collect(),
+            moderators: list
+                .moderators
+                .iter()
+                .map(|moderator| moderator.shown().to_string())
+                .collect(),
             tenant,
         }
     }
@@ -305,7 +320,7 @@ pub struct MailingListDetails {
     #[serde(flatten)]
     list: MailingListRow,
     members: usize,
-    /// Members that get no posts, because these have bounced.
+    /// The number of members that get no posts, because posts to them have bounced.
     suspended: usize,
 }
 
@@ -319,7 +334,7 @@ impl Operation for MailingListShow {
         Ok(MailingListDetails {
             list: MailingListRow::new(&list.address, list.settings, None),
             members: members.len(),
-            suspended: members.iter().filter(|it| it.suspended.is_some()).count(),
+            suspended: members.iter().filter(|member| member.suspended.is_some()).count(),
         })
     }
 }

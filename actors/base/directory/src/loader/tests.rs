@@ -76,7 +76,7 @@ impl Loading {
         loading
     }
 
-    /// The directory is not told.
+    /// Commits a command to the store without telling the directory.
     async fn commit(&self, command: Command) {
         self.fixture
             .store

@@ -1,4 +1,4 @@
-//! Records mail that comes to a mask: who has sent it, and where a reply may go.
+//! Records mail that arrives at a masked address: who sent the mail, and to whom a reply may go.
 
 use message::{
     AccountId, EmailAddress, MessageId, ReversePath, TenantId, Timestamp,
@@ -22,13 +22,13 @@ use store::{
 use super::{
     changes::save_all,
     conversations::{Conversation, ConversationRecords},
-    find, host, id, is_stranger, record_name, untagged,
+    find, id, is_stranger, record_name, site_host, untagged,
 };
 
-/// Senders that a mask remembers.
+/// The most senders that a mask remembers. The least recent is dropped first.
 const MAX_SENDERS: usize = 20;
 
-/// The fields from which mail programs take the recipients of a reply or a read receipt.
+/// The header fields from which mail clients take the recipients of a reply or a read receipt.
 const PARTY_FIELDS: [&str; 10] = [
     "reply-to",
     "from",
@@ -41,13 +41,13 @@ const PARTY_FIELDS: [&str; 10] = [
     "to",
     "cc",
 ];
-/// Addresses that are remembered of each such field.
+/// The most addresses that are remembered from each field in [`PARTY_FIELDS`].
 const MAX_PARTIES: usize = 20;
 
 /// A message that is being delivered to a mask.
 #[derive(Clone)]
 pub struct MaskArrival {
-    /// `None` for a report of this server.
+    /// The address in From, or else the return path. `None` for a report that this server has generated, such as a bounce.
     sender: Option<EmailAddress>,
     mask: EmailAddress,
     at: Timestamp,
@@ -55,12 +55,16 @@ pub struct MaskArrival {
 }
 
 impl MaskArrival {
-    /// Reads the header of a message in the queue. If the body follows, an invitation in it is remembered, too.
+    /// Reads the header of a queued message. If `header` includes the body, a calendar invitation in the body is remembered, too.
     #[must_use]
     pub fn new(mask: &EmailAddress, id: MessageId, envelope: &SpoolMessage, header: &[u8]) -> Self {
         let conversation = Conversation::of(header).with_parts(header);
-        let mut parties = Vec::from_iter(PARTY_FIELDS.iter().flat_map(|name| addresses(header, name)));
-        let mut sender = addresses(header, "from").into_iter().next();
+        let mut parties = Vec::from_iter(
+            PARTY_FIELDS
+                .iter()
+                .flat_map(|name| addresses_in_field(header, name)),
+        );
+        let mut sender = addresses_in_field(header, "from").into_iter().next();
         if let ReversePath::Address(return_path) = &envelope.reverse_path {
             parties.push(return_path.clone());
             sender.get_or_insert_with(|| return_path.clone());
@@ -78,7 +82,8 @@ impl MaskArrival {
         }
     }
 
-    /// Notes whether the sender has written one of the owner's addresses into the message. Blocks.
+    /// Notes whether the sender has written one of the owner's real addresses into the message, perhaps as a guess at who owns the
+    /// mask. Does blocking I/O.
     #[must_use]
     pub fn with_guesses(mut self, masking: &Masking, text: &[u8]) -> Self {
         if masking.is_guessed_in(text) {
@@ -87,12 +92,13 @@ impl MaskArrival {
         self
     }
 
-    /// Records the arrival, once however often this is called. Returns header fields for the account's copy.
+    /// Records the arrival of the message. Repeated calls record it only once. Returns the header fields to add to the account's
+    /// copy.
     pub async fn record(self, node: &Node, tenant: TenantId, account: AccountId) -> Result<String, Problem> {
         let mut fields = format!("{MASK_FIELD}: {}\r\n", self.mask.lookup_key());
         let name = record_name(account, &id(&self.mask));
         if let Some(mask) = node.read_saved(MASKS, tenant, &name).await?
-            && let Some(site) = host(&mask.settings.site)
+            && let Some(site) = site_host(&mask.settings.site)
             && self
                 .sender
                 .as_ref()
@@ -112,13 +118,13 @@ impl MaskArrival {
 
         let id = id(&self.mask);
         if let Some(old) = find(view, tenant, account, &id)? {
-            let new = self.counted_in(old.clone());
+            let new = self.count_arrival(old.clone());
             saves.push(Save::new(&MASKS, tenant, &record_name(account, &id), &new)?.replacing(Some(&old))?);
         }
         Ok(saves)
     }
 
-    fn counted_in(&self, mut mask: Mask) -> Mask {
+    fn count_arrival(&self, mut mask: Mask) -> Mask {
         mask.messages += 1;
         if mask.settings.state == MaskState::Pending {
             mask.settings.state = MaskState::Enabled;
@@ -142,7 +148,7 @@ impl MaskArrival {
     }
 }
 
-/// The addresses in the `mailto:` links of a list's header field. RFC 2369
+/// The addresses in the `mailto:` links of a `List-*` header field. RFC 2369
 fn mailto_addresses(value: &[u8]) -> Vec<EmailAddress> {
     let links = String::from_utf8_lossy(value).to_lowercase();
     let targets = links
@@ -154,7 +160,7 @@ fn mailto_addresses(value: &[u8]) -> Vec<EmailAddress> {
         .collect()
 }
 
-fn addresses(header: &[u8], wanted: &str) -> Vec<EmailAddress> {
+fn addresses_in_field(header: &[u8], wanted: &str) -> Vec<EmailAddress> {
     let mut found = Vec::new();
     let fields = split_header(header).take_while(|field| !field.starts_with(b"\r\n"));
     for (name, value) in fields.filter_map(split_field) {

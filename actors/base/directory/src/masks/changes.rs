@@ -1,4 +1,4 @@
-//! Makes, changes and deletes masks, for the operations and for JMAP. Each change is in the audit log.
+//! Creates, changes and deletes masked addresses, for the operations and for JMAP. Each change is written to the audit log.
 
 use invariant::Invariant;
 use message::{AccountId, DomainName, EmailAddress, TenantId, address::is_unfit};
@@ -21,36 +21,37 @@ use store::{
     view::View,
 };
 
-use super::{find, host, id, of_account, record_name};
+use super::{find, id, of_account, record_name, site_host};
 use crate::{accounts::FoundAccount, argument, current_snapshot};
 
-/// Masks of an account whose tier has no limit.
+/// The most masks that an account may have if its tier sets no limit.
 const DEFAULT_LIMIT: u32 = 1000;
-/// Each mask leaves a record for good, so making and deleting masks must end somewhere.
-const MAX_MADE: u32 = 100_000;
-/// As at Fastmail.
+/// The most masks that an account may ever create, including deleted ones. Each mask leaves a permanent record, so the total must
+/// be bounded.
+const MAX_MASKS_EVER: u32 = 100_000;
+/// The longest prefix that a request may give for a mask. Fastmail has the same limit.
 const MAX_PREFIX_BYTES: usize = 64;
-/// A longer prefix is cut, so that the local part with its code and a tag stays within 64 bytes.
+/// A prefix is cut to this many bytes, so that the local part stays within 64 bytes with its random code and a tag.
 const USED_PREFIX_BYTES: usize = 32;
-/// The limit of the site, the description and the URL of a mask.
+/// The most bytes in each of the site, the description and the URL of a mask.
 pub const MAX_TEXT_BYTES: usize = 500;
-/// An attempt fails only because another has succeeded.
+/// The most attempts to commit a change of masks. An attempt fails only because a concurrent change has succeeded.
 const MAX_ATTEMPTS: usize = 100;
 
-/// The field of the error for an account that has all the masks that it may have.
+/// The value of a [`Problem`]'s field name when an account has reached its limit of masks.
 pub const OVER_LIMIT: &str = "limit";
 
-/// A change of some of the settings of a mask.
+/// A change of some settings of a mask. A field that is `None` stays as it is.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct MaskPatch {
-    /// Whether mail is accepted.
+    /// Whether the mask accepts mail.
     pub state: Option<MaskState>,
-    /// Who was given the address.
+    /// The web site that was given the masked address.
     pub site: Option<String>,
-    /// The owner's note.
+    /// The owner's note on what the mask is for.
     pub description: Option<String>,
-    /// A password manager's link to its entry.
+    /// A link to the mask's entry in a password manager.
     pub url: Option<String>,
 }
 
@@ -58,18 +59,18 @@ impl MaskPatch {
     fn applied_to(&self, old: &MaskSettings) -> Result<MaskSettings, Problem> {
         Ok(MaskSettings {
             state: self.state.unwrap_or(old.state),
-            site: checked("for", shortened_url(self.site.as_ref().unwrap_or(&old.site)))?,
-            description: checked(
+            site: validate_text("for", shortened_url(self.site.as_ref().unwrap_or(&old.site)))?,
+            description: validate_text(
                 "description",
                 self.description.as_ref().unwrap_or(&old.description),
             )?,
-            url: checked("url", self.url.as_ref().unwrap_or(&old.url))?,
+            url: validate_text("url", self.url.as_ref().unwrap_or(&old.url))?,
         })
     }
 }
 
-/// A URL without its query and fragment, which on a login page are often long, and may have a token. A path that is too long for
-/// a mask is left out as well. Text that is no URL stays as it is.
+/// Removes the query and fragment from a URL. On a login page these are often long, and may contain a token. The path is removed
+/// too if the URL would exceed [`MAX_TEXT_BYTES`]. Text that is not a URL is returned unchanged.
 #[must_use]
 pub fn shortened_url(text: &str) -> &str {
     let url = text
@@ -78,7 +79,7 @@ pub fn shortened_url(text: &str) -> &str {
         .expect_or(text, "a split has a first piece");
     let host_start = match url.find("://") {
         Some(scheme_end) => scheme_end + "://".len(),
-        None if host(url).is_some() => 0,
+        None if site_host(url).is_some() => 0,
         None => return text,
     };
     if url.len() <= MAX_TEXT_BYTES {
@@ -89,7 +90,7 @@ pub fn shortened_url(text: &str) -> &str {
     path_start.and_then(|(at, _)| url.get(..at)).unwrap_or(url)
 }
 
-fn checked(field: &str, text: &str) -> Result<String, Problem> {
+fn validate_text(field: &str, text: &str) -> Result<String, Problem> {
     if text.len() > MAX_TEXT_BYTES || text.contains(is_unfit) {
         let error = format!("the text must be one line of at most {MAX_TEXT_BYTES} bytes");
         return Err(Problem::usage(error).in_field(field));
@@ -97,7 +98,7 @@ fn checked(field: &str, text: &str) -> Result<String, Problem> {
     Ok(text.trim().to_owned())
 }
 
-/// Makes a mask, in the account's domain unless another is given.
+/// Creates a mask, in the account's domain unless another domain is given.
 pub async fn add(
     context: &AdminContext,
     call: &Call,
@@ -109,7 +110,7 @@ pub async fn add(
     let &FoundAccount {
         tenant, id: owner, ..
     } = account;
-    // An older node would give the mail of a mask to the catch-all.
+    // All nodes must know masks, because an older node would deliver a mask's mail to the catch-all.
     crate::require_level(context, crate::SELF_SERVICE_FORMAT_LEVEL).await?;
     let directory = current_snapshot(context).await?;
     directory.require_allowed(tenant, SelfService::Masks)?;
@@ -144,7 +145,7 @@ pub async fn add(
         .map(|tier| tier.masks)
         .filter(|limit| *limit > 0)
         .unwrap_or(DEFAULT_LIMIT);
-    // A dry run must meet the limit, too.
+    // Check the limit now, although the commit checks it again, so that a dry run reports it, too.
     context
         .read(move |store| check_room(&store.snapshot(), tenant, owner, limit))
         .await?;
@@ -155,17 +156,20 @@ pub async fn add(
             mask.address, account.record.address
         ))
         .with("mask", mask.address.to_string())
-        .undone_by(command("block", account, &mask.address));
+        .undone_by(command_line("block", account, &mask.address));
     let node = context.node.clone();
     let work = async move {
         let new = mask.clone();
-        save_all(&node, move |view| creation(view, tenant, owner, &new, limit)).await?;
+        save_all(&node, move |view| {
+            prepare_creation(view, tenant, owner, &new, limit)
+        })
+        .await?;
         Ok(mask)
     };
     change.make(context, work).await
 }
 
-/// The given prefix, or else the name of the site.
+/// The prefix of a new mask: the given prefix, or else the name of the site, or else `mail`.
 fn choose_prefix(given: Option<&str>, site: &str) -> Result<String, Problem> {
     if let Some(given) = given.filter(|given| !given.is_empty()) {
         if !is_prefix(given) {
@@ -175,7 +179,7 @@ fn choose_prefix(given: Option<&str>, site: &str) -> Result<String, Problem> {
         return Ok(given.to_ascii_lowercase());
     }
 
-    let name = host(site).and_then(|host| readable_name(&host));
+    let name = site_host(site).and_then(|host| readable_name(&host));
     Ok(name
         .filter(|name| is_prefix(name))
         .unwrap_or_else(|| "mail".to_owned()))
@@ -185,7 +189,7 @@ fn choose_prefix(given: Option<&str>, site: &str) -> Result<String, Problem> {
 fn readable_name(host: &DomainName) -> Option<String> {
     let label = DomainName::parse(spam_signals::site_label(host.as_str()).as_bytes()).ok()?;
     let name = label.shown().to_string();
-    // A name that could be mistaken for another is shown in Punycode, which nobody can read.
+    // A name that could be mistaken for another is shown in Punycode, which would make an unreadable prefix.
     if name.starts_with("xn--") {
         return None;
     }
@@ -209,8 +213,8 @@ fn check_room(
 ) -> Result<Option<MasksMade>, Problem> {
     let record = saved(view, &MASKS_MADE, tenant, &account.to_string())?;
     let made = record.as_ref().map_or(0, |made| made.0);
-    if made >= MAX_MADE {
-        let error = format!("an account can make {MAX_MADE} masked addresses, deleted ones included");
+    if made >= MAX_MASKS_EVER {
+        let error = format!("an account can make {MAX_MASKS_EVER} masked addresses, deleted ones included");
         return Err(Problem::failed(error).in_field(OVER_LIMIT));
     }
     if made >= limit && of_account(view, tenant, account)?.len() >= limit as usize {
@@ -220,7 +224,7 @@ fn check_room(
     Ok(record)
 }
 
-fn creation(
+fn prepare_creation(
     view: &View,
     tenant: TenantId,
     account: AccountId,
@@ -231,14 +235,14 @@ fn creation(
     let made = MasksMade(before.as_ref().map_or(0, |made| made.0) + 1);
     let id = id(&mask.address);
     Ok(vec![
-        // Of two requests that have both found room, the counter lets only one through.
+        // The counter is written only if it is unchanged. So if two concurrent requests have both found room, only one succeeds.
         Save::new(&MASKS_MADE, tenant, &account.to_string(), &made)?.replacing(before.as_ref())?,
         Save::new(&MASK_OWNERS, tenant, &id, &MaskOwner(account))?.replacing::<MaskOwner>(None)?,
         Save::new(&MASKS, tenant, &record_name(account, &id), mask)?,
     ])
 }
 
-/// A mask of an account by its [`id`].
+/// Reads one mask of an account by its [`id`], and fails if there is no such mask.
 pub async fn require(context: &AdminContext, account: &FoundAccount, id: &str) -> Result<Mask, Problem> {
     let &FoundAccount {
         tenant, id: owner, ..
@@ -277,7 +281,7 @@ pub async fn update(
     }
 
     let change = if new.state.is_blocked() == old.state.is_blocked() {
-        let set = command("set", account, &address);
+        let set = command_line("set", account, &address);
         let undo = format!(
             "{set} --for {} --description {}",
             argument(&old.site),
@@ -287,10 +291,10 @@ pub async fn update(
             .undone_by(undo)
     } else if new.state.is_blocked() {
         call.change(format!("block the masked address {address}"))
-            .undone_by(command("unblock", account, &address))
+            .undone_by(command_line("unblock", account, &address))
     } else {
         call.change(format!("unblock the masked address {address}"))
-            .undone_by(command("block", account, &address))
+            .undone_by(command_line("block", account, &address))
     };
 
     let node = context.node.clone();
@@ -312,7 +316,7 @@ pub async fn update(
     change.make(context, work).await
 }
 
-/// Deletes a mask for good.
+/// Deletes a mask permanently. Its address is never given out again.
 pub async fn delete(
     context: &AdminContext,
     call: &Call,
@@ -325,7 +329,7 @@ pub async fn delete(
     crate::make(change, context, Command::Save(delete)).await
 }
 
-fn command(verb: &str, account: &FoundAccount, mask: &EmailAddress) -> String {
+fn command_line(verb: &str, account: &FoundAccount, mask: &EmailAddress) -> String {
     format!(
         "mask {verb} {} {}",
         argument(&account.record.address),
@@ -333,7 +337,7 @@ fn command(verb: &str, account: &FoundAccount, mask: &EmailAddress) -> String {
     )
 }
 
-/// Commits what `prepare` returns, and asks it again if a record was changed meanwhile.
+/// Commits the writes that `prepare` returns, in one batch. If a record was changed meanwhile, calls `prepare` again and retries.
 pub(super) async fn save_all(
     node: &Node,
     prepare: impl Fn(&View) -> Result<Vec<Save>, Problem> + Clone + Send + Sync + 'static,

@@ -1,8 +1,9 @@
-//! Remembers the conversations of masks, for answers from mail programs, which do not say which delivery they answer.
+//! Remembers the conversations of masked addresses, so that a reply from a mail client is sent from the mask. Mail clients do not
+//! say which delivery they answer.
 //!
-//! A message is remembered by its Message-ID, by its subject together with those whom a reply usually goes to, and by the meetings
-//! that it invites to. The sender chooses all of these, and can repeat them in mail to a guessed address. So a record is only a
-//! [clue](MaskClues): submission compares it with the deliveries that the account has.
+//! A message is remembered by its Message-ID, by its subject together with the likely recipients of a reply, and by the meetings
+//! that it invites to. The sender chooses all of these, and can repeat them in mail to a guessed real address. So a record is only
+//! a [clue](MaskClues): submission compares the clue with the deliveries that the account has.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -22,49 +23,53 @@ use store::{
 
 use super::{digest, ids::HeaderIds, owner, parts::NamedInParts, record_name, subject::Subject, untagged};
 
-/// How long a reply is recognised.
-const REPLY_TIME: Duration = Duration::from_hours(2 * 365 * 24);
-/// The earlier messages that are looked up for a reply.
+/// How long after a message a reply to it is still recognised as belonging to the mask.
+const RECORD_RETENTION: Duration = Duration::from_hours(2 * 365 * 24);
+/// The most Message-IDs that are used from one header field, such as the earlier messages in References.
 const MAX_ANCESTORS: usize = 8;
-/// The addresses with which a subject is remembered, and the recipients with which it is looked up.
+/// A subject is recorded together with each of up to this many addresses, and looked up with up to this many recipients.
 const MAX_SUBJECT_PARTIES: usize = 4;
-/// The addresses that are remembered as senders of a message without a Message-ID: usually Reply-To and From.
+/// The most addresses that are recorded as senders of a message without a Message-ID. These are usually Reply-To and From.
 const MAX_NAMELESS_PARTIES: usize = 2;
-/// The addresses in one record.
+/// The most addresses of participants in one stored record.
 const MAX_PARTIES: usize = 400;
 
-/// What ties a message to its conversation.
+/// The data that ties a message to its conversation: its Message-IDs, its subject, and the references in its MIME parts.
 pub struct Conversation {
     ids: HeaderIds,
     subject: Subject,
     parts: NamedInParts,
 }
 
-/// The records about one message to or from a mask.
+/// The records to store about one message to or from a mask.
 #[derive(Clone)]
 pub struct ConversationRecords {
-    /// Hashes of the Message-ID, the subject and the meetings. There is at least one.
+    /// The names under which the record is stored: hashes of the Message-ID, the subject and the meeting UIDs. There is at least
+    /// one.
     names: Vec<String>,
     record: MaskedMessage,
 }
 
-/// The records of an account that match a message which is being sent.
+/// The stored records that suggest that an outgoing message belongs to a conversation of one of the account's masks.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct MaskClues {
-    /// The records of the messages that are answered directly.
+    /// The records of the messages that the outgoing message answers directly.
     pub by_parent: Vec<MaskedMessage>,
-    /// Whether the account itself has sent one of those from its mask. Then a copy without a delivery is its sent copy.
+    /// Whether the account itself sent one of the messages in `by_parent` from its mask. If so, a copy of that message without a
+    /// recorded delivery is the account's sent copy.
     pub has_sent_parent: bool,
-    /// The mask at which the account was invited to the meeting that is answered.
+    /// The mask at which the account was invited to the meeting that the outgoing message answers.
     pub by_meeting: Option<EmailAddress>,
-    /// The mask of an earlier message in References.
+    /// The mask of an earlier message that the References field names.
     pub by_ancestor: Option<EmailAddress>,
-    /// The mask of a message with the same subject, in which a recipient or its site took part.
+    /// The mask of a message with the same subject, in which a recipient of the outgoing message, or that recipient's site, took
+    /// part.
     pub by_subject: Option<EmailAddress>,
     /// A mask of the account that the text quotes as the recipient of a forwarded message.
     pub by_quote: Option<EmailAddress>,
-    /// The mask to which a recipient has sent mail without a regular Message-ID. An answer to that may have nothing else in common with it.
+    /// The mask to which a recipient has sent mail without a regular Message-ID. A reply to such mail may have nothing else in
+    /// common with the original.
     pub by_recipient: Option<EmailAddress>,
 }
 
@@ -82,12 +87,12 @@ impl MaskClues {
     }
 }
 
-/// Whether an account has ever made a mask. Blocks.
+/// Whether an account has ever made a mask. Does blocking I/O.
 pub fn has_masks(view: &View, tenant: TenantId, account: AccountId) -> Result<bool, Problem> {
     Ok(saved(view, &MASKS_MADE, tenant, &account.to_string())?.is_some())
 }
 
-/// The mask at which an account was invited to a meeting. Blocks.
+/// The mask at which an account was invited to a meeting. Does blocking I/O.
 pub fn mask_of_meeting(
     view: &View,
     tenant: TenantId,
@@ -99,7 +104,7 @@ pub fn mask_of_meeting(
 }
 
 impl Conversation {
-    /// Reads a header section, which a part of the body may follow.
+    /// Parses the header section of a message. `header` may include the beginning of the body, which is ignored.
     #[must_use]
     pub fn of(header: &[u8]) -> Self {
         let subject = split_header(header)
@@ -115,20 +120,21 @@ impl Conversation {
         }
     }
 
-    /// Adds what the parts of the message refer to. Receipts, calendar answers and forwards often have nothing in their header.
+    /// Adds the references in the MIME parts of the message. Read receipts, calendar replies and forwards often have no reference
+    /// in their header.
     #[must_use]
     pub fn with_parts(mut self, message: &[u8]) -> Self {
         self.parts = NamedInParts::of(message);
         self
     }
 
-    /// Whether the message names an earlier one, or its subject is empty or has any prefix.
+    /// Whether the message may be a reply: it refers to an earlier message, or its subject is empty or has any prefix.
     #[must_use]
     pub fn may_be_reply(&self) -> bool {
         !self.parents().is_empty() || self.subject.has_prefix() || self.subject.may_be_made_up()
     }
 
-    /// Whether the message names an earlier one, or its subject has a prefix such as `Re:`.
+    /// Whether the message refers to an earlier message, or its subject has a prefix such as `Re:`.
     fn is_marked_as_answer(&self) -> bool {
         !self.parents().is_empty() || self.subject.has_answer_prefix()
     }
@@ -151,7 +157,8 @@ impl Conversation {
         self.subject.topic() == other.subject.topic()
     }
 
-    /// What to remember of a message that has come to a mask. `parties` are the addresses that a reply may go to, the likeliest first.
+    /// Builds the records for a message that has arrived at a mask. `parties` are the addresses that a reply may go to, the
+    /// likeliest first.
     #[must_use]
     pub fn records(
         &self,
@@ -165,7 +172,8 @@ impl Conversation {
             names.push(digest(message.as_bytes()));
         }
         if !self.ids.has_regular_id {
-            // An answer then repeats only the references of the original. RFC 5322 §3.6.4
+            // If the original has no usable Message-ID, a reply repeats only the original's references, so record those.
+            // RFC 5322 §3.6.4
             let repeated = self
                 .ids
                 .references
@@ -173,7 +181,12 @@ impl Conversation {
                 .into_iter()
                 .chain(self.ids.parents.first());
             names.extend(repeated.map(|id| digest(id)));
-            names.extend(parties.iter().take(MAX_NAMELESS_PARTIES).map(nameless_name));
+            names.extend(
+                parties
+                    .iter()
+                    .take(MAX_NAMELESS_PARTIES)
+                    .map(sender_without_id_name),
+            );
         }
         names.extend(self.subject_names(parties));
         names.extend(self.parts.meetings.iter().map(|uid| meeting_name(uid)));
@@ -181,13 +194,13 @@ impl Conversation {
         let record = MaskedMessage {
             message,
             mask: untagged(mask),
-            parties: parties.iter().take(MAX_PARTIES).map(party).collect(),
-            expires: at + REPLY_TIME,
+            parties: parties.iter().take(MAX_PARTIES).map(party_hash).collect(),
+            expires: at + RECORD_RETENTION,
         };
         ConversationRecords { names, record }
     }
 
-    /// The same for a message that leaves from a mask.
+    /// Builds the records for a message that is sent from a mask, including a record that marks the message as the account's own.
     #[must_use]
     pub fn sent_records(
         &self,
@@ -201,7 +214,8 @@ impl Conversation {
         records
     }
 
-    /// The mask from which the account has sent this very message. Its sent copy may name the real address. Blocks.
+    /// The mask from which the account sent this very message, if any. The header cannot tell, because the sent copy may name the
+    /// real address. Does blocking I/O.
     pub fn sent_from(
         &self,
         view: &View,
@@ -220,7 +234,7 @@ impl Conversation {
         Ok(record.map(|record| record.mask))
     }
 
-    /// The mask of the strongest of the [clues](Self::clues). Kept for compatibility. Blocks.
+    /// The mask of the strongest [clue](Self::clues) for this message. Kept for compatibility. Does blocking I/O.
     pub fn mask(
         &self,
         view: &View,
@@ -234,7 +248,7 @@ impl Conversation {
             .cloned())
     }
 
-    /// The records of an account that match this message. Blocks.
+    /// Looks up the account's stored records that match this outgoing message. Does blocking I/O.
     pub fn clues(
         &self,
         view: &View,
@@ -277,15 +291,15 @@ impl Conversation {
                 recipients
                     .iter()
                     .take(MAX_SUBJECT_PARTIES)
-                    .map(nameless_name)
+                    .map(sender_without_id_name)
                     .collect(),
             )?;
         }
         Ok(clues)
     }
 
-    /// Whether the mail that this message answers has named one of the owner's addresses beside the mask. `originals` are the ids in
-    /// the queue of that mail, as far as they are known. Blocks.
+    /// Whether this message answers mail that named one of the owner's real addresses besides the mask. `originals` are the queue
+    /// ids of the answered mail, as far as they are known. Does blocking I/O.
     pub fn answers_guess(
         &self,
         view: &View,
@@ -316,7 +330,8 @@ impl Conversation {
         Ok(false)
     }
 
-    /// The ids in In-Reply-To, else the last in References, else those in the parts.
+    /// The Message-IDs that this message answers: those in In-Reply-To, or else the last in References, or else those in the MIME
+    /// parts.
     fn parents(&self) -> Vec<&[u8]> {
         let ids = match (self.ids.parents.as_slice(), self.ids.references.last()) {
             ([], Some(last)) => std::slice::from_ref(last),
@@ -326,7 +341,8 @@ impl Conversation {
         ids.iter().map(Vec::as_slice).collect()
     }
 
-    /// The names of the subject with each party, and with the site of the first: a reply to `noreply@` often goes to `support@`.
+    /// The record names for the subject combined with each party, and with the web site of the first party. The site counts because
+    /// a reply to `noreply@` often goes to `support@`.
     fn subject_names(&self, parties: &[EmailAddress]) -> Vec<String> {
         let mut keys = Vec::from_iter(
             parties
@@ -343,7 +359,7 @@ impl Conversation {
         let topic = self.subject.topic();
         let mut names = Vec::new();
         for key in keys {
-            // No Message-ID has a space.
+            // The space keeps this name from colliding with the name of a Message-ID, which never contains a space.
             let name = digest(format!("{key} {topic}").as_bytes());
             if !names.contains(&name) {
                 names.push(name);
@@ -353,13 +369,13 @@ impl Conversation {
     }
 }
 
-/// Programs differ in which characters of a UID they escape.
+/// The record name for a meeting UID. Backslashes are removed, because calendar clients differ in which characters they escape.
 fn meeting_name(uid: &str) -> String {
     digest(format!("meeting {}", uid.trim().replace('\\', "")).as_bytes())
 }
 
-/// The name of the record which says that an address has sent masked mail without a Message-ID.
-fn nameless_name(party: &EmailAddress) -> String {
+/// The name of the record which says that an address has sent mail to a mask without a Message-ID.
+fn sender_without_id_name(party: &EmailAddress) -> String {
     digest(format!("nameless {}", party.lookup_key()).as_bytes())
 }
 
@@ -367,13 +383,14 @@ fn sent_name(message_id: &[u8]) -> String {
     digest(&[b"sent ", message_id].concat())
 }
 
-/// The name of the record which says that the message with this other record has guessed the owner.
+/// The name of the record which says that the message recorded under `name` contained one of the owner's real addresses.
 fn guess_name(name: &str) -> String {
     digest(format!("guess {name}").as_bytes())
 }
 
 impl ConversationRecords {
-    /// Also remembers that the message names one of the owner's addresses. The message may be deleted before it is answered.
+    /// Adds records which say that the message contains one of the owner's real addresses. This must be stored, because the message
+    /// may be deleted before it is answered.
     pub(super) fn note_guess(&mut self) {
         let by_queue_id = digest(self.record.message.as_bytes());
         let guesses = Vec::from_iter(
@@ -385,7 +402,7 @@ impl ConversationRecords {
         self.names.extend(guesses);
     }
 
-    /// The commands that store the records. `None` if this message was recorded before. Blocks.
+    /// Builds the writes that store the records. `None` if this message was recorded before. Does blocking I/O.
     pub fn saves(
         &self,
         view: &View,
@@ -397,7 +414,8 @@ impl ConversationRecords {
             let name = record_name(account, name);
             let mut record = self.record.clone();
 
-            // A later message must not take the mask away from a reply to the earlier one, or give that reply another mask.
+            // An existing record keeps its mask and its parties. A later message must not remove or change the mask that a reply to
+            // the earlier message gets.
             match saved(view, &MASKED_MESSAGES, tenant, &name)? {
                 Some(earlier) if earlier.message == record.message => return Ok(None),
                 Some(earlier) if earlier.mask.lookup_key() != record.mask.lookup_key() => continue,
@@ -414,7 +432,7 @@ impl ConversationRecords {
     }
 }
 
-fn party(address: &EmailAddress) -> [u8; 8] {
+fn party_hash(address: &EmailAddress) -> [u8; 8] {
     let hash = blake3::hash(address.lookup_key().as_bytes());
     let beginning = hash.as_bytes().first_chunk().copied();
     beginning.expect_or_default("a hash has 32 bytes")

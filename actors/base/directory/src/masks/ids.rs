@@ -1,24 +1,24 @@
-//! Reads the Message-IDs of a header as leniently as mail programs repeat them.
+//! Parses the Message-IDs in a header leniently, so that they match the irregular forms in which mail clients repeat them.
 
 use invariant::Invariant;
 use message::{field::named_fields, references::MessageIds};
 use search::decode::header_value;
 
-/// The ids by which a message is tied to others.
+/// The Message-IDs that tie a message to other messages.
 #[derive(Default)]
 pub(super) struct HeaderIds {
-    /// From each Message-ID field. Mail programs differ in which of several they answer.
+    /// The ids in all Message-ID fields. If there are several, mail clients differ in which one they answer.
     pub(super) own: Vec<Vec<u8>>,
-    /// From In-Reply-To.
+    /// The ids in In-Reply-To.
     pub(super) parents: Vec<Vec<u8>>,
-    /// From References, the oldest first.
+    /// The ids in References, the oldest first.
     pub(super) references: Vec<Vec<u8>>,
-    /// Whether a Message-ID is in angle brackets and printable. Otherwise a reply may have no In-Reply-To.
+    /// Whether a Message-ID is in angle brackets and printable. If none is, a reply may lack In-Reply-To.
     pub(super) has_regular_id: bool,
 }
 
 impl HeaderIds {
-    /// Reads a header section, which a part of the body may follow.
+    /// Parses the header section of a message. `header` may include the beginning of the body, which is ignored.
     pub(super) fn of(header: &[u8]) -> Self {
         let mut found = Self::default();
         for (name, field) in named_fields(header) {
@@ -32,7 +32,7 @@ impl HeaderIds {
                 .splitn(2, |byte| *byte == b':')
                 .nth(1)
                 .expect_or_default("a named field has a colon");
-            list.extend(ids(value));
+            list.extend(parse_ids(value));
 
             if name.eq_ignore_ascii_case(b"message-id") {
                 let id = value.trim_ascii();
@@ -44,8 +44,8 @@ impl HeaderIds {
     }
 }
 
-fn ids(value: &[u8]) -> Vec<Vec<u8>> {
-    // Python's email package writes a long id as encoded words.
+fn parse_ids(value: &[u8]) -> Vec<Vec<u8>> {
+    // Decode encoded words (RFC 2047), because Python's email package writes a long id in that form.
     let decoded;
     let mut value = value;
     if value.trim_ascii_start().starts_with(b"=?") {
@@ -53,7 +53,7 @@ fn ids(value: &[u8]) -> Vec<Vec<u8>> {
         value = decoded.as_bytes();
     }
 
-    // A mail program may append the id of the original as it found it, without angle brackets.
+    // A mail client may append the id of the original as it found it, without angle brackets.
     let end = value
         .iter()
         .rposition(|byte| *byte == b'>')

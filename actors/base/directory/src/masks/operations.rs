@@ -1,4 +1,4 @@
-//! The operations `mask …`.
+//! The operations on masked addresses: `mask add`, `mask list`, `mask block` and others.
 
 use message::{DomainName, EmailAddress};
 use operation_schema::{Problem, Spec, Time};
@@ -74,7 +74,7 @@ pub struct MaskRow {
     description: String,
     blocked: bool,
     messages: u64,
-    /// How many of the latest senders do not belong to the site.
+    /// How many of the latest senders do not belong to the site that the mask was made for.
     strangers: usize,
     last_message: Option<Time>,
     created: Time,

@@ -1,4 +1,5 @@
-//! Finds what the parts of a message say about other mail: a meeting, the original of a receipt, and forwarded messages.
+//! Finds the references to other mail in the MIME parts of a message: meetings, the original of a read receipt, and forwarded
+//! messages.
 
 use invariant::Invariant;
 use message::{
@@ -8,26 +9,26 @@ use message::{
 };
 use search::{decode, html_to_text};
 
-/// Meetings, originals and masks that are read of one message.
+/// The most meetings, original messages and quoted masks that are collected from one message; the limit applies to each kind.
 const MAX_NAMED: usize = 100;
-/// Characters of the label of a recipient in a forwarded header, such as `To` or `Destinataire`.
+/// The most characters in the label of a quoted header line, such as `To` or `Destinataire`.
 const MAX_LABEL_CHARACTERS: usize = 16;
 
-/// What the parts of a message refer to.
+/// The other messages, meetings and masks that the MIME parts of a message refer to.
 #[derive(Clone, Default)]
 pub(super) struct NamedInParts {
-    /// The Message-IDs of attached messages, and of the message that a receipt is for.
+    /// The Message-IDs of attached messages, and of the message that a read receipt acknowledges.
     pub(super) originals: Vec<Vec<u8>>,
     /// The UIDs of the events in calendar parts.
     pub(super) meetings: Vec<String>,
-    /// Whether a calendar part is an attendee's answer. RFC 5546 §3.2.3, §3.2.6, §3.2.7
+    /// Whether a calendar part is an attendee's answer: REPLY, REFRESH or COUNTER. RFC 5546 §3.2.3, §3.2.6, §3.2.7
     pub(super) answers_meeting: bool,
-    /// The masks in lines such as `To: …`, which a forward repeats from the header of its original.
+    /// The masks in text lines such as `To: …`, which an inline forward quotes from the header of the original.
     pub(super) quoted_masks: Vec<EmailAddress>,
 }
 
 impl NamedInParts {
-    /// Reads a message, or its beginning.
+    /// Collects the references in a message. `message` may be only the beginning of the message.
     pub(super) fn of(message: &[u8]) -> Self {
         let mut named = Self::default();
         for part in &Structure::of(message).parts {
@@ -55,7 +56,7 @@ impl NamedInParts {
         named
     }
 
-    /// RFC 8098 §3.2.5
+    /// Collects the Original-Message-ID from the fields of a read receipt. RFC 8098 §3.2.5
     fn read_receipt(&mut self, fields: &[u8]) {
         for (name, value) in decode::fields(fields) {
             if name == b"original-message-id" {
@@ -65,8 +66,8 @@ impl NamedInParts {
         }
     }
 
-    /// A forward repeats the original's header as several lines with labels, of which an earlier one has the author's address. A
-    /// single line such as `Login: …` is the user's own.
+    /// Collects the masks in a quoted header. An inline forward quotes the original's header as consecutive labelled lines, with
+    /// the author's address before the recipient's. A single line such as `Login: …` is the user's own text, and is ignored.
     fn read_text(&mut self, text: &str) {
         let unfolded = text.replace('\r', "").replace("\n\t", " ").replace("\n ", " ");
         let mut follows_author = false;
@@ -80,7 +81,8 @@ impl NamedInParts {
             };
 
             if follows_author {
-                let words = value.split(|it: char| it.is_whitespace() || "<>\"',;()[]".contains(it));
+                let words = value
+                    .split(|character: char| character.is_whitespace() || "<>\"',;()[]".contains(character));
                 let addresses = words.filter_map(|word| EmailAddress::parse_utf8(word).ok());
                 let room = MAX_NAMED - self.quoted_masks.len();
                 self.quoted_masks.extend(

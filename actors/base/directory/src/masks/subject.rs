@@ -1,12 +1,12 @@
-//! Reads what a subject says about the conversation of a message.
+//! Splits a subject into prefixes such as `Re:` and the topic, to match a reply with its conversation.
 
 use search::decode::header_value;
 
-/// Characters of the usual prefixes of replies, such as `Re`, `AW`, `Antw` and `回复`.
-const MAX_REPLY_PREFIX: usize = 4;
-/// Characters of most other prefixes of answers, such as `Doorst` and `Пересл`.
-const MAX_PREFIX: usize = 6;
-/// The longer prefixes that mail programs write.
+/// The most characters in a usual prefix of a reply, such as `Re`, `AW`, `Antw` and `回复`.
+const MAX_REPLY_PREFIX_CHARACTERS: usize = 4;
+/// The most characters in most other prefixes of replies and forwards, such as `Doorst` and `Пересл`.
+const MAX_PREFIX_CHARACTERS: usize = 6;
+/// The known prefixes of replies and receipts that are too long to be recognised by their length.
 const LONG_PREFIXES: [&str; 10] = [
     "accepted",
     "antwort",
@@ -23,7 +23,7 @@ const LONG_PREFIXES: [&str; 10] = [
 /// A subject, decoded and in lower case.
 #[derive(Clone, Default)]
 pub(super) struct Subject {
-    /// The texts before each colon, except one in a time of day.
+    /// The texts before each colon, such as `re` and `fwd`. A colon in a time of day does not count.
     prefixes: Vec<String>,
     rest: String,
 }
@@ -35,9 +35,11 @@ impl Subject {
         let mut characters = text.chars().peekable();
 
         while let Some(character) = characters.next() {
-            let is_in_time = subject.rest.ends_with(|it: char| it.is_ascii_digit())
+            let is_in_time = subject
+                .rest
+                .ends_with(|character: char| character.is_ascii_digit())
                 && characters.peek().is_some_and(char::is_ascii_digit);
-            // Chinese and Japanese mail programs write a full-width colon.
+            // Chinese and Japanese mail clients write a full-width colon.
             if matches!(character, ':' | '：') && !is_in_time {
                 subject.prefixes.push(std::mem::take(&mut subject.rest));
             } else {
@@ -47,42 +49,44 @@ impl Subject {
         subject
     }
 
-    /// Whether the subject begins as that of a reply, a forward or a receipt does. `Complaint: newsletter` does not.
+    /// Whether the subject begins with the prefix of a reply, a forward or a read receipt. `Complaint: newsletter` does not.
     pub(super) fn has_answer_prefix(&self) -> bool {
         self.first_prefix().is_some_and(|word| {
-            (1..=MAX_PREFIX).contains(&word.chars().count()) || LONG_PREFIXES.contains(&word)
+            (1..=MAX_PREFIX_CHARACTERS).contains(&word.chars().count()) || LONG_PREFIXES.contains(&word)
         })
     }
 
-    /// Whether a mail program may have written the subject for a reply to a message whose own subject it could not use.
+    /// Whether the subject is empty or has a short reply prefix. A mail client may have made such a subject up, for a reply to a
+    /// message whose own subject it could not use.
     pub(super) fn may_be_made_up(&self) -> bool {
         match self.first_prefix() {
             Some("fw" | "fwd") => false,
-            Some(word) => (1..=MAX_REPLY_PREFIX).contains(&word.chars().count()),
+            Some(word) => (1..=MAX_REPLY_PREFIX_CHARACTERS).contains(&word.chars().count()),
             None => self.rest.trim().is_empty(),
         }
     }
 
-    /// Whether the subject has a prefix of any kind, as that of a forward has in every mail program.
+    /// Whether the subject has a prefix of any kind. Every mail client adds a prefix to the subject of a forward.
     pub(super) const fn has_prefix(&self) -> bool {
         !self.prefixes.is_empty()
     }
 
-    /// What a message and its answers have in common: the text after the prefixes, without white space. Its hash is stored.
+    /// The part of the subject that a message shares with its replies: the text after the prefixes, without white space. Hashes of
+    /// the topic are stored, so this function must not change.
     pub(super) fn topic(&self) -> String {
-        // Mutt forwards with `[sender: subject]`.
+        // Strip a closing bracket, because Mutt gives a forward the subject `[sender: subject]`.
         self.rest
             .trim_end_matches([']', ' ', '\r', '\n'])
             .split_whitespace()
             .collect()
     }
 
-    /// The first prefix, without the tag of a gateway or a counter, as in `[EXT] Re[2]:`.
+    /// The first prefix, without a gateway's tag or a reply counter: `re` for `[EXT] Re[2]:`.
     fn first_prefix(&self) -> Option<&str> {
         let prefix = self.prefixes.first()?.trim_start();
         let untagged = prefix.strip_prefix('[').and_then(|rest| rest.split_once(']'));
         let word = untagged.map_or(prefix, |(_, word)| word);
-        Some(word.trim_matches(|it: char| !it.is_alphabetic()))
+        Some(word.trim_matches(|character: char| !character.is_alphabetic()))
     }
 }
 

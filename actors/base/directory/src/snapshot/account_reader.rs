@@ -1,5 +1,5 @@
-//! Reads what the directory needs of each account besides its own record. That is most of the time of loading, so a large directory
-//! uses several threads.
+//! Reads the records that the directory needs for each account besides the account record: INBOX, quota, profile and scripts. These
+//! reads take most of the loading time, so a large directory uses several threads.
 
 use std::{
     collections::VecDeque,
@@ -12,21 +12,21 @@ use store::{key::Partition, read::directory, record::directory::Account, store::
 
 use super::DirectoryAccount;
 
-/// Enough that each partition has many of them.
+/// Accounts in one batch. A batch is large enough to have many accounts in each partition of the store.
 const ACCOUNTS_AT_ONCE: usize = if cfg!(test) { 2 } else { 1024 };
 const MAX_THREADS: usize = 4;
 
-type Unread = Vec<(TenantId, AccountId, Account)>;
-type Read = Vec<(AccountId, DirectoryAccount)>;
+type UnreadAccounts = Vec<(TenantId, AccountId, Account)>;
+type LoadedAccounts = Vec<(AccountId, DirectoryAccount)>;
 
 pub(super) struct AccountReader<'scope, 'env> {
     scope: &'scope Scope<'scope, 'env>,
     view: &'env View,
-    /// For the views of other threads. Without it, there are none.
+    /// The store from which worker threads take their own views. If `None`, no threads are started.
     store: Option<&'env Store>,
-    unread: Unread,
-    /// Each returns its accounts unread if its view has failed.
-    threads: VecDeque<ScopedJoinHandle<'scope, Result<Read, Unread>>>,
+    unread: UnreadAccounts,
+    /// The running worker threads, oldest first. A thread whose view has failed returns its batch unread.
+    threads: VecDeque<ScopedJoinHandle<'scope, Result<LoadedAccounts, UnreadAccounts>>>,
 }
 
 impl<'scope, 'env> AccountReader<'scope, 'env> {
@@ -44,8 +44,8 @@ impl<'scope, 'env> AccountReader<'scope, 'env> {
         }
     }
 
-    /// Returns accounts that have been read meanwhile.
-    pub(super) fn add(&mut self, tenant: TenantId, id: AccountId, account: Account) -> Read {
+    /// Adds an account to the current batch. Returns the accounts of a batch that has been read meanwhile, if any.
+    pub(super) fn add(&mut self, tenant: TenantId, id: AccountId, account: Account) -> LoadedAccounts {
         self.unread.push((tenant, id, account));
         if self.unread.len() < ACCOUNTS_AT_ONCE {
             return Vec::new();
@@ -53,11 +53,11 @@ impl<'scope, 'env> AccountReader<'scope, 'env> {
 
         let mut unread = mem::take(&mut self.unread);
         let Some(store) = self.store else {
-            return read(self.view, &mut unread);
+            return read_batch(self.view, &mut unread);
         };
         self.threads.push_back(self.scope.spawn(move || {
             let view = store.snapshot();
-            let accounts = read(&view, &mut unread);
+            let accounts = read_batch(&view, &mut unread);
             view.check_available().map(|()| accounts).or(Err(unread))
         }));
 
@@ -67,28 +67,29 @@ impl<'scope, 'env> AccountReader<'scope, 'env> {
         self.join_oldest()
     }
 
-    /// Returns the rest.
-    pub(super) fn finish(mut self) -> Read {
-        let mut accounts = read(self.view, &mut self.unread);
+    /// Reads the last batch, waits for all threads, and returns the accounts that `add` has not returned yet.
+    pub(super) fn finish(mut self) -> LoadedAccounts {
+        let mut accounts = read_batch(self.view, &mut self.unread);
         while !self.threads.is_empty() {
             accounts.extend(self.join_oldest());
         }
         accounts
     }
 
-    /// What a thread could not read is read with the first view, whose failure the caller notices.
-    fn join_oldest(&mut self) -> Read {
+    /// Waits for the oldest thread. If its view has failed, reads its batch with the caller's view, whose failure the caller
+    /// notices.
+    fn join_oldest(&mut self) -> LoadedAccounts {
         match self.threads.pop_front().map(ScopedJoinHandle::join) {
             Some(Ok(Ok(accounts))) => accounts,
-            Some(Ok(Err(mut unread))) => read(self.view, &mut unread),
+            Some(Ok(Err(mut unread))) => read_batch(self.view, &mut unread),
             Some(Err(payload)) => panic::resume_unwind(payload),
             None => Vec::new(),
         }
     }
 }
 
-/// Reads in key order, so that neighbours share a read of the disk.
-fn read(view: &View, accounts: &mut Unread) -> Read {
+/// Reads a batch of accounts in key order, so that neighbouring records share one disk read.
+fn read_batch(view: &View, accounts: &mut UnreadAccounts) -> LoadedAccounts {
     accounts.sort_by_cached_key(|(tenant, id, _)| (*tenant, Partition::of_account(*id), *id));
     directory::preload_accounts(view, accounts.iter().map(|(tenant, id, _)| (*tenant, *id)));
 

@@ -1,6 +1,7 @@
-//! The one rule that chooses the sender of an answer: of a reply, a forward, a receipt, a calendar's answer and the mail of Sieve.
+//! The one rule that chooses the sender address of an answer: a reply, a forward, a read receipt, a calendar reply, or mail that a
+//! Sieve script sends.
 //!
-//! The rule knows only the [recorded recipient](DeliveredTo) of the message that is answered, and nothing that its sender wrote.
+//! The rule uses only the [recorded recipient](DeliveredTo) of the original message, and nothing that the original's sender wrote.
 
 use message::{
     AccountId, EmailAddress,
@@ -18,11 +19,11 @@ use store::{
 use super::DirectorySnapshot;
 use crate::masks::{self, conversations::Conversation};
 
-/// Addresses that are tried in the header of a message without a record.
-const MAX_TRIED: usize = 200;
+/// How many addresses are tried from the header of a message that has no recorded recipient.
+const MAX_HEADER_ADDRESSES: usize = 200;
 
 impl DirectorySnapshot {
-    /// What the delivery to a recipient in the queue records, unless the message was fetched.
+    /// The recipient to record in a message that is delivered to this queue recipient. Does not apply to fetched mail.
     pub fn delivered_to(&self, recipient: &SpoolRecipient) -> DeliveredTo {
         if let Some(mask) = self.mask_of(&recipient.address) {
             return DeliveredTo::Mask(mask);
@@ -31,10 +32,12 @@ impl DirectorySnapshot {
         DeliveredTo::Address(named.unwrap_or_else(|_| recipient.address.clone()))
     }
 
-    /// The address from which `user` answers a message in a mailbox of `mailbox_owner`: the address that the message came to, if
-    /// the user may send from it; else the mailbox's; else the user's own. Blocks.
+    /// The address from which `user` answers a message in a mailbox of `mailbox_owner`. That is the address that the message was
+    /// delivered to, if the user may send from it. Otherwise it is the address of the mailbox's owner, if allowed, or else the
+    /// user's own. Does blocking I/O.
     ///
-    /// Mail to a mask is always answered from the mask. If the user may not send from that, submission refuses the answer.
+    /// Mail to a masked address is always answered from that mask. If the user may not send from the mask, submission refuses the
+    /// answer.
     ///
     /// # Errors
     /// Fails if the store cannot be read, or the user's account was deleted.
@@ -60,8 +63,8 @@ impl DirectorySnapshot {
         )
     }
 
-    /// The same for the header of a stored message. No delivery has recorded a draft, a sent copy or most imported mail. Such a
-    /// message is answered from the first of the user's addresses in From, To and Cc. Blocks.
+    /// Like [`Self::answer_sender`], but takes the header of a stored message. Drafts, sent copies and most imported mail have no
+    /// recorded recipient. Such a message is answered from the first of the user's addresses in From, To and Cc. Does blocking I/O.
     ///
     /// # Errors
     /// Fails if the store cannot be read, or the user's account was deleted.
@@ -80,21 +83,24 @@ impl DirectorySnapshot {
         {
             return Ok(mask);
         }
-        // Mail in a team's mailbox is answered as the team, whomever else it names.
+
+        // Mail in a team's mailbox is answered from the team's address, whichever other addresses its header names.
         let usual = self.usual_sender(user, mailbox_owner)?;
         if user != mailbox_owner && self.address(mailbox_owner) == Some(&usual) {
             return Ok(usual);
         }
 
         let connected = self.provider_senders(view, user)?;
-        for address in named_addresses(header).take(MAX_TRIED) {
+        for address in named_addresses(header).take(MAX_HEADER_ADDRESSES) {
             if let Some(tenant) = self.tenant_of_mask(&address)
                 && masks::owner(view, tenant, &address)? == Some(user)
             {
                 return Ok(masks::untagged(&address));
             }
             let key = address.lookup_key();
-            if self.answers_as(user, &address) || connected.iter().any(|it| it.address.lookup_key() == key) {
+            if self.answers_as(user, &address)
+                || connected.iter().any(|source| source.address.lookup_key() == key)
+            {
                 return Ok(address);
             }
         }
@@ -104,13 +110,13 @@ impl DirectorySnapshot {
     fn usual_sender(&self, user: AccountId, mailbox_owner: AccountId) -> Result<EmailAddress, Problem> {
         let of_mailbox = self
             .address(mailbox_owner)
-            .filter(|it| self.may_send_as(user, it));
+            .filter(|address| self.may_send_as(user, address));
         let sender = of_mailbox.or_else(|| self.address(user)).cloned();
         sender.ok_or_else(|| Problem::not_found("the account was deleted"))
     }
 
-    /// Whether a user answers from an address that mail has come to. The right to send as a whole domain is meant for its
-    /// catch-all, and must not make the user answer as a list or as the alias for all staff.
+    /// Whether a user answers from the address that a message was delivered to. The right to send as a whole domain is meant for
+    /// the domain's catch-all. That right must not make the user answer as a mailing list, or as the alias for all staff.
     fn answers_as(&self, user: AccountId, address: &EmailAddress) -> bool {
         let Some(account) = self
             .accounts

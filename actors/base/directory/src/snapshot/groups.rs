@@ -1,4 +1,4 @@
-//! Who is in which group. Groups may be in each other, also in a circle, as in Active Directory.
+//! Group membership. Groups may be nested, also in a cycle, as in Active Directory.
 
 use std::collections::BTreeSet;
 
@@ -9,12 +9,12 @@ use store::record::people::{Group, GroupMail, Profile};
 use super::DirectorySnapshot;
 
 impl DirectorySnapshot {
-    /// What an account has as a group, if it is one.
+    /// The group settings of an account. `None` if the account is not a group.
     pub fn group(&self, account: AccountId) -> Option<&Group> {
         self.profile(account)?.group.as_ref()
     }
 
-    /// Whether the address book of its tenant has an account: it is not suspended, and gets mail.
+    /// Whether an account is listed in the address book of its tenant. Suspended accounts and groups that refuse mail are not.
     pub fn is_in_address_book(&self, account: AccountId) -> bool {
         !self.is_suspended(account)
             && self
@@ -22,18 +22,18 @@ impl DirectorySnapshot {
                 .is_none_or(|group| group.mail != GroupMail::Refused)
     }
 
-    /// The accounts and groups that are directly in a group, in no order.
+    /// The accounts and groups that are direct members of a group, in no particular order.
     pub fn members(&self, group: AccountId) -> impl Iterator<Item = AccountId> {
         let members = self.members.get(&group).into_iter().flatten();
         self.index.visits.count(members).copied()
     }
 
-    /// The number of [`Self::members`].
+    /// The number of direct members of a group.
     pub fn member_count(&self, group: AccountId) -> usize {
         self.members.get(&group).map_or(0, HashTrieSetSync::size)
     }
 
-    /// The groups that an account is in, also through other groups.
+    /// The groups that an account is in, directly or through nested groups.
     pub fn groups_of(&self, account: AccountId) -> BTreeSet<AccountId> {
         let mut found = BTreeSet::new();
         let mut waiting = vec![account];
@@ -51,10 +51,10 @@ impl DirectorySnapshot {
         found
     }
 
-    /// The addresses of the groups as which an account may send.
+    /// The id and address of each group in whose name an account may send.
     pub fn group_senders(&self, account: AccountId) -> Vec<(AccountId, &EmailAddress)> {
         let groups = self.groups_of(account).into_iter();
-        let allowed = groups.filter(|group| self.group(*group).is_some_and(|it| it.may_send_as));
+        let allowed = groups.filter(|group| self.group(*group).is_some_and(|group| group.may_send_as));
         allowed
             .filter_map(|group| Some((group, self.address(group)?)))
             .collect()
@@ -66,10 +66,12 @@ impl DirectorySnapshot {
     }
 
     pub(super) fn may_send_as_group(&self, account: AccountId, group: AccountId) -> bool {
-        self.group(group).is_some_and(|it| it.may_send_as) && self.groups_of(account).contains(&group)
+        self.group(group).is_some_and(|settings| settings.may_send_as)
+            && self.groups_of(account).contains(&group)
     }
 
-    /// Adds those who get the mail of an account: itself or, for a group, its mailbox, its members and its guests.
+    /// Adds the receivers of an account's mail to `accounts` and `guests`. A person receives their own mail. A group's mail goes to
+    /// the group's mailbox, to its members and guests, or to both.
     pub(super) fn add_receivers(
         &self,
         first: AccountId,
@@ -84,7 +86,7 @@ impl DirectorySnapshot {
                 accounts.push(account);
                 continue;
             };
-            // The members of a group without an address still get the mail of the groups that it is in.
+            // A group that refuses mail for its own address still passes on the mail of the groups that contain it.
             let is_refused = group.mail == GroupMail::Refused && account == first;
             if is_refused || !visited.insert(account) {
                 continue;

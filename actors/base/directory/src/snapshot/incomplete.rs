@@ -1,10 +1,11 @@
-//! What a snapshot can say about a tenant that is not loaded yet.
+//! Which questions a snapshot can answer about a tenant that is not loaded yet.
 //!
-//! In such a tenant a missing record may exist, and an account may lack its second factor or be out of date. Only what a
-//! [`Lookup`] has read is certain. Groups, lists, masks, patterns, alias domains and catch-all addresses need the whole tenant.
+//! In such a tenant, a record that is missing from the snapshot may exist, and an account may lack its second factor or be out of
+//! date. Only the records that a [`Lookup`] has read are certain. Groups, lists, masks, wildcard aliases, alias domains and
+//! catch-all addresses need the whole tenant.
 //!
-//! A tenant that is read again after missed changes still counts as loaded, and is served from the records that it has. But
-//! logins, sessions and recipients are looked up first, and an unknown address is not refused for good.
+//! A tenant that is read again after missed changes still counts as loaded, and is served from the records in the snapshot. But
+//! logins, sessions and recipients are looked up first, and an unknown address gets a temporary error, not a permanent one.
 
 use std::collections::BTreeSet;
 
@@ -29,32 +30,34 @@ use store::{
 
 use super::DirectorySnapshot;
 
-/// An alias that leads through more addresses waits for the whole tenant, as does a loop.
+/// How many addresses are followed through aliases while a tenant loads. Mail for a larger alias, or for an alias loop, waits until
+/// the whole tenant is loaded.
 const MAX_ADDRESSES: usize = 64;
 
-/// With more lookups in a tenant all are forgotten, because strangers can name any number of addresses.
-const MAX_REMEMBERED: usize = 100_000;
+/// How many lookups are remembered for one tenant. At this limit all are forgotten, because remote senders can name any number of
+/// addresses.
+const MAX_REMEMBERED_LOOKUPS: usize = 100_000;
 
-/// Records that are read ahead of the pages.
+/// A few records that are read on demand, before the loader reaches them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Lookup {
     /// The tenant's plan, and its rules about senders, second factors and sessions.
     Tenant,
     /// The record of an address, by its lookup key.
     Address(String),
-    /// An account with its role, epoch, second factor, passkeys, restrictions and rules about senders.
+    /// An account with its role, access epoch, second factor, passkeys, restrictions and sender rules.
     Account(AccountId),
-    /// The groups of an account, and the owners of the mailboxes that are shared with it.
+    /// The groups of an account, and the owners of the mailboxes that are shared with the account.
     Sharers(AccountId),
-    /// A token or session, by its id.
+    /// A token or web session, by its id.
     Credential(String),
 }
 
-/// Whether a question has a certain answer.
+/// Whether the snapshot has all records that are needed to answer a question, such as where mail for an address goes.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Certainty {
     Certain,
-    /// Ask again after this lookup.
+    /// The answer needs this lookup in this tenant. Make the lookup, and then ask again.
     Needs(TenantId, Lookup),
     NeedsWholeTenant,
 }
@@ -66,30 +69,30 @@ pub fn still_loading() -> Problem {
 }
 
 impl DirectorySnapshot {
-    /// Whether all tenants are loaded, and lack no change.
+    /// Whether all tenants are loaded and up to date.
     pub fn is_complete(&self) -> bool {
         self.incomplete.is_empty()
     }
 
-    /// Whether all records of a tenant are here. Only then does a missing record not exist.
+    /// Whether the snapshot has read all records of a tenant. Only then does a missing record mean that the record does not exist.
     pub fn is_loaded(&self, tenant: TenantId) -> bool {
         self.is_current(tenant) || self.refreshing.contains(&tenant)
     }
 
-    /// Whether a tenant is loaded, and lacks no change.
+    /// Whether a tenant is loaded, and has missed no change since.
     pub fn is_current(&self, tenant: TenantId) -> bool {
         self.is_complete() || !self.incomplete.contains_key(&tenant)
     }
 
-    /// The tenants that are not [current](Self::is_current), in no order.
+    /// The tenants that are still loading or have missed changes, in no particular order.
     pub fn incomplete_tenants(&self) -> impl Iterator<Item = TenantId> {
         self.incomplete.keys().copied()
     }
 
-    /// Refuses work that needs a whole tenant.
+    /// Checks that a tenant is loaded. Call this before work that needs all records of the tenant.
     ///
     /// # Errors
-    /// [`still_loading`]
+    /// Fails with the temporary error [`still_loading`] if the tenant is not loaded.
     pub fn require_loaded(&self, tenant: TenantId) -> Result<(), Problem> {
         if !self.is_loaded(tenant) {
             return Err(still_loading());
@@ -97,10 +100,10 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    /// The same for the tenant of a lookup key or a normalised login name, if its domain is local.
+    /// Checks that the tenant of a lookup key or a normalised login name is loaded. A name outside the local domains passes.
     ///
     /// # Errors
-    /// [`still_loading`]
+    /// Fails with the temporary error [`still_loading`] if the tenant is not loaded.
     pub fn require_tenant_of(&self, name: &str) -> Result<(), Problem> {
         match self.incomplete_tenant_of(name) {
             Some(tenant) => self.require_loaded(tenant),
@@ -121,7 +124,7 @@ impl DirectorySnapshot {
             .filter(|tenant| !self.is_current(*tenant))
     }
 
-    /// Earlier lookups no longer count. The records stay, so that open sessions go on.
+    /// Marks a tenant as needing to be read again, and forgets its earlier lookups. Its records stay, so that open sessions go on.
     pub(crate) fn mark_incomplete(&mut self, tenant: TenantId) {
         if self.is_current(tenant) && self.tenants.contains_key(&tenant) {
             self.refreshing.insert_mut(tenant);
@@ -129,21 +132,23 @@ impl DirectorySnapshot {
         self.incomplete.insert_mut(tenant, HashTrieSetSync::default());
     }
 
-    /// `None` if the lookup was made, or the tenant is loaded.
-    fn lacks(&self, tenant: TenantId, lookup: Lookup) -> Option<Certainty> {
+    /// The lookup to make next: that of the tenant's own records first, and then `lookup`. `None` if both were made, or the tenant
+    /// is current.
+    fn missing_lookup(&self, tenant: TenantId, lookup: Lookup) -> Option<Certainty> {
         let made = self.incomplete.get(&tenant)?;
         let lacking = [Lookup::Tenant, lookup]
             .into_iter()
-            .find(|it| !made.contains(it))?;
+            .find(|needed| !made.contains(needed))?;
         Some(Certainty::Needs(tenant, lacking))
     }
 
     pub(crate) fn certainty_of_account(&self, tenant: TenantId, account: AccountId) -> Certainty {
-        self.lacks(tenant, Lookup::Account(account))
+        self.missing_lookup(tenant, Lookup::Account(account))
             .unwrap_or(Certainty::Certain)
     }
 
-    /// A credential is valid only while all who have made it keep their rights, and those may be of other tenants.
+    /// Whether the snapshot can decide if a token or session is valid. A credential is valid only while everybody in its chain of
+    /// creators keeps their rights, and those creators may belong to other tenants.
     pub(crate) fn certainty_of_credential(&self, id: &str) -> Certainty {
         let mut needed = Vec::new();
         let mut next = self.access.credentials.get(id);
@@ -161,11 +166,12 @@ impl DirectorySnapshot {
 
         let lacking = needed
             .into_iter()
-            .find_map(|(tenant, lookup)| self.lacks(tenant, lookup));
+            .find_map(|(tenant, lookup)| self.missing_lookup(tenant, lookup));
         lacking.unwrap_or(Certainty::Certain)
     }
 
-    /// Whether [`Self::login`] is right about a name, and a mail program would see all its mailboxes.
+    /// Whether the snapshot has all records for a login with this name: [`Self::login`] gives the right answer, and a mail client
+    /// would see all mailboxes that are shared with the account.
     pub fn knows_login(&self, name: &str) -> bool {
         self.certainty_of_login(name) == Certainty::Certain
     }
@@ -189,11 +195,13 @@ impl DirectorySnapshot {
             needed.extend([Lookup::Account(*account), Lookup::Sharers(*account)]);
         }
 
-        let lacking = needed.into_iter().find_map(|lookup| self.lacks(tenant, lookup));
+        let lacking = needed
+            .into_iter()
+            .find_map(|lookup| self.missing_lookup(tenant, lookup));
         lacking.unwrap_or(Certainty::Certain)
     }
 
-    /// Whether all that mail for an address leads through is known.
+    /// Whether the snapshot has every alias and account that mail for an address passes through.
     pub(crate) fn certainty_of_address(&self, address: &EmailAddress) -> Certainty {
         if self.is_complete() {
             return Certainty::Certain;
@@ -221,7 +229,7 @@ impl DirectorySnapshot {
             match self.certain_owner(tenant, address) {
                 Ok(AddressOwner::Alias(targets)) => waiting.extend(targets),
                 Ok(AddressOwner::Account(account)) => {
-                    if let Some(lacking) = self.lacks(tenant, Lookup::Account(*account)) {
+                    if let Some(lacking) = self.missing_lookup(tenant, Lookup::Account(*account)) {
                         return lacking;
                     }
                     if self.group(*account).is_some() {
@@ -235,12 +243,13 @@ impl DirectorySnapshot {
         Certainty::NeedsWholeTenant
     }
 
-    /// An address with a tag may have an owner of its own, so each form is looked up before a shorter one counts.
+    /// The owner of an address, or else the lookup that is still needed. An address with a tag may have an owner of its own, so
+    /// each longer form must have been looked up before a shorter form counts.
     fn certain_owner(&self, tenant: TenantId, address: &EmailAddress) -> Result<&AddressOwner, Certainty> {
         for form in [address.clone()].into_iter().chain(self.without_tags(address)) {
             let key = form.lookup_key();
             let owner = self.addresses.get(&key);
-            if let Some(lacking) = self.lacks(tenant, Lookup::Address(key)) {
+            if let Some(lacking) = self.missing_lookup(tenant, Lookup::Address(key)) {
                 return Err(lacking);
             }
             if let Some(owner) = owner {
@@ -250,7 +259,8 @@ impl DirectorySnapshot {
         Err(Certainty::NeedsWholeTenant)
     }
 
-    /// Makes a lookup. Later changes keep its records up to date. After an error the snapshot must be discarded. Blocks.
+    /// Reads the records of a lookup into the snapshot. Later changes keep these records up to date. After an error the snapshot
+    /// must be discarded. Does blocking I/O.
     pub(crate) fn look_up(&mut self, view: &View, tenant: TenantId, lookup: Lookup) -> Result<(), Problem> {
         let changes = match &lookup {
             Lookup::Tenant => vec![
@@ -286,7 +296,7 @@ impl DirectorySnapshot {
         }
 
         if let Some(made) = self.incomplete.get_mut(&tenant) {
-            if made.size() >= MAX_REMEMBERED {
+            if made.size() >= MAX_REMEMBERED_LOOKUPS {
                 *made = HashTrieSetSync::default();
             }
             made.insert_mut(lookup);
@@ -300,7 +310,8 @@ impl DirectorySnapshot {
         tenant: TenantId,
         id: AccountId,
     ) -> Result<Vec<Change>, Problem> {
-        // The sender of a message may belong to another tenant, and must not be removed because this one lacks its records.
+        // The account may belong to another tenant, as the sender of a message can. Such an account must not be removed from the
+        // snapshot just because this tenant has no record of it.
         if self.tenant(id) != Some(tenant) && directory::account(view, tenant, id)?.is_none() {
             return Ok(Vec::new());
         }

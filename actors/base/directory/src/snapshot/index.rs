@@ -1,7 +1,7 @@
-//! The secondary indexes of a snapshot, with which no usual request walks all accounts, aliases or sessions.
+//! The secondary indexes of a snapshot. With them, no common request has to scan all accounts, aliases or sessions.
 //!
-//! A change removes the entries of the old record and adds those of the new one. Records may arrive in any order, and nothing is
-//! built on first use.
+//! A change removes the index entries of the old record and adds those of the new record. Records may arrive in any order, and no
+//! index is built lazily.
 
 mod accounts;
 mod address_list;
@@ -24,7 +24,7 @@ use self::{address_list::AddressList, credentials::CredentialSet, references::Re
 pub(crate) use self::{addresses::AddressKind, sorted_set::SortedSet, visits::CountedMap};
 use super::DirectorySnapshot;
 
-/// One function both adds and removes the entries of a record, so that the two cannot disagree.
+/// Whether index entries are added or removed. One function does both for each kind of record, so that the two cannot disagree.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Edit {
     Add,
@@ -35,22 +35,22 @@ pub(crate) enum Edit {
 pub(super) struct Indexes {
     tenants: HashTrieMapSync<TenantId, TenantIndex>,
     references: References,
-    /// The ids of tokens and sessions.
+    /// The ids of tokens and sessions, each paired with every set that the credential belongs to.
     credentials: SortedSet<(CredentialSet, String)>,
     pub(super) visits: Visits,
 }
 
 #[derive(Clone, Default)]
 struct TenantIndex {
-    /// Includes the groups.
+    /// The accounts of the tenant, including its groups.
     accounts: AddressList,
     groups: AddressList,
     aliases: AddressList,
     lists: AddressList,
     sets: SortedSet<(AccountSet, AccountId)>,
-    /// By the hash of each name by which a SCIM client may ask for the account.
+    /// The accounts from SCIM, by the hash of each name by which a SCIM client may ask for them.
     scim_names: SortedSet<(u64, AccountId)>,
-    /// The XOR of a hash for each account.
+    /// The XOR of one hash per account, so that the digest does not depend on the order of changes.
     digest: [u8; 16],
 }
 
@@ -72,13 +72,14 @@ impl Indexes {
 }
 
 impl DirectorySnapshot {
-    /// How many entries loops have visited in this snapshot and in those from which it was made.
+    /// How many index entries have been iterated over, in this snapshot and in the snapshots that it was cloned from.
     pub(crate) fn visited(&self) -> usize {
         self.index.visits.total() + self.accounts.visits.total() + self.addresses.visits.total()
     }
 }
 
-/// Stands for a text in an index. Whoever finds a record by a hash must compare the text itself.
+/// The hash that replaces a text as an index key. Hashes can collide, so a caller that finds a record by hash must compare the text
+/// itself.
 fn hash(text: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(text.as_bytes());

@@ -1,4 +1,5 @@
-//! Whether mail is junk if it goes to no account, such as through an alias or to a mailing list. No learned model judges such mail.
+//! Decides whether mail is junk when it is not delivered to an account, such as mail that an alias forwards or a post to a mailing
+//! list. No trained spam filter judges such mail.
 
 use message::{ReversePath, TenantId};
 use spam_signals::{Points, Report};
@@ -7,7 +8,7 @@ use store::record::{policy::SenderVerdict, spool::Screening};
 use super::DirectorySnapshot;
 
 impl DirectorySnapshot {
-    /// Why the checks or the built-in signals have taken a message for junk when it arrived.
+    /// The reason why the sender checks or the built-in spam signals classed a message as junk on arrival. `None` if they did not.
     pub fn junk_at_arrival(
         &self,
         tenant: TenantId,
@@ -18,11 +19,12 @@ impl DirectorySnapshot {
             return screening.junk.clone();
         }
 
-        // Somebody has looked at a message that was released from quarantine.
+        // A message that was released from quarantine has been reviewed by a person, so it is not junk.
         if screening.quarantine.is_some() {
             return None;
         }
-        // A return path does not prove the author, so an allowed one outweighs only the signals.
+        // A sender on the allowlist overrides only the spam signals, not the checks above, because a return path does not prove the
+        // author.
         if let ReversePath::Address(sender) = sender
             && screening.is_sender_proven
             && self.sender_verdict(tenant, None, sender) == Some(SenderVerdict::Allow)

@@ -31,11 +31,11 @@ use super::{
     account_reader::AccountReader, index::Edit,
 };
 
-/// Changes whose records are read together.
+/// How many changes have their records preloaded from the store in one batch.
 const CHANGES_AT_ONCE: usize = 2048;
 
 impl DirectorySnapshot {
-    /// Reads the whole directory, as far as it can be read. Blocks.
+    /// Reads the whole directory from the store. Unreadable records are logged, counted and skipped. Does blocking I/O.
     pub fn read(view: &View, config: &Config) -> Self {
         let mut snapshot = Self::default();
         snapshot.configure(config);
@@ -53,8 +53,8 @@ impl DirectorySnapshot {
 
         snapshot.access = AccessIndex::read(view);
         snapshot.index_all_access();
-        if let Err(why) = snapshot.read_policies(view) {
-            tracing::error!(target: "angarium::directory", %why, "cannot read alias domains, sender rules or global scripts");
+        if let Err(error) = snapshot.read_policies(view) {
+            tracing::error!(target: "angarium::directory", why = %error, "cannot read alias domains, sender rules or global scripts");
             snapshot.unreadable += 1;
         }
         snapshot.read_decoy_key(view);
@@ -66,7 +66,7 @@ impl DirectorySnapshot {
         accounts: impl IntoIterator<Item = (AccountId, DirectoryAccount)>,
     ) {
         for (id, account) in accounts {
-            // The record of its address may be unreadable.
+            // The address record of the account may be unreadable. Add the address anyway, so that the account can be found.
             let address = account.address.lookup_key();
             if !self.addresses.contains_key(&address) {
                 self.put_address(account.tenant, &account.address, AddressOwner::Account(id));
@@ -79,7 +79,7 @@ impl DirectorySnapshot {
         let tenants = Arc::clone(&self.tenants);
         let mut result = Ok(());
         for tenant in tenants.keys().copied().chain([SYSTEM_TENANT]) {
-            // A damaged record must not hide the others.
+            // Go on after an error, so that one damaged record does not hide the others.
             for key in people::policy_keys(view, tenant)? {
                 result = result.and(self.policy.update(view, &key));
             }
@@ -90,7 +90,8 @@ impl DirectorySnapshot {
         result
     }
 
-    /// Reads a record again, if it is one of those that [`validity_keys`] lists. Blocks.
+    /// Re-reads a record on which logins depend. Ignores a key of any table that [`validity_keys`] does not list. Does
+    /// blocking I/O.
     fn update_login_record(&mut self, view: &View, key: &Key) {
         self.validity.update(view, key);
         self.login_names.update(view, key);
@@ -98,20 +99,23 @@ impl DirectorySnapshot {
         self.restricted.update(view, key);
     }
 
-    /// Uses new settings.
+    /// Copies the settings that affect routing, senders and logins from the configuration into the snapshot.
     pub fn configure(&mut self, config: &Config) {
         self.postmasters = Arc::default();
+
         let routed = config.routes.iter().filter_map(|(name, route)| {
             let is_discarded = route.kind == RouteKind::Discard;
             let domain = name.domain().filter(|_| route.relay || is_discarded)?;
             Some((domain, is_discarded))
         });
         self.routed = Arc::new(routed.collect());
+
         let onward = config
             .routes
             .iter()
             .filter(|(_, route)| !matches!(route.kind, RouteKind::Discard | RouteKind::Reject));
-        self.split = Arc::new(onward.filter_map(|(name, _)| name.domain()).collect());
+        self.split_domains = Arc::new(onward.filter_map(|(name, _)| name.domain()).collect());
+
         self.other_separators = config.smtp.tag_separators.replace('+', "");
         self.naming = Arc::new(config.imap.naming());
         self.allows_any_sender = !config.smtp.check_senders;
@@ -120,30 +124,32 @@ impl DirectorySnapshot {
         self.unchecked_senders = unchecked
             .filter_map(|relay| Some(relay.account.as_ref()?.lookup_key()))
             .collect();
+
         self.hostname = Some(config.server.hostname.clone());
         self.default_domain.clone_from(&config.auth.default_domain);
         self.root_mail = config.server.root_mail.as_slice().into();
-        self.usual_iterations = config.auth.scram_iterations;
+        self.new_verifier_iterations = config.auth.scram_iterations;
         self.ldap_sources = Arc::new(config.directory.keys().cloned().collect());
         self.configure_self_service(config);
     }
 
-    /// Reads changed records again. What is known of a record that cannot be read stays. Blocks.
+    /// Re-reads the changed records. If a record cannot be read, the snapshot keeps its old version. Does blocking I/O.
     pub fn update(&mut self, view: &View, changes: &[Change]) {
         self.postmasters = Arc::default();
         for changes in changes.chunks(CHANGES_AT_ONCE) {
             directory::preload_changed(view, changes);
             for change in changes {
-                if let Err(why) = self.read_again(view, change) {
-                    tracing::error!(target: "angarium::directory", ?change, %why, "cannot read a change of the directory");
+                if let Err(error) = self.reread_change(view, change) {
+                    tracing::error!(target: "angarium::directory", ?change, why = %error, "cannot read a change of the directory");
                     self.unreadable += 1;
                 }
             }
         }
     }
 
-    /// Domains and addresses may belong to another tenant by now, so their tenants are read, too.
-    fn read_again(&mut self, view: &View, change: &Change) -> Result<(), ReadError> {
+    /// Re-reads the record of one change. A domain or address may have moved to another tenant since the change, so its current
+    /// tenant is looked up, too.
+    fn reread_change(&mut self, view: &View, change: &Change) -> Result<(), ReadError> {
         let found = match change {
             Change::Tenant(id) => {
                 let tenant = directory::tenant(view, *id)?;
@@ -168,7 +174,8 @@ impl DirectorySnapshot {
                 domain.map(|(tenant, domain)| DirectoryRecord::Domain(tenant, domain))
             }
             Change::Address(tenant, address) => {
-                // The main shard may have lost the name of the domain, so the tenant itself is asked first.
+                // Ask the tenant's own records first, because the main shard may have lost the record that maps the domain to its
+                // tenant.
                 let found = match directory::address(view, *tenant, &address.lookup_key())? {
                     Some(record) => Some((*tenant, record)),
                     None => directory::find_address(view, address)?,
@@ -198,8 +205,8 @@ impl DirectorySnapshot {
         match record {
             DirectoryRecord::Tenant(id, tenant) => {
                 let state = directory::tenant_state(view, id);
-                let plan = plan(view, id).unwrap_or_else(|why| {
-                    tracing::error!(target: "angarium::directory", tenant = tenant.name, %why, "cannot read the plan of the tenant, so it is restricted");
+                let plan = plan(view, id).unwrap_or_else(|error| {
+                    tracing::error!(target: "angarium::directory", tenant = tenant.name, why = %error, "cannot read the plan of the tenant, so it is restricted");
                     TenantPlan { standing: Status::Restricted, ..TenantPlan::default() }
                 });
                 let tenant = DirectoryTenant {
@@ -209,7 +216,7 @@ impl DirectorySnapshot {
                 };
                 Arc::make_mut(&mut self.tenants).insert(id, tenant);
             }
-            // It comes before the record of the domain, and replaces it if that cannot be read.
+            // The name of a domain is read before the domain's full record, and stands in for that record if it is unreadable.
             DirectoryRecord::DomainName(tenant, name) => {
                 self.insert_domain(tenant, name, None);
             }
@@ -245,10 +252,13 @@ impl DirectorySnapshot {
     pub(super) fn insert_account(&mut self, id: AccountId, account: DirectoryAccount) {
         self.remove_account(id);
         if let Some(verifier) = &account.credentials.scram {
-            *self.iterations.entry(verifier.iterations()).or_default() += 1;
+            *self
+                .accounts_by_iterations
+                .entry(verifier.iterations())
+                .or_default() += 1;
         }
         self.imported_hashes += usize::from(account.has_imported_hash());
-        self.outside_passwords += usize::from(account.has_outside_password());
+        self.ldap_passwords += usize::from(account.has_ldap_password());
         self.index_profile(account.tenant, id, &account.profile);
         self.accounts.insert_mut(id, account);
         self.index_account(Edit::Add, id);
@@ -259,20 +269,20 @@ impl DirectorySnapshot {
             return;
         };
         if let Some(verifier) = &account.credentials.scram
-            && let Some(count) = self.iterations.get_mut(&verifier.iterations())
+            && let Some(count) = self.accounts_by_iterations.get_mut(&verifier.iterations())
         {
             *count -= 1;
         }
         self.imported_hashes -= usize::from(account.has_imported_hash());
-        self.outside_passwords -= usize::from(account.has_outside_password());
+        self.ldap_passwords -= usize::from(account.has_ldap_password());
         self.unindex_profile(account.tenant, id, &account.profile);
         self.index_account(Edit::Remove, id);
         self.accounts.remove_mut(&id);
     }
 }
 
-/// Whether there is a limit. The usage changes with every message and is read when it is needed. If the record cannot be read, the
-/// delivery finds that.
+/// Whether any quota is set. The usage is not cached, because it changes with every message. An unreadable record counts as no
+/// quota here; the delivery will meet the same error.
 fn has_quota(limits: Result<Option<Limits>, ReadError>) -> bool {
     matches!(limits, Ok(Some(limits)) if limits != Limits::default())
 }
@@ -284,10 +294,10 @@ impl DirectoryAccount {
             .password
             .as_ref()
             .is_some_and(PasswordHash::is_imported);
-        is_imported && self.suspended.is_none() && !self.has_outside_password()
+        is_imported && self.suspended.is_none() && !self.has_ldap_password()
     }
 
-    fn has_outside_password(&self) -> bool {
+    fn has_ldap_password(&self) -> bool {
         let origin = self.profile.origin.as_ref();
         self.suspended.is_none() && origin.is_some_and(|origin| origin.distinguished_name.is_some())
     }
@@ -299,20 +309,20 @@ impl DirectoryAccount {
                 tracing::error!(target: "angarium::directory", account = %id, "the account has no INBOX");
                 None
             }
-            Err(why) => {
-                tracing::error!(target: "angarium::directory", account = %id, %why, "cannot read the INBOX of the account");
+            Err(error) => {
+                tracing::error!(target: "angarium::directory", account = %id, why = %error, "cannot read the INBOX of the account");
                 None
             }
         };
         let state = directory::account_state(view, tenant, id);
         let is_limited = has_quota(state.map(|state| state.map(|state| state.limits)));
-        let profile = people::profile(view, tenant, id).unwrap_or_else(|why| {
-            tracing::error!(target: "angarium::directory", account = %id, %why, "cannot read the name and the groups of the account");
+        let profile = people::profile(view, tenant, id).unwrap_or_else(|error| {
+            tracing::error!(target: "angarium::directory", account = %id, why = %error, "cannot read the name and the groups of the account");
             Profile::default()
         });
         Self {
             profile: Arc::new(profile),
-            // If they cannot be read, the delivery reports that.
+            // If the scripts cannot be read, assume that there are some, so that the delivery reads them and reports the error.
             has_scripts: has_scripts(view, tenant, id).unwrap_or(true),
             ..Self::new(tenant, account, inbox, is_limited)
         }
@@ -335,7 +345,8 @@ impl DirectoryAccount {
         let password_hash = credentials.password.as_ref();
         let password_fingerprint = password_hash.map(|hash| Fingerprint::of(hash.to_phc().as_bytes()));
 
-        let (mut addresses, mut domains) = (vec![account.address.lookup_key()], Vec::new());
+        let mut addresses = vec![account.address.lookup_key()];
+        let mut domains = Vec::new();
         for identity in account.identities {
             match identity {
                 Identity::Address(address) => addresses.push(address.lookup_key()),

@@ -1,4 +1,4 @@
-//! Users of this machine: their addresses, from which addresses they may send, and where mail for them goes.
+//! The Unix users of this machine: their addresses, the addresses that they may send from, and where mail for them goes.
 
 use auth::Login;
 use message::{AccountId, Domain, DomainName, EmailAddress, LocalPart, NodeId, TenantId, Timestamp, id::Id};
@@ -6,33 +6,34 @@ use store::command::DEFAULT_TENANT;
 
 use super::{DirectorySnapshot, Resolution, root_mail::ROOT};
 
-/// The directory as programs of this machine see it, which write `root`, `root@localhost` or `root@` the name of the host.
+/// The directory as seen by local programs, which write addresses such as `root`, `root@localhost` or `root@HOSTNAME`.
 #[derive(Clone, Copy)]
 pub struct LocalUsers<'a> {
-    /// Accounts and aliases.
+    /// The snapshot in which accounts and aliases are looked up.
     pub directory: &'a DirectorySnapshot,
-    /// `auth.default_domain`, or else the host name.
+    /// The mail domain of Unix users: `auth.default_domain`, or else the host name.
     pub domain: &'a DomainName,
-    /// `server.hostname`.
+    /// The host name of this server (`server.hostname`).
     pub host: &'a DomainName,
-    /// `smtp.strict`: in the domains of the server, users have only their own address and those of their account.
+    /// The setting `smtp.strict`. If set, the only local addresses that a Unix user may send from are the user's own and those of
+    /// the user's account.
     pub is_strict: bool,
 }
 
-/// Whether a user may send from an address.
+/// Whether a Unix user may send from an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SenderRight {
-    /// It may.
+    /// The user may send from the address.
     Granted,
     /// The address belongs to somebody else on this server.
     Denied,
-    /// The address is of another server.
+    /// The address is not in a local domain.
     Foreign,
 }
 
 impl LocalUsers<'_> {
-    /// The login of a user with this [address](Self::sender). Without an account it gets an id that no account has, so it has
-    /// limits of its own and the rights of nobody else.
+    /// The login of the Unix user with this uid and [sender address](Self::sender). A user without an account gets an id that no
+    /// account has. So that user has separate rate limits, and nobody else's rights.
     #[must_use]
     pub fn login(&self, uid: u32, address: &EmailAddress) -> Login {
         let name = address.lookup_key();
@@ -50,7 +51,7 @@ impl LocalUsers<'_> {
         }
     }
 
-    /// The tenant of a user: that of its account, or else of the default domain.
+    /// The tenant of a Unix user: the tenant of the user's account, or else the tenant of the default domain.
     #[must_use]
     pub fn tenant(&self, login: &Login) -> TenantId {
         let of_domain = || Some(self.directory.domains.get(self.domain)?.tenant);
@@ -58,7 +59,7 @@ impl LocalUsers<'_> {
         tenant.unwrap_or(DEFAULT_TENANT)
     }
 
-    /// Whether an address has a name of this machine instead of a mail domain.
+    /// Whether the domain of an address is a name of this machine, such as `localhost`, and not a mail domain.
     #[must_use]
     pub fn is_of_machine(&self, address: &EmailAddress) -> bool {
         let Domain::Name(name) = address.domain() else {
@@ -72,17 +73,17 @@ impl LocalUsers<'_> {
         is_machine && !self.directory.domains.contains_key(name) && !self.directory.routed.contains_key(name)
     }
 
-    /// The address from which a name sends: in the default domain if it exists there, or else at the host.
+    /// The sender address of a Unix user name: in the default domain if the address exists there, or else at the host name.
     #[must_use]
     pub fn sender(&self, name: &LocalPart) -> Option<EmailAddress> {
-        // The name itself must exist: the user boss-x is not boss with a tag.
-        let known = at(name, self.domain).filter(|address| {
+        // Tags are not stripped here: the Unix user `boss-x` is not `boss` with the tag `x`.
+        let known = address_at(name, self.domain).filter(|address| {
             self.directory.addresses.contains_key(&address.lookup_key()) || self.directory.unreadable > 0
         });
-        known.or_else(|| at(name, self.host))
+        known.or_else(|| address_at(name, self.host))
     }
 
-    /// The address to which mail for a name is written: in the default domain, unless only the host has it.
+    /// The recipient address for a bare user name: in the default domain, unless the address exists only at the host name.
     #[must_use]
     pub fn recipient(&self, name: &LocalPart) -> Option<EmailAddress> {
         let exists = |address: &EmailAddress| {
@@ -90,13 +91,14 @@ impl LocalUsers<'_> {
                 .addresses
                 .contains_key(&address.base().lookup_key())
         };
-        let usual = at(name, self.domain)?;
-        let at_host = at(name, self.host).filter(|address| exists(address) && !exists(&usual));
+        let usual = address_at(name, self.domain)?;
+        let at_host = address_at(name, self.host).filter(|address| exists(address) && !exists(&usual));
         at_host.or(Some(usual))
     }
 
-    /// Where the mail of a user for an address goes. If root or the user itself has no mailbox, the mail goes to
-    /// [those who get the mail for root](DirectorySnapshot::root_receivers), and not to a catch-all: it has the output of cron.
+    /// The address to which a Unix user's mail for `address` is delivered. If the mail is for root or for the user, and that
+    /// recipient has no mailbox, the mail goes to [the receivers of root's mail](DirectorySnapshot::root_receivers). It must not go
+    /// to a catch-all, because it may contain the output of cron jobs.
     #[must_use]
     pub fn destination(&self, login: &Login, address: &EmailAddress) -> Option<EmailAddress> {
         let address = if self.is_of_machine(address) {
@@ -139,21 +141,26 @@ impl LocalUsers<'_> {
         }
     }
 
-    /// Whether a user may send from an address: its own, those of its account, and those that belong to nobody.
+    /// Whether a Unix user may send from an address. Allowed are the user's own address, the addresses of the user's account, and
+    /// local addresses that belong to nobody.
     #[must_use]
     pub fn sender_right(&self, login: &Login, address: &EmailAddress) -> SenderRight {
         let directory = self.directory;
-        let meant = self.is_of_machine(address).then(|| {
-            at(address.local(), self.domain)
-                .filter(|it| address.lookup_key() != *login.name && self.is_taken(it))
-        });
-        let address = meant.as_ref().and_then(Option::as_ref).unwrap_or(address);
+
+        // An address such as `boss@localhost` is judged as `boss` in the default domain, if somebody has that address.
+        let in_default_domain = if self.is_of_machine(address) {
+            address_at(address.local(), self.domain)
+                .filter(|candidate| address.lookup_key() != *login.name && self.is_taken(candidate))
+        } else {
+            None
+        };
+        let address = in_default_domain.as_ref().unwrap_or(address);
         let Some(domain) = address.domain().name() else {
             return SenderRight::Foreign;
         };
 
         let is_own = domain == self.domain && address.lookup_key() == *login.name;
-        // An alias from www-data to a person must not let web applications write as that person.
+        // An alias from `www-data` to a person must not let web applications send as that person.
         let has_account = directory.account(&login.name) == Some(login.account);
         let is_root = login.name.starts_with("root@");
         let is_of_account = (has_account || is_root) && directory.may_send_as(login.account, address);
@@ -168,7 +175,8 @@ impl LocalUsers<'_> {
             return SenderRight::Granted;
         }
 
-        // An alias such as www-data at the host says where that user's mail goes. It does not take the address from the user.
+        // An alias such as `www-data@HOSTNAME` only says where that Unix user's mail goes. The user may still send from the
+        // address.
         let is_own_alias = || {
             domain == self.host
                 && address.lookup_key() == *login.name
@@ -183,8 +191,8 @@ impl LocalUsers<'_> {
         }
     }
 
-    /// Whether an address has an owner, or stands for the identity of an account. If a part of the
-    /// directory cannot be read, it may be in there.
+    /// Whether an address has an owner, or is a spelling of some account's identity. While a part of the directory is unreadable,
+    /// every address counts as taken, because its owner may be in that part.
     fn is_taken(&self, address: &EmailAddress) -> bool {
         let directory = self.directory;
         let mut keys = Vec::new();
@@ -209,6 +217,6 @@ impl LocalUsers<'_> {
     }
 }
 
-fn at(name: &LocalPart, domain: &DomainName) -> Option<EmailAddress> {
+fn address_at(name: &LocalPart, domain: &DomainName) -> Option<EmailAddress> {
     EmailAddress::new(name.clone(), domain.clone().into()).ok()
 }

@@ -1,7 +1,8 @@
-//! Finds the account of a further login name.
+//! Finds the account of an additional login name, such as `web7_carol`.
 //!
-//! Whatever logs in without such names comes first: the address of an account, its former address, or a name without a domain in
-//! `auth.default_domain`. This is decided at each login. So a further name cannot hide an account, not even one that is created later.
+//! The ordinary ways to name an account take precedence: its address, its former address, or a name without a domain in
+//! `auth.default_domain`. This is decided at each login. So an additional name cannot shadow an account, not even one that is
+//! created later.
 
 use auth::LoginName;
 use icu_normalizer::ComposingNormalizerBorrowed;
@@ -15,27 +16,28 @@ use store::{
 
 use super::{DirectorySnapshot, validity::read_or};
 
-/// The form in which a further login name is stored and compared.
+/// Converts an additional login name to the form in which it is stored and compared.
 pub(crate) fn normalise(name: &str) -> String {
     if let Ok(address) = EmailAddress::parse_utf8(name) {
         return address.lookup_key();
     }
 
-    // As for a local part: NFC before and after, because lower-casing may decompose a letter.
+    // Normalise to NFC before and after lower-casing, as for a local part, because lower-casing may decompose a letter.
     let nfc = ComposingNormalizerBorrowed::new_nfc();
     nfc.normalize(&nfc.normalize(name).to_lowercase()).into_owned()
 }
 
-/// The further login names of all tenants, including those of deleted accounts. They are read before any tenant is loaded.
+/// The additional login names of all tenants, including names of deleted accounts. These records are read before any tenant is
+/// loaded.
 #[derive(Clone, Default)]
 pub(super) struct LoginNameIndex {
     owners: HashTrieMapSync<String, LoginNameOwner>,
-    /// The names of each account, sorted.
+    /// The additional login names of each account, sorted.
     by_account: HashTrieMapSync<AccountId, Vec<String>>,
 }
 
 impl LoginNameIndex {
-    /// Reads a record again, if it is that of a login name. Blocks.
+    /// Re-reads the record with this key if it is a login name record, and ignores other keys. Does blocking I/O.
     pub(super) fn update(&mut self, view: &View, key: &Key) {
         let Some((SYSTEM_TENANT, name)) = LOGIN_NAMES.parse(&key.bytes) else {
             return;
@@ -66,7 +68,7 @@ impl LoginNameIndex {
         }
     }
 
-    /// The keys of all records in this index.
+    /// The store keys of all records in this index.
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
         self.owners
             .keys()
@@ -75,15 +77,15 @@ impl LoginNameIndex {
 }
 
 impl DirectorySnapshot {
-    /// The account that a client means by a name, even if the account is suspended.
+    /// The account that a client means by a login name, even if the account is suspended.
     pub fn account_of_login(&self, name: &LoginName) -> Option<AccountId> {
         let by_address = name.address().and_then(|address| self.account(address));
-        by_address.or_else(|| self.account_of_further_name(name))
+        by_address.or_else(|| self.account_of_additional_name(name))
     }
 
-    fn account_of_further_name(&self, name: &LoginName) -> Option<AccountId> {
+    fn account_of_additional_name(&self, name: &LoginName) -> Option<AccountId> {
         let owner = self.login_name_owner(name.given())?;
-        // Another tenant may have added the domain of the name since.
+        // If the name looks like an address, another tenant may have added its domain after the name was created.
         let is_of_other_tenant = self
             .tenant_of_name(name.given())
             .is_some_and(|tenant| tenant != owner.tenant);
@@ -94,7 +96,7 @@ impl DirectorySnapshot {
         Some(owner.account)
     }
 
-    /// Replaces a further login name by the address of its account. Any other name stays as it is.
+    /// Replaces an additional login name by the address of its account. Returns any other name unchanged.
     pub(crate) fn with_address_of_owner(&self, name: LoginName) -> LoginName {
         if name
             .address()
@@ -103,20 +105,20 @@ impl DirectorySnapshot {
             return name;
         }
 
-        let account = self.account_of_further_name(&name);
+        let account = self.account_of_additional_name(&name);
         match account.and_then(|account| self.address(account)) {
             Some(address) => name.standing_for(address),
             None => name,
         }
     }
 
-    /// A name as a login would read it, with the default domain.
+    /// Parses a name as a login would, adding the default domain to a name without one.
     pub(crate) fn login_name(&self, given: &str) -> LoginName {
         let default_domain = self.default_domain.clone().map(Domain::Name);
         LoginName::new(given, default_domain.as_ref())
     }
 
-    /// Whom the record of a further login name names. That account may be deleted.
+    /// The tenant and account to which an additional login name is assigned. The account may have been deleted.
     pub(crate) fn login_name_owner(&self, given: &str) -> Option<LoginNameOwner> {
         if self.login_names.owners.is_empty() {
             return None;
@@ -124,7 +126,7 @@ impl DirectorySnapshot {
         self.login_names.owners.get(&normalise(given)).copied()
     }
 
-    /// The further login names of an account, sorted.
+    /// The additional login names of an account, sorted.
     pub fn login_names_of(&self, account: AccountId) -> &[String] {
         self.login_names
             .by_account
@@ -132,12 +134,13 @@ impl DirectorySnapshot {
             .map_or(&[], Vec::as_slice)
     }
 
-    /// All further login names, in no order. Their accounts may be deleted.
+    /// All additional login names with their owners, in no particular order. An owner's account may have been deleted.
     pub(crate) fn all_login_names(&self) -> impl Iterator<Item = (&String, &LoginNameOwner)> {
         self.login_names.owners.iter()
     }
 
-    /// The further login names that stop working when this address is given to the account `holder`, or to a new account.
+    /// The additional login names that stop working when `address` is given to the account `holder`, or to a new account if
+    /// `holder` is `None`.
     pub(crate) fn login_names_hidden_by(
         &self,
         address: &EmailAddress,
@@ -149,7 +152,7 @@ impl DirectorySnapshot {
         }
 
         names.retain(|name| {
-            let owner = self.account_of_further_name(&self.login_name(name));
+            let owner = self.account_of_additional_name(&self.login_name(name));
             owner.is_some() && owner != holder
         });
         names

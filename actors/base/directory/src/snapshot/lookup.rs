@@ -1,4 +1,4 @@
-//! Finds the account, alias or list that an address of a local domain stands for.
+//! Finds the account, alias or mailing list that owns an address in a local domain.
 
 use invariant::Invariant;
 use message::{DomainName, EmailAddress, LocalPart};
@@ -6,12 +6,13 @@ use store::record::directory::AddressOwner;
 
 use super::DirectorySnapshot;
 
-/// Tags at which an address is cut, before it counts as unknown.
+/// The most tag separators at which a local part is cut while looking for its owner.
 const MAX_SEPARATORS: usize = 8;
 
 impl DirectorySnapshot {
-    /// Who owns an address, for delivery and for sending, and by which address. It is looked up as it is written, without its tag
-    /// and among the patterns, and then in the same way in the domain that its own stands for. A catch-all owns nothing.
+    /// Finds the owner of an address, for delivery and for sending, and the address under which the owner was found. The address is
+    /// looked up as written, then without its tag, and then among the wildcard aliases. For an alias domain, the same steps follow
+    /// in the main domain. A catch-all is not an owner.
     pub(super) fn owner(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
         self.owner_in_domain(address)
             .or_else(|| self.owner_in_domain(&self.in_main_domain(address)?))
@@ -22,7 +23,7 @@ impl DirectorySnapshot {
             .or_else(|| self.find_by_pattern(address))
     }
 
-    /// The address as it is written, or else without its tag, with its owner.
+    /// Looks up an address as written, or else without its tag. Returns the form that was found, and its owner.
     pub(super) fn find_untagged(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
         let find = |address: EmailAddress| {
             let owner = self.addresses.get(&address.lookup_key())?;
@@ -35,7 +36,8 @@ impl DirectorySnapshot {
         self.without_tags(address).into_iter().find_map(find)
     }
 
-    /// The addresses of which this one may be a tagged form. The longest first: mary-jane-shop is of mary-jane, not of mary.
+    /// The addresses that result from cutting a tag off `address`. The longest comes first, so that `mary-jane-shop` belongs to
+    /// `mary-jane`, not to `mary`.
     pub(super) fn without_tags(&self, address: &EmailAddress) -> Vec<EmailAddress> {
         let base = address.base();
         let local = base.local().as_str();
@@ -47,8 +49,8 @@ impl DirectorySnapshot {
         [base.clone()].into_iter().chain(shorter).collect()
     }
 
-    /// Whether `spelling` reaches whoever has or gets `address`: it is that, or differs by a tag or an alias domain and has no owner
-    /// of its own.
+    /// Whether mail for `spelling` reaches the present or future owner of `address`. That is so if both are equal, or if `spelling`
+    /// differs by a tag or an alias domain and has no owner of its own.
     pub(crate) fn stands_for(&self, spelling: &EmailAddress, address: &EmailAddress) -> bool {
         let main = spelling.domain().name().and_then(|name| self.main_domain(name));
         if spelling.domain() != address.domain() && main != address.domain().name() {
@@ -73,25 +75,29 @@ impl DirectorySnapshot {
         false
     }
 
-    /// Whether an address still reaches its person without an account: on the other server of a split domain, or in a main domain.
+    /// Whether mail for an address is still delivered when the address has no account: on the other server of a split domain, or in
+    /// the main domain of an alias domain.
     pub(crate) fn lives_elsewhere(&self, address: &EmailAddress) -> bool {
         address
             .domain()
             .name()
-            .is_some_and(|name| self.split.contains(name))
+            .is_some_and(|name| self.split_domains.contains(name))
             || self
                 .in_main_domain(address)
-                .is_some_and(|it| self.find_untagged(&it).is_some())
+                .is_some_and(|in_main_domain| self.find_untagged(&in_main_domain).is_some())
     }
 
-    /// The aliases and groups of its own tenant that have a target or a guest which stands for an address.
-    pub(crate) fn leading_to(&self, address: &EmailAddress) -> Vec<&str> {
-        let candidates = self.possibly_leading_to(address).into_iter();
+    /// The lookup keys of the aliases and groups that have a target or guest which resolves to `address`. Only the tenant of the
+    /// address is considered.
+    pub(crate) fn aliases_and_groups_leading_to(&self, address: &EmailAddress) -> Vec<&str> {
+        let candidates = self.candidate_aliases_and_groups(address).into_iter();
         let keys = candidates.filter(|key| match self.addresses.get(*key) {
-            Some(AddressOwner::Alias(targets)) => targets.iter().any(|it| self.stands_for(it, address)),
+            Some(AddressOwner::Alias(targets)) => {
+                targets.iter().any(|target| self.stands_for(target, address))
+            }
             Some(AddressOwner::Account(id)) => self
                 .group(*id)
-                .is_some_and(|group| group.guests.iter().any(|it| self.stands_for(it, address))),
+                .is_some_and(|group| group.guests.iter().any(|guest| self.stands_for(guest, address))),
             Some(AddressOwner::List(_)) | None => false,
         });
 
@@ -101,20 +107,20 @@ impl DirectorySnapshot {
             .and_then(|name| self.tenant_of_domain(name));
         keys.filter(|key| {
             EmailAddress::parse_utf8(key)
-                .is_ok_and(|it| tenant.is_some_and(|tenant| self.own_domain(tenant, &it).is_some()))
+                .is_ok_and(|address| tenant.is_some_and(|tenant| self.own_domain(tenant, &address).is_some()))
         })
         .collect()
     }
 
-    /// Whether the owner of an address is not just the alias `*`, which is a catch-all by another name.
+    /// Whether an address has an owner other than the wildcard alias `*`, which is in effect a catch-all.
     pub(super) fn is_owned(&self, address: &EmailAddress) -> bool {
         self.owner(address).is_some_and(|(found, owner)| {
             let for_all = self.addresses.get(&format!("*@{}", found.domain()));
-            !for_all.is_some_and(|it| std::ptr::eq(it, owner))
+            !for_all.is_some_and(|catch_all| std::ptr::eq(catch_all, owner))
         })
     }
 
-    /// The alias whose pattern matches an address.
+    /// Finds the longest wildcard alias that matches an address.
     fn find_by_pattern(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
         let domain = address.domain().name()?;
         let local = address.local().folded();
@@ -122,27 +128,27 @@ impl DirectorySnapshot {
             .patterns
             .get(domain)?
             .iter()
-            .find(|pattern| matches(pattern, &local))?;
+            .find(|pattern| matches_wildcard(pattern, &local))?;
         Some((
             address.clone(),
             self.addresses.get(&format!("{pattern}@{domain}"))?,
         ))
     }
 
-    /// The address that one in an alias domain stands for.
+    /// Maps an address in an alias domain to the same local part in the main domain. `None` for any other domain.
     pub(super) fn in_main_domain(&self, address: &EmailAddress) -> Option<EmailAddress> {
         let main = self.main_domain(address.domain().name()?)?;
         EmailAddress::new(address.local().clone(), main.clone().into()).ok()
     }
 
-    /// The domain that an alias domain stands for. That must be of the same tenant, and no alias domain itself.
+    /// The main domain of an alias domain. The main domain must belong to the same tenant, and must not be an alias domain itself.
     pub fn main_domain(&self, domain: &DomainName) -> Option<&DomainName> {
         let main = self.policy.alias_domains.get(domain)?;
         let is_same_tenant = self.tenant_of_domain(main)? == self.tenant_of_domain(domain)?;
         (is_same_tenant && !self.policy.alias_domains.contains_key(main)).then_some(main)
     }
 
-    /// Notes whether an address is an alias, in case it is a pattern.
+    /// Adds a wildcard address to `patterns` if `is_alias`, and otherwise removes it. Ignores an address without `*`.
     pub(super) fn index_pattern(&mut self, address: &EmailAddress, is_alias: bool) {
         let local = address.local().folded();
         let Some(domain) = address.domain().name().filter(|_| local.contains('*')) else {
@@ -151,14 +157,16 @@ impl DirectorySnapshot {
 
         let mut patterns = self.patterns.get(domain).cloned().unwrap_or_default();
         patterns.retain(|pattern| *pattern != local);
-        patterns.extend(is_alias.then_some(local));
+        if is_alias {
+            patterns.push(local);
+        }
         patterns.sort_by(|one, other| other.len().cmp(&one.len()).then(one.cmp(other)));
         self.patterns.insert_mut(domain.clone(), patterns);
     }
 }
 
-/// Each `*` stands for any text. This takes linear time for each piece between them.
-fn matches(pattern: &str, text: &str) -> bool {
+/// Whether `text` matches a pattern in which each `*` stands for any text. Takes linear time for each literal piece of the pattern.
+fn matches_wildcard(pattern: &str, text: &str) -> bool {
     let mut pieces = pattern.split('*');
     let first = pieces.next().expect_or_default("a split has a first piece");
     let last = pieces.next_back().expect_or_default("a pattern has a star");
@@ -171,7 +179,7 @@ fn matches(pattern: &str, text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::matches;
+    use super::matches_wildcard;
 
     #[test]
     fn a_star_stands_for_any_text() {
@@ -184,7 +192,7 @@ mod tests {
             ("a*b*c", "a-c", false),
             ("ab*ba", "aba", false),
         ] {
-            assert_eq!(matches(pattern, text), is_match, "{pattern} {text}");
+            assert_eq!(matches_wildcard(pattern, text), is_match, "{pattern} {text}");
         }
     }
 }

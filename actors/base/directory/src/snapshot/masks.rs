@@ -1,4 +1,4 @@
-//! What the directory in memory can say about masked addresses, none of which it holds.
+//! The questions about masked addresses that the snapshot can answer. The masks themselves are only in the store.
 
 use std::{panic::AssertUnwindSafe, sync::Arc};
 
@@ -10,16 +10,16 @@ use store::{read::fetching::connected_accounts, store::Store};
 use super::{DirectorySnapshot, Resolution};
 use crate::masks;
 
-/// The addresses of the accounts behind a mask: its owner, and a delegate who writes for the owner.
-struct AddressesOf {
-    // The snapshot and the store are only read.
+/// Recognises the real addresses of the accounts behind a mask: the mask's owner, and a delegate who writes for the owner.
+struct AddressesBehindMask {
+    // `AssertUnwindSafe` is correct for the snapshot and the store, because both are only read.
     directory: AssertUnwindSafe<Arc<DirectorySnapshot>>,
-    /// Without the store, the other masks of the accounts are not found.
+    /// The store, in which masks are looked up. If `None`, the accounts' other masks are not recognised.
     store: AssertUnwindSafe<Option<Store>>,
     accounts: Vec<AccountId>,
 }
 
-impl OwnAddresses for AddressesOf {
+impl OwnAddresses for AddressesBehindMask {
     fn has_domain(&self, domain: &DomainName) -> bool {
         self.directory.tenant_of_domain(domain).is_some()
     }
@@ -29,7 +29,8 @@ impl OwnAddresses for AddressesOf {
             return match masks::owner(&store.snapshot(), tenant, address) {
                 Ok(Some(owner)) if self.accounts.contains(&owner) => Ownership::Named,
                 Ok(_) => Ownership::Foreign,
-                // Hiding somebody else's mask does less harm than showing the owner's.
+                // If the store cannot be read, treat the mask as the owner's. Hiding somebody else's mask does less harm than
+                // revealing the owner's.
                 Err(_) => Ownership::Named,
             };
         }
@@ -45,8 +46,8 @@ impl OwnAddresses for AddressesOf {
 }
 
 impl DirectorySnapshot {
-    /// The tenant in which to look up an address, if that has the form of a mask. An account or alias that has had the form by
-    /// chance, from before it was reserved, is no mask.
+    /// The tenant in which to look up an address that has the form of a mask. `None` for any other address. An account or alias
+    /// whose address had that form before the form was reserved is not a mask.
     pub fn tenant_of_mask(&self, address: &EmailAddress) -> Option<TenantId> {
         if !message::mask::has_form(address) || self.find_untagged(address).is_some() {
             return None;
@@ -54,22 +55,23 @@ impl DirectorySnapshot {
         self.tenant_of_domain(address.domain().name()?)
     }
 
-    /// The mask that an address of this server stands for, without a tag.
+    /// The address without its tag, if the address is in a local domain and has the form of a mask.
     pub fn mask_of(&self, address: &EmailAddress) -> Option<EmailAddress> {
         self.tenant_of_mask(address)?;
         message::mask::untagged(address)
     }
 
-    /// Like [`Self::masking_in`], without what only the store knows. Kept for compatibility.
+    /// Like [`Self::masking_in`], but does not hide other masks or connected accounts, which only the store knows. Kept for
+    /// compatibility.
     pub fn masking(&self, mask: &EmailAddress, accounts: &[AccountId]) -> Masking {
         Arc::new(self.clone()).masking_with(None, mask, accounts)
     }
 
-    /// Hides behind a mask every address whose mail reaches one of these accounts: through delivery, through another mask, or by
-    /// being fetched. Blocks, and so does the use of the result.
+    /// Builds a [`Masking`] that replaces by `mask` every address whose mail reaches one of `accounts`: by delivery, through
+    /// another mask, or by being fetched from a connected account. Both this call and the use of its result do blocking I/O.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn masking_in(
         self: &Arc<Self>,
         store: &Store,
@@ -94,19 +96,19 @@ impl DirectorySnapshot {
         mask: &EmailAddress,
         accounts: &[AccountId],
     ) -> Masking {
-        Masking::new(masks::untagged(mask)).looking_up(AddressesOf {
+        Masking::new(masks::untagged(mask)).looking_up(AddressesBehindMask {
             directory: AssertUnwindSafe(Arc::clone(self)),
             store: AssertUnwindSafe(store),
             accounts: accounts.to_vec(),
         })
     }
 
-    /// Where mail for a mask of this owner goes.
+    /// Finds where mail goes for a mask that belongs to the account `owner`.
     pub(crate) fn resolve_mask(&self, tenant: TenantId, mask: &EmailAddress, owner: AccountId) -> Resolution {
         let mut accounts = Vec::new();
         if self.accounts.contains_key(&owner) {
             accounts.push(owner);
         }
-        self.resolution(tenant, mask, accounts, Vec::new())
+        self.build_resolution(tenant, mask, accounts, Vec::new())
     }
 }

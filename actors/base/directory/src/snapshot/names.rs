@@ -1,4 +1,5 @@
-//! The full names of people, as a reader would recognise them in the From of a stranger.
+//! Detects display name spoofing: whether the name in an outside sender's From field looks like the full name of a person in the
+//! tenant.
 
 use message::TenantId;
 use store::record::people::Profile;
@@ -6,17 +7,18 @@ use unicode_security::skeleton;
 
 use super::DirectorySnapshot;
 
-/// The same for names that differ only in case, accents, letters that look alike (UTS 39), punctuation and the order of words.
+/// A hash of a full name. Names have the same shape if they differ only in case, accents, letters that look alike (UTS 39),
+/// punctuation or the order of words.
 pub(super) type Shape = [u8; 16];
 
-/// `None` for a single word: many people are called Anna or Support.
+/// Computes the [`Shape`] of a full name. `None` for a single word, because many people are called Anna or Support.
 fn shape(name: &str) -> Option<Shape> {
     let is_shown = |letter: &char| !matches!(letter, '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}');
     let letters = String::from_iter(skeleton(&name.to_lowercase()).filter(is_shown)).to_lowercase();
 
     let mut words = Vec::from_iter(
         letters
-            .split(|it: char| !it.is_alphanumeric())
+            .split(|character: char| !character.is_alphanumeric())
             .filter(|word| !word.is_empty()),
     );
     words.sort_unstable();
@@ -25,12 +27,12 @@ fn shape(name: &str) -> Option<Shape> {
 }
 
 impl DirectorySnapshot {
-    /// Whether somebody in a tenant has this name. Groups do not count.
+    /// Whether a person in the tenant has a full name that looks like `name`. Groups do not count.
     pub fn has_person_named(&self, tenant: TenantId, name: &str) -> bool {
         !self.names.is_empty() && shape(name).is_some_and(|shape| self.names.contains_key(&(tenant, shape)))
     }
 
-    /// Whether [`Self::has_person_named`] will give the same answer when the tenant is loaded.
+    /// Whether the answer of [`Self::has_person_named`] is final, or could still change while the tenant loads.
     pub fn is_certain_of_name(&self, tenant: TenantId, name: &str) -> bool {
         self.is_loaded(tenant) || shape(name).is_none() || self.has_person_named(tenant, name)
     }

@@ -1,4 +1,4 @@
-//! Says whether an address is a person's own, by asking where delivery would take its mail.
+//! Decides whether an address belongs to a person, by resolving the address as delivery would.
 
 use message::{AccountId, EmailAddress};
 use search::masking::Ownership;
@@ -6,14 +6,14 @@ use store::record::spool::Route;
 
 use super::{DirectorySnapshot, Resolution};
 
-/// Aliases of other tenants that are followed, one after the other.
+/// The most times that an alias is followed from one tenant into another.
 const MAX_TENANT_HOPS: usize = 2;
 
 impl DirectorySnapshot {
-    /// Whether mail for an address reaches this account and no other. Targets on other servers do not count: they are usually the
-    /// same person's. Masks are [`Ownership::Foreign`] here, because only the store knows their owners.
+    /// Whether mail for an address reaches this account and no other. Targets on other servers are ignored, because they usually
+    /// belong to the same person. Masks are [`Ownership::Foreign`] here, because only the store knows their owners.
     pub fn ownership(&self, account: AccountId, address: &EmailAddress) -> Ownership {
-        // The address of an account that refuses its mail resolves to nobody.
+        // Check the account's main address first: if the account refuses mail, that address would resolve to nobody.
         let is_main = self
             .address(account)
             .is_some_and(|own| self.stands_for(address, own));
@@ -30,7 +30,7 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The accounts that get the mail of an address, in order.
+    /// The accounts that receive mail for an address, sorted by id. `hops` counts the tenant boundaries crossed so far.
     fn receivers(&self, address: &EmailAddress, hops: usize) -> Vec<AccountId> {
         let Resolution::Local(_, routes) = self.resolve(address) else {
             return Vec::new();

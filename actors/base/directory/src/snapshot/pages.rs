@@ -1,4 +1,5 @@
-//! Loads a snapshot page by page, over what it already has. A record that the pages no longer have is removed.
+//! Loads the directory page by page into a snapshot that may already have records. A record that is no longer in the store is
+//! removed from the snapshot.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,15 +26,15 @@ use store::{
 
 use super::{DirectorySnapshot, DirectoryTenant, account_reader::AccountReader};
 
-/// How far one tenant has been read.
+/// The progress of loading one tenant.
 #[derive(Clone)]
 pub(crate) struct TenantCursor {
     pub(crate) tenant: TenantId,
-    /// The place after which the next page begins. `None` when all pages are read.
+    /// The store key after which the next page begins. `None` when all pages are read.
     after: Option<Vec<u8>>,
-    /// The keys of what the snapshot had before the first page, in order.
+    /// The sorted keys of the tenant's records that the snapshot had before the first page was read.
     earlier: Arc<[Key]>,
-    /// Changes that could not be read when they were announced.
+    /// Changes that could not be read when they were announced. They are read with the next page.
     pub(crate) postponed: Vec<Change>,
 }
 
@@ -55,7 +56,8 @@ impl TenantCursor {
         }
     }
 
-    /// The earlier records that would be in this page if they still existed.
+    /// The changes that remove deleted records: those that the snapshot had before, whose keys are in the range of this page, but
+    /// which the page lacks.
     fn missing_from(&self, page: &DirectoryPage, after: &[u8]) -> Vec<Change> {
         let first = self.earlier.partition_point(|key| key.bytes.as_slice() <= after);
         let mut missing = Vec::new();
@@ -72,8 +74,8 @@ impl TenantCursor {
 }
 
 impl DirectorySnapshot {
-    /// Reads the server's own records, which name all tenants and domains, and marks each tenant as incomplete.
-    /// This needs no shard but the main one. Blocks.
+    /// Reads the server-wide records, which name all tenants and domains, and marks each tenant as incomplete. Returns a cursor for
+    /// each tenant. Needs only the main shard. Does blocking I/O.
     pub(crate) fn begin_loading(&mut self, store: &Store, view: &View) -> Vec<TenantCursor> {
         self.unreadable = 0;
         self.forget_access_without_account();
@@ -90,7 +92,7 @@ impl DirectorySnapshot {
 
         self.find_unnamed_tenants(store);
 
-        // The record of a tenant's name may be damaged, so its domains count too.
+        // The record of a tenant's name may be damaged, so also collect the tenants that own a domain or were known before.
         let mut tenants = BTreeSet::from_iter(self.tenants.keys().copied());
         tenants.extend(self.domains.values().map(|domain| domain.tenant));
         tenants.extend(self.incomplete_tenants());
@@ -106,8 +108,8 @@ impl DirectorySnapshot {
         cursors
     }
 
-    /// The main shard may have lost the names of a tenant that another shard still has. Searching the gaps between the known
-    /// ids takes one query for each tenant, where listing the tenants takes several.
+    /// Finds tenants whose name records the main shard has lost, but whose data another shard still has. Searching the gaps between
+    /// the known tenant ids takes one query per tenant, whereas listing the tenants would take several.
     fn find_unnamed_tenants(&mut self, store: &Store) {
         let view = store.snapshot().skip_unavailable();
         let known = Vec::from_iter(self.tenants.keys().map(|tenant| tenant.get()));
@@ -142,7 +144,8 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    /// Reads the next page of a tenant, and returns the number of its records. After the last page the tenant is loaded. Blocks.
+    /// Reads the next page of a tenant, and returns the number of records in the page. After the last page the tenant is loaded.
+    /// Does blocking I/O.
     pub(crate) fn load_page(
         &mut self,
         store: &Store,
@@ -178,7 +181,8 @@ impl DirectorySnapshot {
         count
     }
 
-    /// Routes and actors go by the name of a tenant. Until its plan is read, the tenant may not send.
+    /// Inserts a placeholder for a tenant, because routes and actors need the tenant's name early. The tenant may not send until
+    /// its plan is read.
     fn insert_tenant_name(&mut self, id: TenantId, name: String) {
         self.mark_incomplete(id);
 
@@ -202,7 +206,8 @@ impl DirectorySnapshot {
                     DirectoryRecord::Account(tenant, id, account) => {
                         self.insert_accounts(reader.add(tenant, id, account));
                     }
-                    // The name alone would replace the domain's catch-all address.
+                    // Skip the name of a domain that is already known: inserting the name alone would erase the domain's catch-all
+                    // address.
                     DirectoryRecord::DomainName(tenant, name)
                         if self.tenant_of_domain(&name) == Some(tenant) => {}
                     other => self.insert(view, other),
@@ -212,7 +217,8 @@ impl DirectorySnapshot {
         });
     }
 
-    /// An interrupted loading leaves roles and second factors whose tenant is unknown, so that no page could remove them.
+    /// Removes the roles and second factors whose account is not in the snapshot. An interrupted load leaves such entries behind.
+    /// Their tenant is unknown, so no page could remove them.
     fn forget_access_without_account(&mut self) {
         let before = self.access.clone();
         for account in before.roles.keys().chain(before.second_factors.iter()) {
@@ -223,7 +229,7 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The keys of all records in this snapshot, except those of the tenants themselves.
+    /// The store keys of all records in this snapshot, grouped by tenant. The tenant records themselves are left out.
     fn keys_by_tenant(&self) -> BTreeMap<TenantId, Vec<Key>> {
         let mut all = self.policy_keys();
         all.extend(self.validity.keys());
@@ -270,7 +276,7 @@ impl DirectorySnapshot {
     }
 }
 
-/// The change that makes a snapshot read this key again.
+/// The change that makes a snapshot re-read the record with this key.
 fn change_of(key: &Key) -> Option<Change> {
     if let Some((tenant, ())) = TENANTS.parse(&key.bytes) {
         Some(Change::Tenant(tenant))

@@ -1,17 +1,19 @@
-//! Mail for an address that leads to more recipients than a message can have.
+//! Splits an address that leads to more recipients than one message can have.
 //!
-//! It is accepted for a few addresses such as `staff+part-3-of-7@example.org`, and the queue makes a copy for each. The part of a
-//! recipient follows from a hash, so nobody gets two copies or none if the members change in between.
+//! Mail for such an address is accepted for a few part addresses, such as `staff+part-3-of-7@example.org`, and the queue makes a
+//! copy for each part. A hash assigns each recipient to a part. So if the members change between the copies, no other member gets
+//! two copies or none.
 
 use message::{EmailAddress, LocalPart};
 use store::record::spool::{MAX_RECIPIENTS, Route};
 
 use super::Routes;
 
-/// Half of what fits, because the hash does not divide evenly.
-const USUAL_SIZE: usize = MAX_RECIPIENTS / 2;
+/// The average number of recipients in a part. It is half the limit of a message, because the hash does not divide the recipients
+/// evenly.
+const AVERAGE_PART_RECIPIENTS: usize = MAX_RECIPIENTS / 2;
 
-/// Some of the recipients of an address.
+/// One part of the recipients of a large alias or group: part `number` of `count`, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Part {
     number: u32,
@@ -19,9 +21,9 @@ pub(super) struct Part {
 }
 
 impl Part {
-    /// The addresses of all parts.
+    /// The addresses of all parts for an address with this many recipients. `None` if the local part would become too long.
     pub(super) fn addresses(whole: &EmailAddress, recipients: usize) -> Option<Vec<EmailAddress>> {
-        let count = recipients.div_ceil(USUAL_SIZE);
+        let count = recipients.div_ceil(AVERAGE_PART_RECIPIENTS);
         let address = |number| {
             with_local(
                 whole,
@@ -31,7 +33,7 @@ impl Part {
         (1..=count).map(address).collect()
     }
 
-    /// The whole address and the part, if it is the address of one.
+    /// Parses the address of a part into the original address and the part. `None` for any other address.
     pub(super) fn of(address: &EmailAddress) -> Option<(EmailAddress, Self)> {
         let (local, numbers) = address.local().as_str().rsplit_once("+part-")?;
         let (number, count) = numbers.split_once("-of-")?;
@@ -44,6 +46,7 @@ impl Part {
             .then_some((with_local(address, local)?, part))
     }
 
+    /// Keeps only the routes whose recipients belong to this part.
     pub(super) fn select(self, routes: &mut Routes) {
         routes.retain(|(address, route)| {
             let hash = match route {

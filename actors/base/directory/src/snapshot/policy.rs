@@ -1,4 +1,5 @@
-//! Alias domains, allowed and denied senders, rules about second factors and self-service, and the Sieve scripts of the server.
+//! The policies that the snapshot caches: alias domains, sender allowlists and blocklists, rules about second factors and
+//! self-service, and the server-wide Sieve scripts.
 
 mod factor_rules;
 mod self_service;
@@ -27,19 +28,19 @@ use super::{
     index::{Edit, SortedSet},
 };
 
-/// Whose mail a rule about senders is for.
+/// The recipients to whose incoming mail a sender rule (allow or deny) applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SenderScope {
-    /// Everybody's.
+    /// All recipients on the server.
     Server,
-    /// That of a tenant.
+    /// All recipients in one tenant.
     Tenant(TenantId),
-    /// That of an account.
+    /// One account, given with its tenant.
     Account(TenantId, AccountId),
 }
 
 impl SenderScope {
-    /// The tenant and the name of its record.
+    /// The tenant and the record name under which the rules of this scope are stored.
     #[must_use]
     pub fn record(self) -> (TenantId, String) {
         match self {
@@ -52,7 +53,7 @@ impl SenderScope {
 
 #[derive(Clone, Default)]
 pub(super) struct PolicyIndex {
-    /// The domain that each stands for.
+    /// Maps each alias domain to its main domain.
     pub(super) alias_domains: HashTrieMapSync<DomainName, DomainName>,
     pub(super) alias_domains_by_main: SortedSet<(DomainName, DomainName)>,
     senders: HashTrieMapSync<(TenantId, String), SenderRules>,
@@ -74,7 +75,7 @@ impl PolicyIndex {
         }
     }
 
-    /// Reads a record again, if it is one of these. Blocks.
+    /// Re-reads the record with this key if it is a policy record, and ignores other keys. Does blocking I/O.
     pub(super) fn update(&mut self, view: &View, key: &Key) -> Result<(), ReadError> {
         if let Some((_, name)) = ALIAS_DOMAINS.parse(&key.bytes) {
             let found: Option<AliasDomain> = read::record(view, key)?;
@@ -100,7 +101,8 @@ impl PolicyIndex {
     }
 }
 
-/// What a rule may name to be about a sender, the most specific first.
+/// The patterns by which a rule can match a sender, the most specific first: the address, the address without its tag, the domain,
+/// and each parent domain.
 pub fn sender_patterns(sender: &EmailAddress) -> Vec<String> {
     let mut patterns = vec![sender.lookup_key(), sender.base().lookup_key()];
     let mut domain = sender.domain().name().map(DomainName::as_str);
@@ -112,7 +114,7 @@ pub fn sender_patterns(sender: &EmailAddress) -> Vec<String> {
 }
 
 impl DirectorySnapshot {
-    /// The keys of all records in the policy index.
+    /// The store keys of all records in the policy index.
     pub(super) fn policy_keys(&self) -> Vec<Key> {
         let mut keys = Vec::new();
         for name in self.policy.alias_domains.keys() {
@@ -135,12 +137,12 @@ impl DirectorySnapshot {
         keys
     }
 
-    /// Whether anybody has rules about senders.
+    /// Whether the server, any tenant or any account has a rule that allows or denies a sender.
     pub fn has_sender_rules(&self) -> bool {
         !self.policy.senders.is_empty()
     }
 
-    /// What the most specific rule of one scope says about a sender.
+    /// The verdict of the most specific rule in one scope that matches the sender.
     pub fn sender_rule(&self, scope: SenderScope, sender: &EmailAddress) -> Option<SenderVerdict> {
         if !self.has_sender_rules() {
             return None;
@@ -151,7 +153,8 @@ impl DirectorySnapshot {
             .find_map(|pattern| rules.get(pattern).copied())
     }
 
-    /// What the server, a tenant and one of its accounts say together. Nobody can allow what another of them denies.
+    /// The combined verdict on a sender from the rules of the server, a tenant and one of its accounts. A denial in any scope
+    /// overrides an allowance in another.
     pub fn sender_verdict(
         &self,
         tenant: TenantId,
@@ -166,12 +169,12 @@ impl DirectorySnapshot {
         verdicts.max_by_key(|verdict| *verdict == SenderVerdict::Deny)
     }
 
-    /// A script of the server.
+    /// The server-wide Sieve script with this name.
     pub fn global_script(&self, name: &str) -> Option<&GlobalScript> {
         self.policy.scripts.get(name).map(|script| &**script)
     }
 
-    /// The scripts of the server, by name.
+    /// All server-wide Sieve scripts, sorted by name.
     pub fn global_scripts(&self) -> impl Iterator<Item = (&str, &GlobalScript)> {
         self.policy
             .scripts
@@ -179,7 +182,7 @@ impl DirectorySnapshot {
             .map(|(name, script)| (name.as_str(), &**script))
     }
 
-    /// Whether scripts of the server run for all mail.
+    /// Whether any server-wide Sieve script runs for all mail, and not only when another script includes it.
     pub fn runs_global_scripts(&self) -> bool {
         self.global_scripts()
             .any(|(_, script)| script.stage != ScriptStage::Included)

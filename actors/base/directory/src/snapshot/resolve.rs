@@ -1,7 +1,8 @@
-//! Finds where mail for an address goes: through aliases, groups, alias domains, catch-all addresses and the rules for postmaster and root.
+//! Finds where mail for an address goes: through aliases, groups, alias domains, catch-all addresses and the rules for
+//! postmaster and root.
 //!
-//! RFC 5321 §4.5.1 demands a postmaster, and administrators forget to create one, as they would forget a setting. The
-//! last resort is the oldest account, because whoever set up the tenant has made that first.
+//! RFC 5321 §4.5.1 requires a postmaster address. Administrators forget to create one, and would forget a setting for it, too. So
+//! the last resort is the tenant's oldest account, which usually belongs to the person who set up the tenant.
 
 use message::{AccountId, Domain, DomainName, EmailAddress, LocalPart, TenantId, list::ListMailKind};
 use store::{
@@ -14,52 +15,55 @@ use store::{
 
 use super::{AccountSet, DirectorySnapshot, incomplete::Certainty, parts::Part};
 
-/// The longest chain of aliases.
+/// The most aliases that may follow each other in a chain. A longer chain counts as a loop.
 const MAX_ALIAS_DEPTH: usize = 8;
 
-/// The number of accounts and other addresses that an alias may lead to.
+/// The most accounts and other addresses that one address may lead to.
 pub(super) const MAX_ROUTES_PER_ADDRESS: usize = 100_000;
 
-/// The addresses to which an address leads, which is its own unless it is an alias, and the ways there.
+/// The final recipients of an address, each with its delivery route. For a local account, the recipient is the original address.
 pub type Routes = Vec<(EmailAddress, Route)>;
 
 /// Where mail for an address goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resolution {
-    /// It belongs to a tenant, and goes to these addresses, at least one: to accounts, other tenants and other servers.
+    /// The address belongs to this tenant. Its mail goes to these recipients, at least one: accounts, other tenants or other
+    /// servers.
     Local(TenantId, Routes),
-    /// It is discarded by a route of the configuration.
+    /// The mail is accepted and discarded, as a route in the configuration demands.
     Discard,
-    /// To another server: the configuration lets everybody send to the domain, or the address is known to be there.
+    /// The mail is relayed to another server: the configuration lets everybody send to the domain, or the address is known to exist
+    /// there.
     Relay,
     /// The domain is local, but has no such address.
     Unknown,
-    /// All accounts are suspended and refuse their mail.
+    /// All accounts that the address leads to are suspended and refuse mail, or their tenant refuses mail.
     Refused,
-    /// The domain is not local, or its route leads to another server for the addresses that are not here.
+    /// The domain is not local. Or it is a split domain, and its route sends addresses that do not exist here to another server.
     Foreign,
     /// The aliases form a loop, or lead to too many addresses.
     AliasLoop,
-    /// There is no such address in what can be read of the directory, but a part of it cannot be read or is not loaded yet.
+    /// The address was not found, but it may exist: a part of the directory cannot be read or is not loaded yet.
     Unreadable,
 }
 
-/// What an address has led to so far.
+/// The state of an alias expansion: the recipients found so far, and the addresses that remain to be followed.
 #[derive(Default)]
 struct Expansion {
     accounts: Vec<AccountId>,
     others: Routes,
     /// Addresses that are still to be looked up.
     next: Vec<EmailAddress>,
-    /// Set for the mail of root: an address leads nowhere unless it has an owner or is on another server.
+    /// Set when expanding mail for root. An address then leads nowhere unless it has an owner or is on another server.
     skips_catch_alls: bool,
 }
 
 impl DirectorySnapshot {
-    /// Where mail for an address goes: to no more recipients than a message can have.
+    /// Finds where mail for an address goes. If that is more recipients than one message can have, the result is a few part
+    /// addresses, such as `staff+part-1-of-3@example.org`, each of which resolves to a share of the recipients.
     pub fn resolve(&self, address: &EmailAddress) -> Resolution {
         if let Some((whole, part)) = Part::of(address)
-            && self.has_members(&whole)
+            && self.may_have_parts(&whole)
             && let Resolution::Local(tenant, mut routes) = self.resolve_whole(&whole)
         {
             part.select(&mut routes);
@@ -87,8 +91,9 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Whether an address is not that of one account or list, whose tags are its own.
-    fn has_members(&self, address: &EmailAddress) -> bool {
+    /// Whether an address may lead to many recipients, and so may have part addresses. For a person or a mailing list, `+part-…` is
+    /// an ordinary tag.
+    fn may_have_parts(&self, address: &EmailAddress) -> bool {
         match self.find_untagged(address) {
             Some((_, AddressOwner::Account(account))) => self.group(*account).is_some(),
             Some((_, AddressOwner::List(_))) => false,
@@ -96,7 +101,7 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Like [`Self::resolve`], with all recipients, however many there are.
+    /// Like [`Self::resolve`], but returns all recipients, however many there are.
     pub fn resolve_whole(&self, address: &EmailAddress) -> Resolution {
         let Domain::Name(name) = address.domain() else {
             return Resolution::Foreign;
@@ -118,6 +123,8 @@ impl DirectorySnapshot {
             (Some(false), None) => Resolution::Relay,
             (None, None) => Resolution::Foreign,
         };
+
+        // The postmaster must exist (RFC 5321 §4.5.1). And an address is not refused permanently while its tenant may lack changes.
         let is_ours = domain.is_some() || self.hostname.as_ref() == Some(name);
         match found {
             Resolution::Unknown | Resolution::Refused | Resolution::Foreign
@@ -132,8 +139,9 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Who gets mail for a postmaster without an address: the postmaster of another domain of the tenant, else its oldest account,
-    /// else those of the default tenant. RFC 5321 §4.5.1
+    /// Finds who receives mail for a postmaster address that does not exist (RFC 5321 §4.5.1). That is the postmaster of another
+    /// domain of the tenant, or else the tenant's oldest account. If neither exists, the default tenant is searched in the same
+    /// way.
     pub fn postmaster(&self, tenant: TenantId) -> Resolution {
         if !self.is_loaded(tenant) || !self.is_loaded(DEFAULT_TENANT) {
             return Resolution::Unreadable;
@@ -153,8 +161,10 @@ impl DirectorySnapshot {
                 |name: &DomainName| EmailAddress::new(LocalPart::postmaster(), name.clone().into()).ok();
             let mut known: Vec<_> = domains.filter_map(|(name, _)| postmaster(name)).collect();
             known.sort_unstable();
+
             let oldest = self.accounts_in(tenant, AccountSet::Receivers, 0).next();
             known.extend(oldest.and_then(|account| self.address(account)).cloned());
+
             let mut found = known.iter().map(|address| self.expand(tenant, address));
             if let Some(found) = found.find(|found| matches!(found, Resolution::Local(..))) {
                 return found;
@@ -163,7 +173,7 @@ impl DirectorySnapshot {
         Resolution::Unknown
     }
 
-    /// Whether somebody gets mail for the postmaster of this server.
+    /// Whether anybody receives mail for the postmaster of this server.
     pub fn has_postmaster(&self) -> bool {
         matches!(self.postmaster(DEFAULT_TENANT), Resolution::Local(..))
     }
@@ -201,7 +211,8 @@ impl DirectorySnapshot {
         self.expand_from(tenant, root, start, 1)
     }
 
-    /// Follows aliases level by level, so that a loop ends at the depth limit. `address` itself has the depth 0.
+    /// Follows aliases breadth first, one level at a time, so that a loop ends at the depth limit. `address` itself has the depth
+    /// 0.
     fn expand_from(
         &self,
         tenant: TenantId,
@@ -210,12 +221,15 @@ impl DirectorySnapshot {
         first_depth: usize,
     ) -> Resolution {
         let mut level = std::mem::take(&mut found.next);
-        let is_renamed = self.in_main_domain(address).is_some() && self.find_untagged(address).is_none();
+        // The step from an alias domain to its main domain takes one level, but does not count as following an alias.
+        let is_via_alias_domain =
+            self.in_main_domain(address).is_some() && self.find_untagged(address).is_none();
 
         for depth in first_depth..=MAX_ALIAS_DEPTH {
             for address in &level {
-                // An alias such as `logcheck` that names root must not end in a catch-all. An alias domain only renames.
-                let is_target = depth > usize::from(is_renamed) && !found.skips_catch_alls;
+                // An alias such as `logcheck` whose target is root must not end in a catch-all. An address that was only mapped
+                // from an alias domain is not such a target.
+                let is_target = depth > usize::from(is_via_alias_domain) && !found.skips_catch_alls;
                 if is_target && let Some(root) = self.root_instead_of_catch_all(address) {
                     found.others.push(self.route_to_root(&root));
                     continue;
@@ -224,23 +238,26 @@ impl DirectorySnapshot {
                 let elsewhere = self.follow(tenant, address, &mut found);
                 match elsewhere {
                     Some(resolution) if depth == 0 => return resolution,
-                    // Through an alias domain, strangers would reach addresses that they cannot reach directly.
-                    Some(Resolution::Foreign) if is_renamed && depth == 1 => {}
-                    Some(_) => found.others.extend(
-                        address
-                            .domain()
-                            .name()
-                            .map(|it| (address.clone(), Route::Remote(it.clone()))),
-                    ),
+                    // Do not relay for an alias domain, or outside senders could reach addresses through it that they cannot reach
+                    // directly.
+                    Some(Resolution::Foreign) if is_via_alias_domain && depth == 1 => {}
+                    Some(_) => {
+                        if let Some(domain) = address.domain().name() {
+                            found
+                                .others
+                                .push((address.clone(), Route::Remote(domain.clone())));
+                        }
+                    }
                     None => {}
                 }
+
                 if found.accounts.len() + found.others.len() + found.next.len() > MAX_ROUTES_PER_ADDRESS {
                     return Resolution::AliasLoop;
                 }
             }
 
             if found.next.is_empty() {
-                return self.resolution(tenant, address, found.accounts, found.others);
+                return self.build_resolution(tenant, address, found.accounts, found.others);
             }
             level = std::mem::take(&mut found.next);
             level.sort_unstable();
@@ -249,11 +266,13 @@ impl DirectorySnapshot {
         Resolution::AliasLoop
     }
 
-    /// Takes one step, to the [owner](Self::owner) of an address or else to the catch-all.
-    /// Returns who may send to it, if it is on the other server of a split domain.
+    /// Follows an address one step, to its [owner](Self::owner) or else to the catch-all, and adds the result to `found`.
+    ///
+    /// Returns `Some` only if the address is on the other server of a split domain: [`Resolution::Relay`] if anybody may send to
+    /// the address, and [`Resolution::Foreign`] if only clients that may relay can.
     fn follow(&self, tenant: TenantId, address: &EmailAddress, found: &mut Expansion) -> Option<Resolution> {
         if self.is_implied_root_address(address) {
-            // The mail of root itself must not come back to root.
+            // Mail for root must not be routed back to root.
             if !found.skips_catch_alls {
                 found.others.push(self.route_to_root(address));
             }
@@ -264,20 +283,25 @@ impl DirectorySnapshot {
         }
 
         let Some(domain) = self.own_domain(tenant, address) else {
-            found
-                .others
-                .extend(self.route(address).map(|route| (address.clone(), route)));
+            found.others.extend(
+                self.route_outside_tenant(address)
+                    .map(|route| (address.clone(), route)),
+            );
             return None;
         };
-        // Only the store knows the owner of a mask, so the queue looks it up. No pattern or catch-all gets its mail.
+
+        // Only the store knows the owner of a mask, so the queue looks the owner up later. No wildcard alias or catch-all gets a
+        // mask's mail.
         if self.tenant_of_mask(address).is_some() {
             found.others.push((address.clone(), Route::Tenant(tenant)));
             return None;
         }
-        let name = address.domain().name()?;
-        let is_split = self.split.contains(name);
 
-        // An owner in the main domain is followed in the next step, with the route of that domain.
+        let name = address.domain().name()?;
+        let is_split = self.split_domains.contains(name);
+
+        // For an alias domain, ignore an owner in the main domain here. The next step follows that owner, with the main domain's
+        // route.
         match self
             .owner(address)
             .filter(|(owned, _)| owned.domain() == address.domain())
@@ -287,20 +311,22 @@ impl DirectorySnapshot {
             }
             Some((own, AddressOwner::Alias(targets))) => match targets.as_slice() {
                 [] => found.others.push((address.clone(), Route::Discard)),
+                // An alias of itself marks a recipient that exists on the other server (`domain recipients`).
                 [only] if is_split && only.lookup_key() == own.lookup_key() => {
                     return Some(Resolution::Relay);
                 }
                 _ => found.next.extend(targets.iter().cloned()),
             },
-            // Without its tag, so that a message for several tags is one post.
+            // Use the list's address without the tag, so that a message sent to several tags is posted only once.
             Some((own, AddressOwner::List(_))) if ListMailKind::of(address) == ListMailKind::Post => {
                 found.others.push((own, Route::List));
             }
             Some((_, AddressOwner::List(_))) => found.others.push((address.clone(), Route::List)),
             None => {
-                // A catch-all address that was deleted would be replaced by itself again and again.
+                // Skip a catch-all whose address was deleted: that address would fall to the catch-all again, in an endless loop.
                 let catch_all = domain.catch_all.as_ref();
-                let catch_all = catch_all.filter(|it| !found.skips_catch_alls && self.may_exist(tenant, it));
+                let catch_all = catch_all
+                    .filter(|catch_all| !found.skips_catch_alls && self.may_exist(tenant, catch_all));
                 if let Some(next) = self.in_main_domain(address).or_else(|| catch_all.cloned()) {
                     found.next.push(next);
                 } else if is_split && self.unreadable == 0 {
@@ -316,7 +342,7 @@ impl DirectorySnapshot {
         None
     }
 
-    /// Whether an address is in a local domain of any tenant, where only a catch-all or the alias `*` could take its mail.
+    /// Whether an address is in a local domain of any tenant, and only a catch-all or the wildcard alias `*` could take its mail.
     pub(super) fn needs_catch_all(&self, address: &EmailAddress) -> bool {
         let Some(name) = address
             .domain()
@@ -325,11 +351,12 @@ impl DirectorySnapshot {
         else {
             return false;
         };
-        let is_on_other_server = self.split.contains(name) && self.owner(address).is_none();
+        let is_on_other_server = self.split_domains.contains(name) && self.owner(address).is_none();
         !self.is_owned(address) && !is_on_other_server && self.tenant_of_mask(address).is_none()
     }
 
-    pub(super) fn resolution(
+    /// Builds the result of an expansion: removes duplicates, and drops the accounts that refuse mail.
+    pub(super) fn build_resolution(
         &self,
         tenant: TenantId,
         address: &EmailAddress,
@@ -340,7 +367,9 @@ impl DirectorySnapshot {
         accounts.dedup();
         others.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         others.dedup();
-        // An account whose record is damaged is not in the snapshot. Its mail is accepted and waits in the queue.
+
+        // An account whose record is damaged is missing from the snapshot, but an address that leads to it is not unknown. Its mail
+        // is accepted and waits in the queue.
         if accounts.is_empty() && others.is_empty() {
             return match self.unreadable {
                 0 => Resolution::Unknown,
@@ -350,20 +379,22 @@ impl DirectorySnapshot {
         if self.plan(tenant).is_some_and(|plan| plan.status().refuses_mail()) {
             return Resolution::Refused;
         }
+
         accounts.retain(|account| !self.refuses_mail(*account));
         let accounts = accounts.into_iter();
         let mut routes: Routes = accounts
             .map(|account| (address.clone(), Route::Local(account)))
             .collect();
         routes.append(&mut others);
-        match routes.is_empty() {
-            true => Resolution::Refused,
-            false => Resolution::Local(tenant, routes),
+
+        if routes.is_empty() {
+            return Resolution::Refused;
         }
+        Resolution::Local(tenant, routes)
     }
 
-    /// How mail gets to an address outside of the tenant; `None` for an address literal.
-    fn route(&self, address: &EmailAddress) -> Option<Route> {
+    /// The route to an address outside the tenant that is being expanded. `None` for an address literal.
+    fn route_outside_tenant(&self, address: &EmailAddress) -> Option<Route> {
         let name = address.domain().name()?;
         Some(match (self.routed.get(name), self.domains.get(name)) {
             (Some(true), _) => Route::Discard,
@@ -377,7 +408,7 @@ impl DirectorySnapshot {
         suspended.is_some_and(|suspension| suspension.refuses_mail)
     }
 
-    /// Whether an address has an owner, or is outside of the tenant.
+    /// Whether an address exists in the directory, or is outside the tenant and so cannot be checked.
     fn may_exist(&self, tenant: TenantId, address: &EmailAddress) -> bool {
         self.own_domain(tenant, address).is_none() || self.addresses.contains_key(&address.lookup_key())
     }

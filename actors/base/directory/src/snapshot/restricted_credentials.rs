@@ -1,4 +1,5 @@
-//! What each restricted app password and token may do. One that this index lacks opens nothing.
+//! The index of what each restricted app password and token may do. A restricted credential that is missing from this index may do
+//! nothing.
 
 use std::sync::Arc;
 
@@ -23,12 +24,13 @@ struct Entry {
     access: Access,
 }
 
-/// Only accounts that have restricted credentials are in here.
+/// The restricted credentials of each account. Accounts without any have no entry.
 #[derive(Clone, Default)]
 pub(super) struct RestrictedIndex(HashTrieMapSync<AccountId, (TenantId, Arc<[Entry]>)>);
 
 impl RestrictedIndex {
-    /// Reads a record again, if it has the restricted credentials of an account. Blocks.
+    /// Re-reads the record with this key if it holds an account's restricted credentials, and ignores other keys. Does
+    /// blocking I/O.
     pub(super) fn update(&mut self, view: &View, key: &Key) {
         let Some((tenant, name)) = RESTRICTED_CREDENTIALS.parse(&key.bytes) else {
             return;
@@ -48,7 +50,7 @@ impl RestrictedIndex {
         }
     }
 
-    /// The keys of all records in this index.
+    /// The store keys of all records in this index.
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
         self.0
             .iter()
@@ -89,7 +91,7 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Like [`Self::access_of`], for the id of a token or a session.
+    /// What the token or web session with this id may do within its account. An unknown id may do nothing.
     #[must_use]
     pub fn access_of_stored(&self, id: &str) -> Access {
         let stored = self.access.credentials.get(id);
@@ -97,7 +99,7 @@ impl DirectorySnapshot {
         access.unwrap_or_else(Access::nothing)
     }
 
-    /// `None` if the token is restricted, and its restriction is missing or damaged.
+    /// What a token may do within its account. `None` if the token is restricted, and its restriction is missing or damaged.
     #[must_use]
     pub fn access_of_token(&self, token: &IndexedCredential) -> Option<Access> {
         if !token.record.is_restricted() {
@@ -109,7 +111,8 @@ impl DirectorySnapshot {
         Some(entry.access.clone())
     }
 
-    /// `None` if the password is restricted, and its restriction is missing or damaged.
+    /// What an app password may do within its account. `None` if the password is restricted, and its restriction is missing or
+    /// damaged.
     #[must_use]
     pub fn access_of_app_password(&self, account: AccountId, password: &AppPassword) -> Option<Access> {
         if !password.is_restricted() {
@@ -130,7 +133,7 @@ impl DirectorySnapshot {
         entry.map_or(&[], |entry| &entry.protocols)
     }
 
-    /// Whether an app password, restricted or not, logs in to a protocol at this time.
+    /// Whether an app password, restricted or not, is valid for a login to `protocol` at the time `now`.
     pub(crate) fn app_password_opens(
         &self,
         account: AccountId,
@@ -142,7 +145,8 @@ impl DirectorySnapshot {
             return password.opens(protocol, now);
         }
 
-        // IMAP does not include ManageSieve here: a script can copy hidden mail into a visible folder.
+        // For a restricted password, IMAP does not imply ManageSieve, because a Sieve script could copy hidden mail into a visible
+        // folder.
         password.expires.is_none_or(|end| now < end)
             && self.restricted_protocols(account, password).contains(&protocol)
     }

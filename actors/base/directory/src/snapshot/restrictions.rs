@@ -14,18 +14,19 @@ use store::{
 use super::DirectorySnapshot;
 
 #[derive(Clone)]
-enum Known {
+enum CachedRestrictions {
     Readable(AccountRestrictions),
-    /// The record cannot be read. It may have had any restriction, so the account cannot send, and none of its passwords works.
+    /// The record of the restrictions cannot be read. It may have held any restriction, so the account cannot send, and none of its
+    /// passwords works.
     Unreadable,
 }
 
-/// Only accounts that have restrictions are in here.
+/// The sending ban and the allowed networks of each account. Accounts without restrictions have no entry.
 #[derive(Clone, Default)]
-pub(super) struct RestrictionIndex(HashTrieMapSync<AccountId, (TenantId, Known)>);
+pub(super) struct RestrictionIndex(HashTrieMapSync<AccountId, (TenantId, CachedRestrictions)>);
 
 impl RestrictionIndex {
-    /// Reads a record again, if it has the restrictions of an account. Blocks.
+    /// Re-reads the record with this key if it holds an account's restrictions, and ignores other keys. Does blocking I/O.
     pub(super) fn update(&mut self, view: &View, key: &Key) {
         let Some((tenant, name)) = ACCOUNT_RESTRICTIONS.parse(&key.bytes) else {
             return;
@@ -37,25 +38,26 @@ impl RestrictionIndex {
         match read::record(view, key) {
             Ok(Some(restrictions)) => self
                 .0
-                .insert_mut(account, (tenant, Known::Readable(restrictions))),
+                .insert_mut(account, (tenant, CachedRestrictions::Readable(restrictions))),
             Ok(None) => {
                 self.0.remove_mut(&account);
             }
             Err(error) => {
                 tracing::error!(target: "angarium::directory", %account, %error, "cannot read the restrictions of the account; refusing its passwords and its mail until `account set` replaces them");
-                self.0.insert_mut(account, (tenant, Known::Unreadable));
+                self.0
+                    .insert_mut(account, (tenant, CachedRestrictions::Unreadable));
             }
         }
     }
 
-    /// The keys of all records in this index.
+    /// The store keys of all records in this index.
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
         self.0
             .iter()
             .map(|(account, (tenant, _))| ACCOUNT_RESTRICTIONS.named(*tenant, &account.to_string()))
     }
 
-    fn of(&self, account: AccountId) -> Option<&Known> {
+    fn of(&self, account: AccountId) -> Option<&CachedRestrictions> {
         self.0.get(&account).map(|(_, known)| known)
     }
 }
@@ -64,23 +66,23 @@ impl DirectorySnapshot {
     /// Whether an administrator has banned an account from sending.
     pub fn is_sending_banned(&self, account: AccountId) -> bool {
         match self.restrictions.of(account) {
-            Some(Known::Readable(restrictions)) => restrictions.is_sending_banned,
-            Some(Known::Unreadable) => true,
+            Some(CachedRestrictions::Readable(restrictions)) => restrictions.is_sending_banned,
+            Some(CachedRestrictions::Unreadable) => true,
             None => false,
         }
     }
 
-    /// The networks from which the own password of an account works. An empty list allows all.
+    /// The networks from which an account's main password works. An empty list allows all networks.
     pub fn password_networks(&self, account: AccountId) -> &[Network] {
         match self.restrictions.of(account) {
-            Some(Known::Readable(restrictions)) => &restrictions.password_networks,
-            Some(Known::Unreadable) | None => &[],
+            Some(CachedRestrictions::Readable(restrictions)) => &restrictions.password_networks,
+            Some(CachedRestrictions::Unreadable) | None => &[],
         }
     }
 
-    /// The networks from which an app password works. An empty list allows all.
+    /// The networks from which an app password works. An empty list allows all networks.
     pub(crate) fn app_password_networks(&self, account: AccountId, password: &AppPassword) -> &[Network] {
-        let Some(Known::Readable(restrictions)) = self.restrictions.of(account) else {
+        let Some(CachedRestrictions::Readable(restrictions)) = self.restrictions.of(account) else {
             return &[];
         };
 
@@ -90,14 +92,18 @@ impl DirectorySnapshot {
         found.map_or(&[], |(_, networks)| networks)
     }
 
-    /// Whether a password of an account works for a client at this address. Without `app_password`, the account's own is meant.
+    /// Whether a password of an account may be used from the IP address `client`. If `app_password` is `None`, the account's main
+    /// password is checked.
     pub fn password_works_from(
         &self,
         account: AccountId,
         app_password: Option<&AppPassword>,
         client: IpAddr,
     ) -> bool {
-        if matches!(self.restrictions.of(account), Some(Known::Unreadable)) {
+        if matches!(
+            self.restrictions.of(account),
+            Some(CachedRestrictions::Unreadable)
+        ) {
             return false;
         }
 

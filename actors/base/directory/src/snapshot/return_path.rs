@@ -1,5 +1,6 @@
-//! Return paths of forwarded messages. The next server accepts mail with the original one only from the servers of its domain (SPF),
-//! so it is replaced by one in the domain of the alias, from which bounces find the way back.
+//! Rewrites the return paths of forwarded messages (Sender Rewriting Scheme, SRS). With the original return path, SPF would fail at
+//! the next server. So the return path is replaced by one in the domain of the alias, from which bounces are passed back to the
+//! original sender.
 
 use message::{
     address::{Domain, DomainName, EmailAddress, LocalPart, ReversePath},
@@ -17,17 +18,19 @@ use store::{
 
 use super::DirectorySnapshot;
 
-/// A return path that is too long to be rewritten is replaced by the id of the message in this domain, which nobody else can have
-/// (RFC 2606 §2). The history of the message has the original, for `store.trail_retention`.
-const BY_MESSAGE: &str = "message.invalid";
+/// If a return path is too long to be rewritten, the address `MESSAGE_ID@message.invalid` is rewritten instead. Nobody can own that
+/// domain (RFC 2606 §2). The message's trail keeps the original return path for `store.trail_retention`.
+const MESSAGE_ID_DOMAIN: &str = "message.invalid";
 
 impl DirectorySnapshot {
-    /// The MAC of return paths has the same key as SCRAM decoys; their texts begin differently.
+    /// The SRS rewriter. Its MAC shares the key of SCRAM decoys, which is safe because the two kinds of signed text begin
+    /// differently.
     fn rewriter(&self) -> Option<SenderRewriter> {
         self.decoy_key.as_ref().map(|key| SenderRewriter::new(&key.key))
     }
 
-    /// The route on which a message from outside is forwarded: if it leaves this server, with a return path in `domain`.
+    /// The route for forwarding a message that came from outside. A route to another server gets a rewritten return path in
+    /// `domain`. Any other route is returned unchanged.
     pub fn forward(
         &self,
         route: Route,
@@ -41,8 +44,9 @@ impl DirectorySnapshot {
         else {
             return route;
         };
+
         let rewritten = rewriter.rewrite(sender, domain, at).or_else(|_| {
-            let by_message = EmailAddress::parse_utf8(&format!("{message}@{BY_MESSAGE}"))?;
+            let by_message = EmailAddress::parse_utf8(&format!("{message}@{MESSAGE_ID_DOMAIN}"))?;
             rewriter.rewrite(&by_message, domain, at)
         });
         match rewritten {
@@ -50,12 +54,12 @@ impl DirectorySnapshot {
                 domain: to.clone(),
                 return_path,
             },
-            // The domain is too long.
+            // Even the short form does not fit, because the domain is too long. Keep the original return path.
             Err(_) => route,
         }
     }
 
-    /// Whether an address has the form of a return path that [`Self::forward`] makes. Its MAC and its age do not count.
+    /// Whether an address has the form of a return path that [`Self::forward`] makes. Neither its MAC nor its age is checked.
     pub fn is_forwarding_path(&self, address: &EmailAddress) -> bool {
         self.rewriter().is_some_and(|rewriter| {
             let restored = rewriter.restore(address.local(), Timestamp::EPOCH);
@@ -63,7 +67,8 @@ impl DirectorySnapshot {
         })
     }
 
-    /// The sender of a forwarded message, to whom a bounce for its return path goes, and the tenant that forwarded it.
+    /// Decodes a rewritten return path. Returns the tenant that forwarded the message, and the original sender, to whom a bounce
+    /// goes.
     pub async fn forwarded_sender(
         &self,
         node: &Node,
@@ -73,10 +78,11 @@ impl DirectorySnapshot {
         found.unwrap_or(Err(RewriteError::Expired))
     }
 
-    /// The same, but tells a store that cannot be read now from a return path that is wrong.
+    /// Like [`Self::forwarded_sender`], but distinguishes a failure to read the store (the outer error) from an invalid return path
+    /// (the inner error).
     ///
     /// # Errors
-    /// When the history of the message cannot be read.
+    /// Fails if the trail of the message cannot be read.
     pub async fn try_forwarded_sender(
         &self,
         node: &Node,
@@ -90,14 +96,17 @@ impl DirectorySnapshot {
             return Ok(Err(RewriteError::Ordinary));
         };
         let tenant = domain.tenant;
-        // While the clock is in doubt, either of its times may be the true one.
+
+        // After a suspicious jump of the system clock, either the steady time or the system time may be right, so try both.
         let restored = rewriter.restore(return_path.local(), node.clock.steady());
         let restored = restored.or_else(|_| rewriter.restore(return_path.local(), node.clock.timestamp()));
         let sender = match restored {
-            Ok(sender) if sender.domain().name().map(DomainName::as_str) == Some(BY_MESSAGE) => sender,
+            Ok(sender) if sender.domain().name().map(DomainName::as_str) == Some(MESSAGE_ID_DOMAIN) => sender,
             restored => return Ok(restored.map(|sender| (tenant, sender))),
         };
-        let Some(message) = parse(sender.local()) else {
+
+        // The original return path was too long, so `sender` holds a message id. Look the original up in that message's trail.
+        let Some(message) = parse_message_id(sender.local()) else {
             return Ok(Err(RewriteError::Forged));
         };
 
@@ -114,6 +123,6 @@ impl DirectorySnapshot {
     }
 }
 
-fn parse(local: &LocalPart) -> Option<MessageId> {
+fn parse_message_id(local: &LocalPart) -> Option<MessageId> {
     local.as_str().to_ascii_lowercase().parse().ok()
 }

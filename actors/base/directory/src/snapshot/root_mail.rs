@@ -1,10 +1,11 @@
-//! Finds who gets the mail for root.
+//! Finds who receives the mail for root.
 //!
-//! That mail has the output of backups and scripts, so it goes only to people who were chosen for it. It follows no catch-all, no
-//! pattern and not the rule for the postmaster, because on a host for customers each can lead to a customer. While nobody is chosen,
-//! the mail waits in the queue. If those who were chosen do not take it, the queue holds it and tells the operators.
+//! Mail for root contains the output of backups and scripts, so it goes only to people who were chosen to receive it. No catch-all,
+//! wildcard alias or postmaster fallback applies, because on a hosting server each of those can lead to a customer. While nobody is
+//! chosen, the mail waits in the queue. If delivery to the chosen receivers fails, the queue holds the mail and tells the
+//! operators.
 //!
-//! The same holds for the cron mail and the bounces of a user of this machine who has no mailbox.
+//! The same rules apply to the cron mail and the bounces of a Unix user who has no mailbox.
 
 use message::{AccountId, EmailAddress, LocalPart, ReversePath, TenantId};
 use store::{
@@ -17,14 +18,14 @@ use super::{DirectorySnapshot, Resolution, Routes};
 pub(super) const ROOT: &str = "root";
 
 impl DirectorySnapshot {
-    /// The address of root at the host name.
+    /// The address `root@HOSTNAME`.
     pub fn root_address(&self) -> Option<EmailAddress> {
         let local = LocalPart::from_content(ROOT).ok()?;
         EmailAddress::new(local, self.hostname.clone()?.into()).ok()
     }
 
-    /// Whether an address is that of root at the host name, with any tag. False if a route of the configuration has the host name,
-    /// and for a tagged address that has an owner of its own.
+    /// Whether an address is `root@HOSTNAME`, with any tag. False if the configuration has a route for the host name, and for a
+    /// tagged address that has an owner of its own.
     pub fn is_root_address(&self, address: &EmailAddress) -> bool {
         let Some(host) = address
             .domain()
@@ -33,7 +34,7 @@ impl DirectorySnapshot {
         else {
             return false;
         };
-        if self.routed.contains_key(host) || self.split.contains(host) {
+        if self.routed.contains_key(host) || self.split_domains.contains(host) {
             return false;
         }
 
@@ -41,12 +42,12 @@ impl DirectorySnapshot {
         address.base().local().folded() == ROOT && !has_own_owner
     }
 
-    /// Whether an address is [that of root](Self::is_root_address), and is neither an account nor an alias.
+    /// Whether an address is [`root@HOSTNAME`](Self::is_root_address), and no account, alias or list has that address.
     pub fn is_implied_root_address(&self, address: &EmailAddress) -> bool {
         self.is_root_address(address) && !self.is_named(address)
     }
 
-    /// Whether an address is that of root in the default domain or in one of its alias domains, with any tag.
+    /// Whether an address is root in the default domain or in one of its alias domains, with any tag.
     fn is_root_in_default_domain(&self, address: &EmailAddress) -> bool {
         let Some(default_domain) = &self.default_domain else {
             return false;
@@ -60,25 +61,26 @@ impl DirectorySnapshot {
         spellings.any(|spelling| spelling.domain().name() == Some(default_domain))
     }
 
-    /// Whether an address is that of root, at the host name or in the default domain.
+    /// Whether an address is root, either at the host name or in the default domain.
     fn means_root(&self, address: &EmailAddress) -> bool {
         self.is_root_address(address) || self.is_root_in_default_domain(address)
     }
 
-    /// Whether an account, an alias or a list has this very name. A pattern such as `r*` does not count.
+    /// Whether an account, alias or list has this address, ignoring tags and alias domains. A wildcard alias such as `r*` does not
+    /// count.
     fn is_named(&self, address: &EmailAddress) -> bool {
         let in_main_domain = self.in_main_domain(address);
         let mut spellings = [address].into_iter().chain(&in_main_domain);
         spellings.any(|spelling| self.find_untagged(spelling).is_some())
     }
 
-    /// Whether an address is that of root, and only the alias of a pattern would take its mail.
+    /// Whether an address is root's, and only a wildcard alias would take its mail.
     pub(super) fn is_root_by_pattern(&self, address: &EmailAddress) -> bool {
         self.means_root(address) && self.is_owned(address) && !self.is_named(address)
     }
 
-    /// The [address of root](Self::root_address), if the target of an alias is root in the default domain, and only the catch-all of
-    /// that domain would take its mail.
+    /// Returns `root@HOSTNAME` as a replacement for the target of an alias, if the target is root in the default domain and only
+    /// that domain's catch-all would take the mail.
     pub(super) fn root_instead_of_catch_all(&self, target: &EmailAddress) -> Option<EmailAddress> {
         if !self.is_root_in_default_domain(target) || !self.needs_catch_all(target) {
             return None;
@@ -89,8 +91,8 @@ impl DirectorySnapshot {
             .filter(|root| has_catch_all && self.is_root_address(root))
     }
 
-    /// The [address of root](Self::root_address), if it must replace this recipient: root in the default domain, unless that leads
-    /// to somebody who was chosen for it, or to another server.
+    /// Returns `root@HOSTNAME` as a replacement for a recipient that is root in the default domain. Returns `None` for other
+    /// recipients, and if the recipient already leads to a chosen receiver or to another server.
     pub fn root_instead_of(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
         if !self.is_root_in_default_domain(recipient) || self.is_root_address(recipient) {
             return None;
@@ -101,7 +103,7 @@ impl DirectorySnapshot {
                 found == self.expand_without_catch_alls(self.tenant_for(recipient), recipient)
             }
             Resolution::Foreign | Resolution::Relay | Resolution::Discard => true,
-            // The mail for root waits in the queue instead of being refused.
+            // Replace the recipient in these cases too, so that the mail for root waits in the queue instead of being refused.
             Resolution::Unknown | Resolution::Refused | Resolution::AliasLoop | Resolution::Unreadable => {
                 false
             }
@@ -109,8 +111,8 @@ impl DirectorySnapshot {
         if has_receiver { None } else { self.root_address() }
     }
 
-    /// The [address of root](Self::root_address), if it gets the bounces of this sender: those of root, and those of a user of this
-    /// machine without a mailbox. `login` has submitted the message.
+    /// Returns `root@HOSTNAME` if bounces for `sender` must go there. That is so for root itself, and for a Unix user without a
+    /// mailbox. `login` is the login that submitted the message.
     pub fn root_instead_of_sender(
         &self,
         sender: &EmailAddress,
@@ -120,7 +122,8 @@ impl DirectorySnapshot {
             return self.root_instead_of(sender);
         }
 
-        // The login of such a user is no account. An account that sends from an address of its catch-all keeps its bounces.
+        // The login id of a Unix user without a mailbox belongs to no account. An account that sends from an address of its
+        // catch-all keeps its bounces.
         let is_user_without_account = login.is_some_and(|login| self.address(login).is_none());
         match self.resolve(sender) {
             Resolution::Foreign => self.root_address(),
@@ -137,7 +140,8 @@ impl DirectorySnapshot {
         is_at_host && !self.is_owned(address)
     }
 
-    /// Whether a queued message is mail for root. Its sender has written to `named`, which has led to `receiver`.
+    /// Whether a queued message is mail for root. `named` is the recipient as the sender wrote it, and `receiver` is the address
+    /// that `named` resolved to.
     pub fn is_mail_for_root(
         &self,
         sender: &ReversePath,
@@ -151,7 +155,7 @@ impl DirectorySnapshot {
             return false;
         }
 
-        // The bounces and the cron mail of a user without a mailbox.
+        // Bounces and cron mail for a Unix user without a mailbox also count as mail for root.
         match sender {
             ReversePath::Null => self.is_unowned_at_host(named),
             ReversePath::Address(sender) => {
@@ -160,8 +164,9 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Who is told that mail for root has failed: the address of the first operator, and the tenant and routes for all of them.
-    /// An operator whose address is that of root is left out, because the failure of that report would cause the next one.
+    /// The recipients of the report that mail for root has failed: the address of the first operator, and the tenant and routes for
+    /// all operators. An operator whose address is root's is left out, because the failure of that report would cause another
+    /// report.
     pub fn operators_behind_root(&self) -> Option<(EmailAddress, TenantId, Routes)> {
         let mut operators = self.operator_addresses();
         operators.retain(|address| !self.means_root(address));
@@ -173,8 +178,9 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Who gets the mail for root. That is the first of these that leads to somebody: root at the host name, root in the default
-    /// domain, `server.root_mail`, and the operators. `None` if there is nobody, and while the tenants that decide are loading.
+    /// Finds who receives the mail for root. The first of these that leads to somebody wins: root at the host name, root in the
+    /// default domain, `server.root_mail`, and the operators. `None` if there is nobody, and while a tenant that affects the answer
+    /// is loading.
     pub fn root_receivers(&self) -> Option<(TenantId, Routes)> {
         let root = self.root_address()?;
         let mut own_addresses = vec![root.clone()];
@@ -207,7 +213,7 @@ impl DirectorySnapshot {
         None
     }
 
-    /// Where mail for [the address of root](Self::is_root_address) goes.
+    /// Finds where mail for [`root@HOSTNAME`](Self::is_root_address) goes.
     pub(super) fn resolve_root(&self, address: &EmailAddress) -> Resolution {
         match self.root_receivers() {
             Some((tenant, routes)) => Resolution::Local(tenant, routes),
@@ -215,12 +221,13 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The route by which the queue keeps mail for root, and asks for [its receivers](Self::root_receivers) at each attempt.
+    /// The route that keeps mail for root in the queue, which looks up [root's receivers](Self::root_receivers) at each delivery
+    /// attempt.
     pub(super) fn route_to_root(&self, address: &EmailAddress) -> (EmailAddress, Route) {
         (address.clone(), Route::Tenant(self.tenant_for(address)))
     }
 
-    /// The tenant of an address in a local domain, and the default tenant for any other.
+    /// The tenant of an address in a local domain. For any other address, the default tenant.
     pub(super) fn tenant_for(&self, address: &EmailAddress) -> TenantId {
         let tenant = address
             .domain()

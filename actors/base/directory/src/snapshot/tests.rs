@@ -281,7 +281,7 @@ fn a_suspended_account_receives_mail_unless_it_refuses_it() {
     for text in ["alice@example.org", "alice+x@example.org", "bob+work@example.org"] {
         assert_eq!(snapshot.resolve(&address(text)), Resolution::Refused, "{text}");
     }
-    // Other accounts behind the same alias receive it.
+    // The other accounts behind the same alias still receive the mail.
     alone(&snapshot, "team@example.org", 2);
     suspend(&mut snapshot, 2, true);
     for text in ["team@example.org", "anyone@other.example"] {
@@ -333,11 +333,11 @@ fn an_account_may_send_as_itself_and_its_identities() {
     check(1, "Alice+x@Example.org", true);
     check(1, "bob@example.org", false);
     check(1, "team@example.org", false);
-    // Its identities: an address, and a domain that is no longer local.
+    // The account's identities: an address, and a domain that is no longer local.
     check(2, "sales@example.org", true);
     check(2, "Sales+x@example.org", true);
     check(2, "alice@example.org", false);
-    // Its own address with a tag, unless that is the address of another account.
+    // The account's own address with a tag, unless the tagged address is the address of another account.
     check(2, "bob+play@example.org", true);
     check(2, "bob+work@example.org", false);
     check(2, "anyone@gone.example", false);

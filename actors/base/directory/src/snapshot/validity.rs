@@ -1,5 +1,5 @@
-//! The facts by which a snapshot decides whether a credential still holds: the epochs of accounts, which passkeys exist, the details
-//! of web sessions, and each tenant's policy for them.
+//! The records from which a snapshot decides whether a credential is still valid: the access epochs of accounts, the existing
+//! passkeys, the details of web sessions, and each tenant's session policy.
 
 use message::{AccountId, TenantId, Timestamp};
 use rpds::HashTrieMapSync;
@@ -22,7 +22,8 @@ use store::{
 use super::DirectorySnapshot;
 use crate::access::IndexedCredential;
 
-/// Stands for an epoch that cannot be read. What was made before ends, and the account can still log in.
+/// Replaces an access epoch that cannot be read. All earlier credentials of the account become invalid, but the account can still
+/// log in.
 const DAMAGED_EPOCH: AccessEpoch = AccessEpoch {
     number: u64::MAX,
     since: Timestamp::EPOCH,
@@ -33,13 +34,14 @@ pub(super) struct ValidityIndex {
     epochs: HashTrieMapSync<AccountId, (TenantId, AccessEpoch)>,
     /// The fingerprints of the ids of each account's passkeys.
     passkeys: HashTrieMapSync<AccountId, (TenantId, Vec<Fingerprint>)>,
-    /// By the id of the session.
+    /// The details of each web session, by session id.
     sessions: HashTrieMapSync<String, (TenantId, SessionDetails)>,
     policies: HashTrieMapSync<TenantId, SessionPolicy>,
 }
 
 impl ValidityIndex {
-    /// Reads a record again, if it is one of these. Blocks.
+    /// Re-reads the record with this key if it is an access epoch, a list of passkeys, session details or a session policy. Ignores
+    /// other keys. Does blocking I/O.
     pub(super) fn update(&mut self, view: &View, key: &Key) {
         let of_account = |(tenant, name): (TenantId, String)| Some((tenant, name.parse::<AccountId>().ok()?));
 
@@ -68,7 +70,7 @@ impl ValidityIndex {
         }
     }
 
-    /// The keys of all records in this index.
+    /// The store keys of all records in this index.
     pub(super) fn keys(&self) -> Vec<Key> {
         let mut keys = Vec::new();
         for (account, (tenant, _)) in &self.epochs {
@@ -87,7 +89,7 @@ impl ValidityIndex {
     }
 }
 
-/// Reads a record. One that cannot be read is logged, and counts as `strictest`.
+/// Reads a record. If the record cannot be read, logs the error and returns `strictest`.
 pub(super) fn read_or<R: Record>(view: &View, key: &Key, strictest: Option<R>) -> Option<R> {
     read::record(view, key).unwrap_or_else(|error| {
         tracing::error!(target: "angarium::directory", record = R::NAME, %error, "cannot read a record on which logins depend; some of them end");
@@ -101,7 +103,8 @@ impl DirectorySnapshot {
         self.validity.epochs.get(&account).map(|(_, epoch)| epoch.since)
     }
 
-    /// The [number](AccessEpoch::number) of an account's epoch.
+    /// The [number](AccessEpoch::number) of an account's access epoch, which `account secure` changes to end all earlier
+    /// credentials. It is 0 if the account was never secured.
     pub fn epoch_number(&self, account: AccountId) -> u64 {
         self.validity
             .epochs
@@ -109,7 +112,8 @@ impl DirectorySnapshot {
             .map_or(0, |(_, epoch)| epoch.number)
     }
 
-    /// Names the password that a login to an account is checked against, here or in an LDAP directory.
+    /// A fingerprint that identifies the account's main password: that of the local hash, or of the LDAP entry against which logins
+    /// are checked.
     pub fn password_fingerprint(&self, account: AccountId) -> Option<Fingerprint> {
         let account = self.accounts.get(&account)?;
         match &account.profile.origin {
@@ -136,7 +140,7 @@ impl DirectorySnapshot {
             .map(|(_, details)| details)
     }
 
-    /// What a tenant has decided about web sessions, or else the default.
+    /// A tenant's policy for web sessions, or the default policy if the tenant has set none.
     pub fn session_policy(&self, tenant: TenantId) -> SessionPolicy {
         self.validity.policies.get(&tenant).copied().unwrap_or_default()
     }

@@ -1,7 +1,7 @@
-//! Keeps this server from vouching for a forged author when it passes mail on.
+//! Prevents forwarded mail with a forged From address from passing DMARC at the next server because of this server.
 //!
-//! SPF passes at the next server for a return path in one of our domains. If From has the same organizational domain, DMARC passes
-//! with it, although it has failed here.
+//! At the next server, SPF passes for a return path in one of our domains. If From has the same organizational domain, DMARC then
+//! passes there, although it failed here. This module calls that "vouching" for the author.
 
 use message::{
     DomainName, EmailAddress, ReversePath,
@@ -17,11 +17,12 @@ use store::{
 
 use super::DirectorySnapshot;
 
-/// The reason for which such mail is not passed on.
+/// The reason that is given when a message is not forwarded because forwarding would make its unproven From pass DMARC.
 pub const WOULD_VOUCH: &str =
     "nothing proves its author, but it would pass DMARC for one of our domains if it were forwarded";
 
-/// Whether a message was checked, and nothing proves the domain in From. Without a DMARC record, aligned SPF or DKIM does.
+/// Whether a message went through the sender checks, and nothing authenticated the domain in From. If that domain has no DMARC
+/// record, an aligned SPF or DKIM pass counts as proof.
 #[must_use]
 pub fn has_unproven_author(screening: &Screening, sender: &ReversePath, header: &[u8]) -> bool {
     if !screening.is_checked || screening.is_author_proven {
@@ -31,14 +32,14 @@ pub fn has_unproven_author(screening: &Screening, sender: &ReversePath, header: 
     let mut proven: Vec<DomainName> = Vec::new();
     for result in recorded_results(&screening.fields) {
         match result {
-            // From names no domain, as in many bounces.
+            // DMARC had no domain to check, because From names none, as in many bounces.
             ("dmarc=none", None) => return false,
             ("dmarc=fail" | "dmarc=permerror", _) => return true,
             ("dkim=pass" | "spf=pass", Some(domain)) => proven.extend(domain.parse::<DomainName>()),
             _ => {}
         }
     }
-    // A redirect has no such field.
+    // A message that Sieve has redirected has no recorded SPF result, so use the flag that says that its return path was proven.
     if let ReversePath::Address(sender) = sender
         && screening.is_sender_proven
     {
@@ -53,11 +54,12 @@ pub fn has_unproven_author(screening: &Screening, sender: &ReversePath, header: 
 }
 
 impl DirectorySnapshot {
-    /// Lets a message with an unproven author keep its own return path wherever ours would vouch for it. Returns the recipients
-    /// for which that does not help, because its own is one of ours too.
+    /// For a message with an unproven author, undoes the rewriting of the return path wherever the rewritten path would make DMARC
+    /// pass. Returns the remote recipients for which that does not help, because the original return path is in one of our domains,
+    /// too.
     pub fn avoid_vouching(&self, message: &mut Spooled, header: &[u8]) -> Vec<RecipientNumber> {
         let authors = authors_of(header);
-        // Without a return path, SPF checks the name of this server.
+        // For a null return path, SPF checks the HELO name, which is the host name of this server. RFC 7208 §2.4
         let own = match &message.reverse_path {
             ReversePath::Address(sender) => sender.domain().name(),
             ReversePath::Null => self.hostname.as_ref(),
@@ -104,11 +106,11 @@ impl DirectorySnapshot {
     }
 }
 
-/// The addresses in all From fields; `None` if the next server could read any.
+/// The addresses in all From fields. `None` if a field is malformed, so that the next server might read any address from it.
 fn authors_of(header: &[u8]) -> Option<Vec<EmailAddress>> {
     let mut found = Vec::new();
     for (name, value) in split_header(header).filter_map(split_field) {
-        // `MAILER-DAEMON` alone names no domain.
+        // Skip a From field that names no domain, such as a bare `MAILER-DAEMON`.
         if name == b"from" && value.iter().any(|byte| matches!(byte, b'@' | b'=')) {
             found.extend(authors::read(value)?);
         }
@@ -124,7 +126,7 @@ fn is_aligned(authors: Option<&[EmailAddress]>, domain: &DomainName) -> bool {
         .any(|author| is_same_organization(author, domain))
 }
 
-/// Relaxed alignment. RFC 7489 §3.2
+/// Whether two domains have the same organizational domain, as DMARC's relaxed alignment requires. RFC 7489 §3.2
 pub(crate) fn is_same_organization(one: &DomainName, other: &DomainName) -> bool {
     spam_signals::is_same_site(one.as_str(), other.as_str())
 }

@@ -41,10 +41,11 @@ pub struct RestrictionDetails {
 }
 
 impl RestrictionDetails {
-    /// `None` for an unrestricted credential. `access` is `None` if the restriction is missing or damaged.
+    /// Describes the restriction of a credential. Returns `None` for an unrestricted credential. Pass `None` as `access` if the
+    /// restriction is missing or damaged.
     ///
     /// # Errors
-    /// When the folders of the account cannot be read.
+    /// Fails if the folders of the account cannot be read.
     pub async fn of(
         context: &AdminContext,
         caller: &Caller,
@@ -99,7 +100,8 @@ impl RestrictionDetails {
         Ok(Some(details))
     }
 
-    /// Sorts the addresses of a restriction by whether the account may still send from them.
+    /// Adds each sender address of a restriction to `send_from` if the account may still send from it, and otherwise to
+    /// `lost_senders`.
     async fn add_senders(
         &mut self,
         context: &AdminContext,
@@ -124,7 +126,7 @@ impl RestrictionDetails {
         Ok(())
     }
 
-    /// What the credential has lost since it was made, in words.
+    /// Describes the folders and sender addresses that the credential has lost since it was created.
     fn losses(&self) -> Vec<String> {
         let mut losses = Vec::new();
         match self.deleted_folders {

@@ -47,7 +47,7 @@ fn records_are_lines_of_a_zone_file() {
         "_smtp._tls.example.org. IN TXT \"v=TLSRPTv1; rua=mailto:postmaster@example.org\"",
     ];
     assert_eq!(lines, expected);
-    // Without a listener for it, the domain gets no mail here.
+    // Without an SMTP listener, the domain gets no mail here.
     let other = ["server.hostname=mail.example.net", "listeners.mx.enabled=false"];
     let lines: Vec<String> = records(&other, &[Algorithm::Rsa])
         .iter()

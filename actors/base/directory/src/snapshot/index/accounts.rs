@@ -6,14 +6,14 @@ use store::record::people::Origin;
 use super::{Edit, TenantIndex, hash};
 use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
 
-/// The source of accounts that SCIM has added. The source of those that SCIM has deleted begins with this.
+/// The `Origin::source` of accounts that SCIM has added. The source of accounts that SCIM has deleted has this text as a prefix.
 const SCIM: &str = "scim";
 
-/// Accounts of a tenant that can be listed and counted without a look at the others.
+/// An indexed subset of a tenant's accounts, which can be listed and counted without scanning the other accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum AccountSet {
-    /// People who do not refuse mail.
+    /// Accounts that are not groups and do not refuse mail.
     Receivers,
     /// People who [lack a second factor](DirectorySnapshot::lacks_second_factor) and are not suspended themselves.
     WithoutSecondFactor,
@@ -23,13 +23,13 @@ pub enum AccountSet {
     ScimGroups,
 }
 
-/// How far the active accounts of a tenant are from having second factors.
+/// How many active accounts of a tenant still lack a second factor, and how many are exempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FactorCounts {
     /// Accounts that lack a second factor and are not exempt.
     pub lacking: usize,
-    /// Those of them whose grace has ended.
+    /// Accounts among `lacking` whose grace period has ended.
     pub overdue: usize,
     /// Exempt accounts, with or without a second factor.
     pub exempt: usize,
@@ -85,7 +85,8 @@ impl TenantIndex {
 }
 
 impl DirectorySnapshot {
-    /// Call this while the snapshot has the account: after its insertion, and before its removal.
+    /// Adds or removes the index entries of an account. The account must be in the snapshot: call this after inserting the account,
+    /// and before removing it.
     pub(in crate::snapshot) fn index_account(&mut self, edit: Edit, id: AccountId) {
         let Some(account) = self.accounts.get(&id) else {
             return;
@@ -114,7 +115,7 @@ impl DirectorySnapshot {
         self.index.tenant(tenant).accounts.entries.len()
     }
 
-    /// The accounts and groups of a tenant by address, from a position on.
+    /// The accounts and groups of a tenant, sorted by address, skipping the first `position` entries.
     pub fn accounts_from(&self, tenant: TenantId, position: usize) -> impl Iterator<Item = AccountId> {
         let entries = self.index.tenant(tenant).accounts.entries.iter_from(position);
         self.index.visits.count(entries).filter_map(|entry| entry.account)
@@ -131,8 +132,9 @@ impl DirectorySnapshot {
         Some(entries.partition_point(|entry| *entry.key < *key))
     }
 
-    /// The accounts and groups of a tenant that *may* have each of the texts in their name or address, by address, after a lookup key.
-    /// The caller tests each by the rules of its protocol, and stops when it has enough.
+    /// Candidates for a search: the accounts and groups of a tenant that *may* have all `texts` in their name or address. They are
+    /// sorted by address, and begin after the lookup key `after`. The caller tests each candidate by the rules of its protocol, and
+    /// stops when it has enough.
     pub fn search_accounts<'a>(
         &'a self,
         tenant: TenantId,
@@ -145,7 +147,7 @@ impl DirectorySnapshot {
             .filter_map(|entry| entry.account)
     }
 
-    /// The groups of a tenant, by address.
+    /// The groups of a tenant, sorted by address.
     pub fn groups(&self, tenant: TenantId) -> impl Iterator<Item = AccountId> {
         let entries = self.index.tenant(tenant).groups.entries.iter_from(0);
         self.index.visits.count(entries).filter_map(|entry| entry.account)
@@ -156,7 +158,7 @@ impl DirectorySnapshot {
         self.index.tenant(tenant).digest
     }
 
-    /// The accounts in a set, the oldest first, from a position on.
+    /// The accounts of a tenant that are in a set, the oldest first, skipping the first `position` entries.
     pub fn accounts_in(
         &self,
         tenant: TenantId,
@@ -171,7 +173,7 @@ impl DirectorySnapshot {
         self.index.visits.count(entries).map(|(_, id)| *id)
     }
 
-    /// The number of accounts in a set.
+    /// The number of a tenant's accounts that are in a set.
     pub fn count_in(&self, tenant: TenantId, set: AccountSet) -> usize {
         self.count_oldest(tenant, set, |_| true)
     }
@@ -182,8 +184,8 @@ impl DirectorySnapshot {
         end - sets.partition_point(|(other, _)| *other < set)
     }
 
-    /// The accounts that SCIM has added or deleted and that *may* have a text, in any case, as their external id, user name, full
-    /// name or one of their addresses. The oldest come first.
+    /// Candidates for a SCIM filter: the accounts that SCIM has added or deleted, and whose external id, user name, full name or
+    /// one of whose addresses *may* equal `text`, ignoring case. The oldest come first.
     pub fn scim_accounts_named(&self, tenant: TenantId, text: &str) -> Vec<AccountId> {
         let found = self
             .index
@@ -193,7 +195,7 @@ impl DirectorySnapshot {
         self.index.visits.count(found).copied().collect()
     }
 
-    /// Counts who lacks a second factor.
+    /// Counts the accounts of a tenant that lack a second factor, are overdue, or are exempt.
     pub fn factor_counts(&self, tenant: TenantId, now: Timestamp) -> FactorCounts {
         let mut counts = FactorCounts::default();
         if !self.status(tenant).allows_login() {
@@ -204,13 +206,15 @@ impl DirectorySnapshot {
             return counts;
         };
 
-        // Without exemptions, the deadlines have the order of the ids, which begin with the time of creation.
+        // Ignoring exemptions, deadlines are in the same order as account ids, which begin with the creation time. So a binary
+        // search counts the overdue accounts.
         let mut strict = rule.clone();
         strict.exemptions.clear();
         counts.overdue = self.count_oldest(tenant, AccountSet::WithoutSecondFactor, |id| {
             strict.deadline(id).is_some_and(|deadline| deadline <= now)
         });
 
+        // Correct the counts for the accounts that are exempt now.
         for &id in rule.exemptions.keys() {
             if !rule.exempts(id, now) || self.tenant(id) != Some(tenant) || self.is_suspended(id) {
                 continue;

@@ -1,7 +1,7 @@
-//! Addresses in the order of their lookup keys, which can be searched for any part of the address or of its owner's name.
+//! A list of addresses, sorted by lookup key, with substring search in the address and in its owner's name.
 //!
-//! An inverted index leads from each word to its addresses. A suffix index leads from a part of a word to the word; it has each
-//! word once, however many people share that word.
+//! An inverted index maps each word to its addresses. A suffix index maps a part of a word to the word. The suffix index has each
+//! word only once, however many people share that word.
 
 use std::{iter, sync::Arc, vec};
 
@@ -9,23 +9,24 @@ use message::{AccountId, EmailAddress};
 
 use super::{Edit, SortedSet, Visits, hash};
 
-/// Bytes of each suffix that are kept.
+/// How many leading bytes of each suffix are indexed. Eight bytes fit into a `u64`.
 const SUFFIX_BYTES: usize = 8;
-/// Parts of the wanted texts that a search looks up.
+/// The most parts of the search texts that one search looks up in the suffix index.
 const MAX_LOOKUPS: usize = 16;
-/// Reading so many postings costs about as much as the caller's test of one entry.
+/// A search reads this many postings for each entry that it scans. Reading them costs about as much as the caller's test of one
+/// entry.
 const POSTINGS_PER_ENTRY: usize = 16;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     pub(super) key: Box<str>,
-    /// `None` for an alias or a mailing list.
+    /// The account that has the address. `None` for an alias or a mailing list.
     pub(super) account: Option<AccountId>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Posting {
-    /// Decides comparisons, so that they need not follow the pointer.
+    /// The hash of the entry's lookup key. It decides most comparisons, so that they need not dereference `entry`.
     key_hash: u64,
     entry: Arc<Entry>,
 }
@@ -33,7 +34,7 @@ struct Posting {
 #[derive(Clone, Default)]
 pub(super) struct AddressList {
     pub(super) entries: SortedSet<Arc<Entry>>,
-    /// By the hash of a word.
+    /// The inverted index: pairs of the hash of a word and an entry that contains the word.
     postings: SortedSet<(u64, Posting)>,
     /// The first bytes of each suffix of each word, with the hash of the word.
     suffixes: SortedSet<(u64, u64)>,
@@ -70,14 +71,15 @@ impl AddressList {
         for (start, _) in word.trim_end().char_indices() {
             let suffix = first_bytes(word.split_at(start).1, 0);
             let has_changed = self.suffixes.edit(edit, (suffix, word_hash));
-            // The index has all suffixes of a word, or none.
+            // The index has either all suffixes of a word or none. So if the first suffix needed no change, the others need none.
             if start == 0 && !has_changed {
                 return;
             }
         }
     }
 
-    /// The entries after a lookup key that contain all texts, and some others, which the caller must filter out.
+    /// Finds the entries after the lookup key `after` that contain all `texts`. Also yields false positives, which the caller must
+    /// filter out.
     pub(super) fn search<'a>(&'a self, texts: &[String], after: &str, visits: &'a Visits) -> Search<'a> {
         let mut lookups = Vec::new();
         for part in wanted_parts(texts).iter().take(MAX_LOOKUPS) {
@@ -108,8 +110,8 @@ impl AddressList {
 
 type Entries<'a> = Box<dyn Iterator<Item = &'a Entry> + Send + 'a>;
 
-/// A frequent text fills the caller's page soonest by a scan of the list, and a rare text by the index. A search does not know which
-/// kind it has, so it advances both until one lookup is complete.
+/// An iterator over search results. For a frequent text, scanning the list fills the caller's page fastest. For a rare text, the
+/// index does. The frequency is not known in advance, so the iterator advances both until one index lookup is complete.
 pub(super) enum Search<'a> {
     Scanning {
         scan: Entries<'a>,
@@ -118,14 +120,14 @@ pub(super) enum Search<'a> {
     LookedUp(vec::IntoIter<&'a Entry>),
 }
 
-/// The entries that have one part of a wanted text, in no order.
+/// An index lookup in progress. It collects the entries that contain one part of a search text, unsorted.
 pub(super) struct Lookup<'a> {
     unread: Entries<'a>,
     found: Vec<&'a Entry>,
 }
 
 impl Lookup<'_> {
-    /// Returns whether the lookup is complete.
+    /// Reads the next few postings. Returns whether the lookup is complete.
     fn advance(&mut self) -> bool {
         let before = self.found.len();
         self.found.extend(self.unread.by_ref().take(POSTINGS_PER_ENTRY));
@@ -156,9 +158,10 @@ impl<'a> Iterator for Search<'a> {
     }
 }
 
-/// The folded runs of digits and of other characters in a text. A space marks each end of a word that is not an end of the text:
-/// `nn.Lee7` has `NN␣`, `␣LEE␣` and `␣7`. So a search for `user7@` does not look at everybody who has a 7.
-fn words(text: &str) -> Vec<String> {
+/// Splits a text into case-folded words: runs of digits, and runs of other characters. A space marks each end of a word that is not
+/// an end of the text: `nn.Lee7` gives `NN␣`, `␣LEE␣` and `␣7`. So a search for `user7@` does not visit everybody whose name
+/// contains a 7.
+fn split_words(text: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut word = String::new();
     let mut was_digit = false;
@@ -185,14 +188,14 @@ fn words(text: &str) -> Vec<String> {
 }
 
 fn indexed_words(address: &EmailAddress, name: &str) -> Vec<String> {
-    let mut all = words(&format!(".{}.{name}.", address.local().folded()));
+    let mut all = split_words(&format!(".{}.{name}.", address.local().folded()));
     // The domain counts as one word, which saves postings.
     if let Some(domain) = address.domain().name() {
         let mut spellings = format!(".{domain}.");
         if domain.as_str().contains("xn--") {
             spellings = format!("{spellings}{}.", domain.shown());
         }
-        all.push(words(&spellings).concat());
+        all.push(split_words(&spellings).concat());
     }
 
     all.sort_unstable();
@@ -200,10 +203,11 @@ fn indexed_words(address: &EmailAddress, name: &str) -> Vec<String> {
     all
 }
 
-/// The words of the texts, and the ends of long words, because many of those may begin alike, as telephone numbers do.
+/// The strings to look up for a search: each word of the texts, and also the last bytes of each long word. Many long words may
+/// begin alike, as telephone numbers do.
 fn wanted_parts(texts: &[String]) -> Vec<String> {
     let mut parts = Vec::new();
-    for word in texts.iter().flat_map(|text| words(text)) {
+    for word in texts.iter().flat_map(|text| split_words(text)) {
         let mut starts = word.len().saturating_sub(SUFFIX_BYTES)..word.len();
         if word.len() > SUFFIX_BYTES
             && let Some(end) = starts.find_map(|start| word.get(start..))
@@ -215,7 +219,7 @@ fn wanted_parts(texts: &[String]) -> Vec<String> {
     parts
 }
 
-/// The beginning of a text as a number, which sorts like the text.
+/// Packs the first bytes of a text into a number that sorts like the text. A short text is filled up with `padding`.
 fn first_bytes(text: &str, padding: u8) -> u64 {
     let bytes = text.bytes().chain(iter::repeat(padding)).take(SUFFIX_BYTES);
     bytes.fold(0, |number, byte| (number << 8) | u64::from(byte))

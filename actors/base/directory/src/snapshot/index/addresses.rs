@@ -1,4 +1,4 @@
-//! Adds and removes addresses, and searches those of one kind.
+//! Adds addresses to the snapshot and removes them, and searches among accounts, aliases or mailing lists.
 
 use message::{AccountId, EmailAddress, TenantId};
 use store::record::directory::AddressOwner;
@@ -8,7 +8,7 @@ use crate::snapshot::DirectorySnapshot;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AddressKind {
-    /// Includes groups.
+    /// The address of an account or of a group.
     Account,
     Alias,
     List,
@@ -27,7 +27,7 @@ impl DirectorySnapshot {
             Some(_) => self.index_address(Edit::Remove, tenant, address),
         }
 
-        // Accounts are listed by their own records, which have their names.
+        // An account is indexed from its account record instead, because that record leads to the full name.
         let is_account = matches!(owner, AddressOwner::Account(_));
         self.index.references.set_owned(&key, true);
         self.addresses.insert_mut(key, owner);
@@ -66,7 +66,7 @@ impl DirectorySnapshot {
         self.addresses.size()
     }
 
-    /// Like [`Self::search_accounts`], for the lookup keys of any kind of address.
+    /// Like [`Self::search_accounts`], but searches accounts, aliases or mailing lists, and yields lookup keys.
     pub(crate) fn search_addresses<'a>(
         &'a self,
         tenant: TenantId,
@@ -84,7 +84,8 @@ impl DirectorySnapshot {
             .map(|entry| &*entry.key)
     }
 
-    /// For each alias of a tenant that contains a text in lower case, the account to which the alias leads alone.
+    /// Searches a tenant's aliases for a lower-case text. For each matching alias that leads to exactly one account, yields that
+    /// account.
     pub fn search_alias_owners<'a>(
         &'a self,
         tenant: TenantId,

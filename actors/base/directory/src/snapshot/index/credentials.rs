@@ -1,4 +1,5 @@
-//! Finds the tokens and sessions of one account. A server has about as many sessions as accounts.
+//! The index of tokens and sessions by account and by creator. A server has about as many sessions as accounts, so a scan would be
+//! slow.
 
 use message::{AccountId, TenantId};
 use store::{
@@ -19,7 +20,7 @@ pub(super) enum CredentialSet {
     ActingAs(Option<AccountId>),
     MadeLocally,
     MadeByAccount(AccountId),
-    /// By the hash of its id.
+    /// Credentials that another token or session has created. The number is the hash of the creator's id.
     MadeByCredential(u64),
 }
 
@@ -34,14 +35,14 @@ impl CredentialSet {
 }
 
 impl DirectorySnapshot {
-    /// Reads a role, a token, a session or a second factor again. Blocks.
+    /// Re-reads the record of a role, token, session or second factor, and updates the indexes. Does blocking I/O.
     pub(in crate::snapshot) fn update_access(&mut self, view: &View, key: &Key) {
         self.index_access(Edit::Remove, key);
         self.access.update(view, key);
         self.index_access(Edit::Add, key);
     }
 
-    /// Call this after `access` was read as a whole.
+    /// Rebuilds the indexes of credentials and second factors. Call this after the field `access` was replaced as a whole.
     pub(in crate::snapshot) fn index_all_access(&mut self) {
         let access = self.access.clone();
         self.index.credentials = SortedSet::default();
@@ -108,12 +109,12 @@ impl DirectorySnapshot {
         self.credentials_in(CredentialSet::Tokens)
     }
 
-    /// The tokens and sessions that act as the owner of an account; for `None`, those that act as an administrator.
+    /// The tokens and sessions that act as the owner of `account`. For `None`, returns those that act as an administrator.
     pub fn credentials_acting_as(&self, account: Option<AccountId>) -> Vec<&IndexedCredential> {
         self.credentials_in(CredentialSet::ActingAs(account))
     }
 
-    /// The tokens and sessions that have this maker.
+    /// The tokens and sessions that `maker` has created.
     pub fn credentials_made_by(&self, maker: &Maker) -> Vec<&IndexedCredential> {
         let mut found = self.credentials_in(CredentialSet::made_by(maker));
         found.retain(|credential| credential.record.maker == *maker);

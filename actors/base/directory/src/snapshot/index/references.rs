@@ -1,7 +1,7 @@
-//! The reverse index of aliases, guests, catch-alls and identities: from an address to the records that name that address.
+//! The reverse index of aliases, group guests, catch-alls and identities. It maps an address to the records that name the address.
 //!
-//! Where mail goes also depends on settings, domains and suspensions. So the index only yields candidates, and the usual
-//! resolution decides about each.
+//! Where mail goes also depends on settings, domains and suspensions. So the index only yields candidates, and the caller resolves
+//! each candidate to confirm it.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -12,29 +12,30 @@ use store::record::{directory::AddressOwner, people::GroupMail};
 use super::{CountedMap, Edit, SortedSet, hash};
 use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
 
-/// Targets or members of each address at which [`DirectorySnapshot::is_plainly_shared`] looks.
-const SAMPLE: usize = 16;
+/// How many targets of each alias, or members of each group, [`DirectorySnapshot::is_plainly_shared`] examines.
+const SAMPLE_SIZE: usize = 16;
 
 type Addresses = CountedMap<String, AddressOwner>;
 
+/// A record that names a target address.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Referrer {
-    /// The lookup key of an alias with this target.
+    /// An alias that has the address among its targets. Holds the alias's lookup key.
     Alias(Arc<str>),
-    /// A group with this guest.
+    /// A group that has the address among its guests.
     Group(AccountId),
-    /// A domain with this catch-all, as the pattern `*@domain`.
+    /// A domain that has the address as its catch-all. Holds the pattern `*@domain`.
     CatchAll(Arc<str>),
-    /// An account with this identity.
+    /// An account that has the address as an identity, and so may send as that address.
     Sender(AccountId),
 }
 
 #[derive(Clone, Default)]
 pub(super) struct References {
-    /// By the hash of the target's lookup key.
+    /// Pairs of the hash of a target's lookup key and a record that names the target.
     by_target: SortedSet<(u64, Referrer)>,
-    /// The targets that are no address of the directory, as `domain@local`. Only these can stand for another address, through a tag,
-    /// an alias domain, a pattern or a catch-all.
+    /// The targets that no account, alias or list owns, written as `domain@local` so that they sort by domain. Only such a target
+    /// can resolve to another address, through a tag, an alias domain, a wildcard or a catch-all.
     unowned: SortedSet<Box<str>>,
 }
 
@@ -74,7 +75,7 @@ impl References {
         }
     }
 
-    /// Notes that an address enters or leaves the directory.
+    /// Updates `unowned` when an address is added to the directory or removed from it.
     pub(super) fn set_owned(&mut self, key: &str, is_owned: bool) {
         if self.is_target(key) {
             let edit = if is_owned { Edit::Remove } else { Edit::Add };
@@ -86,7 +87,7 @@ impl References {
         self.by_target.values_of(hash(key)).next().is_some()
     }
 
-    /// The lookup keys of the unowned targets in a domain whose local part has this beginning.
+    /// The lookup keys of the unowned targets in `domain` whose local part starts with `beginning`.
     fn unowned_targets(&self, domain: &DomainName, beginning: &str) -> Vec<String> {
         let prefix = format!("{domain}@{beginning}");
         let first = self.unowned.partition_point(|target| **target < *prefix);
@@ -103,14 +104,15 @@ fn domain_first(key: &str) -> Box<str> {
     format!("{domain}@{local}").into()
 }
 
-/// The local part and the domain of a lookup key.
+/// Splits a lookup key into its local part and its domain.
 fn split_key(key: &str) -> Option<(&str, DomainName)> {
     let (local, domain) = key.rsplit_once('@')?;
     Some((local, DomainName::parse(domain.as_bytes()).ok()?))
 }
 
 impl DirectorySnapshot {
-    /// Call this while the snapshot has the domain: after its insertion, and before its removal.
+    /// Adds or removes the index entry of a domain's catch-all. The domain must be in the snapshot: call this after inserting the
+    /// domain, and before removing it.
     pub(in crate::snapshot) fn index_catch_all(&mut self, edit: Edit, name: &DomainName) {
         if let Some(target) = self
             .domains
@@ -129,7 +131,8 @@ impl DirectorySnapshot {
         self.index.visits.count(referrers).collect()
     }
 
-    /// The records that may name an address in any spelling, or an address that matches a pattern.
+    /// The records that may name the address `key` in any spelling: with a tag, or in an alias domain. If `key` is a wildcard
+    /// pattern, the records that may name an address which matches the pattern.
     fn referrers(&self, key: &str) -> BTreeSet<&Referrer> {
         let Some((local, main)) = split_key(key) else {
             return BTreeSet::new();
@@ -161,7 +164,7 @@ impl DirectorySnapshot {
             .collect()
     }
 
-    /// The lookup keys of the aliases that may have exactly this target, in order.
+    /// The sorted lookup keys of the aliases that may have exactly the target `key`. A hash collision can add other aliases.
     pub(crate) fn aliases_with_target(&self, key: &str) -> Vec<&str> {
         let mut aliases = Vec::new();
         for referrer in self.exact_referrers(key) {
@@ -172,8 +175,9 @@ impl DirectorySnapshot {
         aliases
     }
 
-    /// The lookup keys of the aliases and groups whose targets or guests may stand for an address.
-    pub(in crate::snapshot) fn possibly_leading_to(&self, address: &EmailAddress) -> Vec<&str> {
+    /// Candidates for the aliases and groups that lead to an address: the lookup keys of those with a target or guest that may
+    /// resolve to the address.
+    pub(in crate::snapshot) fn candidate_aliases_and_groups(&self, address: &EmailAddress) -> Vec<&str> {
         let mut keys = Vec::new();
         for referrer in self.referrers(&address.lookup_key()) {
             match referrer {
@@ -185,8 +189,8 @@ impl DirectorySnapshot {
         keys
     }
 
-    /// The accounts with an identity that may stand for an address.
-    pub(crate) fn possibly_sending_as(&self, address: &EmailAddress) -> Vec<AccountId> {
+    /// Candidates for the accounts that may send as an address: those with an identity that may resolve to the address.
+    pub(crate) fn candidate_senders(&self, address: &EmailAddress) -> Vec<AccountId> {
         let mut accounts = Vec::new();
         for referrer in self.referrers(&address.lookup_key()) {
             if let Referrer::Sender(account) = referrer {
@@ -196,7 +200,7 @@ impl DirectorySnapshot {
         accounts
     }
 
-    /// Whether an account has the address with this lookup key as an identity.
+    /// Whether any account has the address with this lookup key as an identity.
     pub fn is_identity(&self, key: &str) -> bool {
         let referrers = self.index.references.by_target.values_of(hash(key));
         for referrer in self.index.visits.count(referrers) {
@@ -214,8 +218,9 @@ impl DirectorySnapshot {
         self.accounts.get(&account)?.addresses.first().map(String::as_str)
     }
 
-    /// The aliases that lead to an account alone, in order.
+    /// The aliases that lead only to this account, sorted by lookup key.
     pub(in crate::snapshot) fn own_aliases(&self, account: AccountId) -> Vec<EmailAddress> {
+        // Walk backwards from the account, and collect every address that may lead to it.
         let mut reached = BTreeSet::new();
         let mut waiting = Vec::from_iter(self.key_of(account));
         while let Some(key) = waiting.pop() {
@@ -236,6 +241,7 @@ impl DirectorySnapshot {
             }
         }
 
+        // Resolve each collected alias, and keep it if it reaches nobody else.
         let mut aliases = Vec::new();
         for key in reached {
             if matches!(self.addresses.get(key), Some(AddressOwner::Alias(_)))
@@ -249,7 +255,8 @@ impl DirectorySnapshot {
         aliases
     }
 
-    /// Whether a sample of the recipients of an address already has two people. That saves resolving an alias for the whole staff.
+    /// Whether a small sample of the recipients of an address already contains two people. This shortcut avoids resolving a large
+    /// alias, such as one for the whole staff.
     pub(in crate::snapshot) fn is_plainly_shared(&self, key: &str) -> bool {
         let mut people = 0;
         let mut seen = BTreeSet::new();
@@ -264,13 +271,13 @@ impl DirectorySnapshot {
             }
             match owner {
                 Some(AddressOwner::Alias(targets)) => {
-                    waiting.extend(targets.iter().take(SAMPLE).map(EmailAddress::lookup_key));
+                    waiting.extend(targets.iter().take(SAMPLE_SIZE).map(EmailAddress::lookup_key));
                 }
                 Some(AddressOwner::Account(id)) => match self.group(*id).map(|group| group.mail) {
                     None => people += usize::from(!self.is_suspended(*id)),
                     Some(GroupMail::Mailbox | GroupMail::Refused) => {}
                     Some(_) => {
-                        let members = self.members(*id).take(SAMPLE);
+                        let members = self.members(*id).take(SAMPLE_SIZE);
                         waiting.extend(
                             members
                                 .filter_map(|member| self.key_of(member))

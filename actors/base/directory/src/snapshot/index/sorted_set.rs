@@ -1,15 +1,15 @@
-//! A sorted set whose copies share what is the same in both: a B+ tree that knows the size of each subtree.
+//! A persistent sorted set: clones share their unchanged nodes. It is a B+ tree that stores the size of each subtree.
 //!
-//! The trees of `rpds` take two allocations for each item, which is several times the size of an index entry, and cannot find an
-//! item by its position.
+//! The trees of the crate `rpds` are not used here. They take two allocations for each item, which is several times the size of an
+//! index entry, and they cannot find an item by its position.
 
 use std::{iter, mem, sync::Arc};
 
 use super::Edit;
 
 const MAX_ITEMS: usize = if cfg!(test) { 4 } else { 64 };
-/// A leaf grows by so many items, because doubling would leave a third of the memory unused.
-const GROWTH: usize = 8;
+/// The capacity of a full leaf grows by this many items. Doubling the capacity would leave a third of the memory unused.
+const LEAF_GROWTH_ITEMS: usize = 8;
 
 #[derive(Clone)]
 pub(crate) struct SortedSet<T> {
@@ -19,9 +19,9 @@ pub(crate) struct SortedSet<T> {
 
 #[derive(Clone)]
 struct Node<T> {
-    /// In a leaf, the items. In a branch, the lower bound of each child but the first.
+    /// In a leaf, the items. In a branch, the lower bound of each child except the first.
     items: Vec<T>,
-    /// Empty in a leaf. Children are removed when they are empty, and never merged.
+    /// The subtrees of a branch; empty in a leaf. A subtree is removed when it becomes empty, and subtrees are never merged.
     children: Vec<SortedSet<T>>,
 }
 
@@ -48,7 +48,7 @@ impl<T> SortedSet<T> {
         self.len
     }
 
-    /// Like [`slice::partition_point`].
+    /// The position of the first item for which `is_before` is false, as in [`slice::partition_point`].
     pub(crate) fn partition_point(&self, is_before: impl Fn(&T) -> bool) -> usize {
         let index = self.node.items.partition_point(&is_before);
         let Some(child) = self.node.children.get(index) else {
@@ -58,7 +58,7 @@ impl<T> SortedSet<T> {
         skipped + child.partition_point(is_before)
     }
 
-    /// The items from a position on.
+    /// Iterates over the items in order, skipping the first `position` items.
     pub(crate) fn iter_from(&self, mut position: usize) -> impl Iterator<Item = &T> {
         let leaves = iter::from_fn(move || {
             let items = self.rest_of_leaf(position)?;
@@ -83,7 +83,7 @@ impl<T> SortedSet<T> {
 }
 
 impl<K: Ord, V> SortedSet<(K, V)> {
-    /// The values of a key, in a set that serves as a multimap.
+    /// Treats a set of pairs as a multimap, and returns the values that are paired with `key`.
     pub(crate) fn values_of(&self, key: K) -> impl Iterator<Item = &V> {
         let first = self.partition_point(|(other, _)| *other < key);
         self.iter_from(first)
@@ -93,7 +93,7 @@ impl<K: Ord, V> SortedSet<(K, V)> {
 }
 
 impl<T: Ord + Clone> SortedSet<T> {
-    /// Returns whether the set has changed.
+    /// Adds or removes an item. Returns whether the set has changed.
     pub(crate) fn edit(&mut self, edit: Edit, item: T) -> bool {
         if edit == Edit::Remove {
             return self.remove(&item);
@@ -124,7 +124,7 @@ impl<T: Ord + Clone> SortedSet<T> {
             return false;
         } else {
             if node.items.len() == node.items.capacity() {
-                node.items.reserve_exact(GROWTH);
+                node.items.reserve_exact(LEAF_GROWTH_ITEMS);
             }
             node.items.insert(index, item);
         }
@@ -133,7 +133,7 @@ impl<T: Ord + Clone> SortedSet<T> {
         true
     }
 
-    /// Takes the upper half away, and returns that half with its lower bound.
+    /// If the top node is full, splits off its upper half. Returns the lower bound of that half, and the half.
     fn split_if_full(&mut self) -> Option<(T, Self)> {
         if self.node.items.len() < MAX_ITEMS {
             return None;

@@ -1,4 +1,4 @@
-//! Counts the entries that loops over the snapshot visit, so that a request which walks the directory shows.
+//! Counts the entries that loops over the snapshot visit. The count reveals a request that scans the whole directory.
 
 use std::{
     hash::Hash,
@@ -11,7 +11,7 @@ use std::{
 
 use rpds::HashTrieMapSync;
 
-/// Copies share the count.
+/// A counter of visited entries. Clones share the counter.
 #[derive(Clone, Default)]
 pub(crate) struct Visits(Arc<AtomicUsize>);
 
@@ -20,7 +20,7 @@ impl Visits {
         self.0.load(Relaxed)
     }
 
-    /// The shared count is written only once, when the loop has ended.
+    /// Wraps an iterator so that its items are counted. The shared counter is updated only once, when the iterator is dropped.
     pub(crate) fn count<I: Iterator>(&self, entries: I) -> Counted<'_, I> {
         Counted {
             entries,
@@ -54,7 +54,7 @@ impl<I> Drop for Counted<'_, I> {
     }
 }
 
-/// A map whose loops are counted without their callers' help.
+/// A hash map that counts the entries which its iterators yield, so that callers cannot forget to count them.
 pub(crate) struct CountedMap<K: Eq + Hash, V> {
     map: HashTrieMapSync<K, V>,
     pub(super) visits: Visits,

@@ -1,5 +1,5 @@
-//! Whether a tenant requires a second factor of an account. Logins and sessions ask at every use, so no timer has to act when
-//! a period of grace ends.
+//! Whether a tenant requires an account to have a second factor. Logins and sessions check this at every use, so no timer has to
+//! act when a grace period ends.
 
 use message::{AccountId, TenantId, Timestamp};
 use store::{key::Key, read, record::organisation::FactorRule, view::View};
@@ -7,7 +7,8 @@ use store::{key::Key, read, record::organisation::FactorRule, view::View};
 use super::{DirectorySnapshot, PolicyIndex};
 
 impl PolicyIndex {
-    /// Reads the rule of a tenant again. Blocks.
+    /// Re-reads a tenant's rule about second factors. If the record is unreadable, everybody in the tenant needs a second factor.
+    /// Does blocking I/O.
     pub(super) fn update_factor_rule(&mut self, view: &View, tenant: TenantId, key: &Key) {
         match read::record(view, key) {
             Ok(Some(rule)) => self.factor_rules.insert_mut(tenant, rule),
@@ -32,12 +33,12 @@ impl DirectorySnapshot {
         self.policy.factor_rules.get(&tenant)
     }
 
-    /// From when the tenant requires a second factor of an account, whether or not the account has one.
+    /// The time from which the tenant requires the account to have a second factor, whether or not the account has one.
     pub fn factor_deadline(&self, account: AccountId) -> Option<Timestamp> {
         self.factor_rule(self.tenant(account)?)?.deadline(account)
     }
 
-    /// Whether that deadline has come.
+    /// Whether the account's deadline for setting up a second factor has passed.
     pub fn is_factor_enforced(&self, account: AccountId, now: Timestamp) -> bool {
         self.factor_deadline(account)
             .is_some_and(|deadline| deadline <= now)
@@ -55,7 +56,8 @@ impl DirectorySnapshot {
         has_password && found.profile.group.is_none() && !self.access.second_factors.contains(&account)
     }
 
-    /// Whether mail programs, which cannot ask for a second factor, are refused the password of an account.
+    /// Whether mail clients must use an app password for this account. They cannot ask for a second factor, so the main password is
+    /// refused if the account has a second factor or must have one.
     pub fn needs_app_password(&self, account: AccountId, now: Timestamp) -> bool {
         self.access.second_factors.contains(&account) || self.is_factor_enforced(account, now)
     }

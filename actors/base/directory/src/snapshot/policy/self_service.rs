@@ -1,7 +1,7 @@
-//! Whether an organisation lets its users have masks, connected accounts and AI assistants, and send through other providers.
+//! Whether a tenant lets its users have masked addresses, connected accounts and AI assistants, and send through other providers.
 //!
-//! Every path asks here at each use, and nothing is deleted or paused when a feature is turned off. So a reload, another tier or
-//! the tenant's own rule applies at once, and all goes on by itself when the feature is turned on again.
+//! Each use of a feature checks here, and nothing is deleted or paused when a feature is turned off. So a reload, a change of tier
+//! or the tenant's own rule takes effect at once, and everything resumes by itself when the feature is turned on again.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -18,7 +18,7 @@ use store::{
 use super::{DirectorySnapshot, PolicyIndex};
 
 impl PolicyIndex {
-    /// Reads the rule of a tenant again. Blocks.
+    /// Re-reads a tenant's rule about self-service. If the record is unreadable, all features are turned off. Does blocking I/O.
     pub(super) fn update_self_service_rule(&mut self, view: &View, tenant: TenantId, key: &Key) {
         match read::record(view, key) {
             Ok(Some(rule)) => self.self_service_rules.insert_mut(tenant, rule),
@@ -49,7 +49,7 @@ fn turned_off_in(tier: &Tier) -> Vec<SelfService> {
     features
 }
 
-/// Whether a list of what is turned off rules out a feature. Without connected accounts, nothing is sent through them either.
+/// Whether a list of disabled features disables `feature`. Disabling connected accounts also disables sending through them.
 fn rules_out<'a>(turned_off: impl IntoIterator<Item = &'a SelfService>, feature: SelfService) -> bool {
     turned_off.into_iter().any(|&off| {
         off == feature || (off == SelfService::ConnectedAccounts && feature == SelfService::ProviderSending)
@@ -65,15 +65,16 @@ impl DirectorySnapshot {
         self.turned_off_by_tier = Arc::new(by_tier);
     }
 
-    /// Whether the users of a tenant have a feature: both the tier and the tenant must allow it.
+    /// Whether the users of a tenant may use a self-service feature. Both the tier and the tenant's own rule must allow the
+    /// feature.
     pub fn allows(&self, tenant: TenantId, feature: SelfService) -> bool {
         self.tier_allows(tenant, feature) && self.tenant_allows(tenant, feature)
     }
 
-    /// Like [`Self::allows`], with a refusal that a user understands.
+    /// Checks that a tenant [allows](Self::allows) a self-service feature.
     ///
     /// # Errors
-    /// When the feature is turned off.
+    /// Fails with a message for the user if the feature is turned off.
     pub fn require_allowed(&self, tenant: TenantId, feature: SelfService) -> Result<(), Problem> {
         if !self.allows(tenant, feature) {
             let reason = format!("the organisation has turned off {}", feature.description());
