@@ -1,6 +1,8 @@
 //! The operations that change the targets of an alias, set an alias domain, and set which recipients of a split domain are on the
 //! other server.
 
+pub(crate) mod lifecycle;
+
 use std::collections::{BTreeMap, HashSet};
 
 use message::{DomainName, EmailAddress, TenantId};
@@ -19,9 +21,8 @@ use store::{
 };
 
 use crate::{
-    argument, commit, current_snapshot,
-    domains::{as_arguments, check_target, find_alias, note_unknown_targets},
-    find_domain, make, require_format_level,
+    addresses::{as_arguments, check_target, note_unknown_targets},
+    argument, commit, current_snapshot, find_domain, make, require_format_level,
 };
 
 /// Where the mail of an alias goes.
@@ -75,6 +76,24 @@ fn check_targets(targets: &[EmailAddress]) -> Result<(), Problem> {
     targets
         .iter()
         .try_for_each(|target| check_target(target).map(drop))
+}
+
+/// Reads an alias from the store. Returns its tenant, its address as stored, and its targets.
+async fn find_alias(
+    context: &AdminContext,
+    address: &EmailAddress,
+) -> Result<(TenantId, EmailAddress, Vec<EmailAddress>), Problem> {
+    let wanted = address.clone();
+    let found = context
+        .read(move |store| directory::find_address(&store.snapshot(), &wanted))
+        .await?;
+    match found.map(|(tenant, found)| (tenant, found.address, found.owner)) {
+        Some((tenant, address, AddressOwner::Alias(targets))) => Ok((tenant, address, targets)),
+        Some((_, address, AddressOwner::Account(_))) => Err(Problem::not_found(format!(
+            "{address} is an account, not an alias"
+        ))),
+        _ => Err(Problem::not_found(format!("there is no alias {address}"))),
+    }
 }
 
 /// Reads an alias, and returns a command that leaves it unchanged. The caller then puts the new targets into the command's `after`.

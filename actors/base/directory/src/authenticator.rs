@@ -18,15 +18,13 @@ mod permits;
 mod verified;
 
 use std::{
-    net::IpAddr,
     pin::{Pin, pin},
     sync::Arc,
     time::Duration,
 };
 
 use auth::{
-    AppPassword, Cost, LoginName, LoginThrottle, PasswordHash, PasswordHolder, ScramVerifier, Secret,
-    saslprep,
+    AppPassword, LoginThrottle, PasswordHash, ScramVerifier, Secret, saslprep,
     throttle::{Admission, ThrottleLimits},
 };
 use config::{AuthConfig, Config};
@@ -43,32 +41,21 @@ use self::{
     checks::{LdapEntry, StoredPassword},
     permits::{LoginPermits, PermitLimits},
 };
+pub use crate::login_attempt::LoginAttempt;
+use crate::{
+    Credentials, Directory,
+    ldap::{self, BindAnswer},
+    password_hashing::argon2_cost,
+};
+
 pub use self::{
     client::{ANSWER_LIMIT, PasswordRefusal, verify_password},
     permits::LoginPermit,
     verified::VerifiedPasswords,
 };
-use crate::{
-    Credentials, Directory,
-    ldap::{self, BindAnswer},
-};
 
 /// One in this many hashing permits is reserved for IP addresses from which the account has logged in before.
 const RESERVED_PERMITS_DIVISOR: u32 = 4;
-
-/// An attempt to log in.
-#[derive(Clone, Debug)]
-pub struct LoginAttempt {
-    /// The login name that the client gave.
-    pub name: LoginName,
-    /// The IP address of the client.
-    pub peer: IpAddr,
-    /// The protocol of the login. It decides which app passwords work, and whether the main password does.
-    pub protocol: Protocol,
-    /// Identifies the connection, if the connection stays logged in. While it is open, its password stays cached, and need not be
-    /// hashed again after a restart of the server.
-    pub holder: Option<PasswordHolder>,
-}
 
 /// Messages to the authenticator.
 pub enum Msg {
@@ -208,7 +195,7 @@ impl Actor for Authenticator {
         Ok(State {
             throttle: LoginThrottle::new(throttle_limits(auth)),
             cache: args.cache,
-            decoy: Arc::new(PasswordHash::decoy(rand::random(), cost(auth)?)),
+            decoy: Arc::new(PasswordHash::decoy(rand::random(), argon2_cost(auth)?)),
             workers: Arc::new(Semaphore::new(auth.workers as usize)),
             hashing: LoginPermits::new(hashing_limits(auth)),
             exchanges: LoginPermits::new(exchange_limits(auth)),
@@ -241,7 +228,7 @@ impl Actor for Authenticator {
     async fn configure(_: &Context<Msg>, settings: &Settings, state: &mut State) -> Result<(), ActorError> {
         let auth = &settings.of::<Config>().auth;
         state.throttle.configure(throttle_limits(auth));
-        state.decoy = Arc::new(PasswordHash::decoy(rand::random(), cost(auth)?));
+        state.decoy = Arc::new(PasswordHash::decoy(rand::random(), argon2_cost(auth)?));
         state.workers = Arc::new(Semaphore::new(auth.workers as usize));
         state.hashing = LoginPermits::new(hashing_limits(auth));
         state.exchanges = LoginPermits::new(exchange_limits(auth));
@@ -388,24 +375,25 @@ impl State {
             return reply.send(PasswordResult::Busy);
         }
 
-        // `reference` is `None` if the main password cannot work for this login. The decoy is hashed then.
+        // `stored` is `None` if the main password cannot work for this login. The decoy is hashed then.
         let account = attempt.name.address().and_then(|address| snapshot.login(address));
-        let reference = account
+        let stored = account
             .as_ref()
             .filter(|(account, _)| self.takes_own_password(*account, &attempt))
             .and_then(|(account, credentials)| {
                 StoredPassword::of(&snapshot, &config, *account, credentials.password.as_ref())
             });
 
-        if let Some((account, credentials)) = &account
-            && (self.is_app_password(*account, credentials, &attempt, &password)
-                || reference
+        if let Some((account, credentials)) = &account {
+            let is_accepted = self.is_app_password(*account, credentials, &attempt, &password)
+                || stored
                     .as_ref()
-                    .is_some_and(|reference| self.is_cached(reference, &attempt, &password)))
-        {
-            self.record_success(&attempt);
-            reply.send(PasswordResult::Correct(*account));
-            return;
+                    .is_some_and(|stored| self.is_cached(stored, &attempt, &password));
+            if is_accepted {
+                self.record_success(&attempt);
+                reply.send(PasswordResult::Correct(*account));
+                return;
+            }
         }
 
         if let Some((account, _)) = &account
@@ -418,16 +406,16 @@ impl State {
             reply.send(PasswordResult::Busy);
             return;
         };
-        let entry = reference.as_ref().and_then(|reference| reference.entry.clone());
-        let check: Pin<Box<dyn Future<Output = CheckOutcome> + Send>> = match (reference, entry) {
-            (Some(reference), Some(entry)) => {
-                match self.admit_bind(&reference, &entry, &password, is_known_address) {
-                    BindAdmission::Ask => Box::pin(bind(reference, entry, password.clone())),
+        let entry = stored.as_ref().and_then(|stored| stored.entry.clone());
+        let check: Pin<Box<dyn Future<Output = CheckOutcome> + Send>> = match (stored, entry) {
+            (Some(stored), Some(entry)) => {
+                match self.admit_bind(&stored, &entry, &password, is_known_address) {
+                    BindAdmission::Ask => Box::pin(bind(stored, entry, password.clone())),
                     BindAdmission::KnownWrong => Box::pin(async { CheckOutcome::Hashed(None) }),
                     BindAdmission::Wait => return reply.send(PasswordResult::Throttled),
                 }
             }
-            (reference, _) => Box::pin(self.hash(reference, password.clone(), config)),
+            (stored, _) => Box::pin(self.hash(stored, password.clone(), config)),
         };
 
         let me = ctx.address();
@@ -446,7 +434,7 @@ impl State {
 
     fn hash(
         &mut self,
-        reference: Option<StoredPassword>,
+        stored: Option<StoredPassword>,
         password: Secret,
         config: Arc<Config>,
     ) -> impl Future<Output = CheckOutcome> + use<> {
@@ -457,7 +445,7 @@ impl State {
 
         async move {
             let worker = workers.acquire().await;
-            let compare = move || checks::compare(reference, &password, &decoy, &config.auth);
+            let compare = move || checks::compare(stored, &password, &decoy, &config.auth);
             // A panic while hashing counts as a wrong password. If it crashed the actor, any client could reset the counts of
             // failed logins.
             let verified = catching(pin!(blocking(compare))).await.unwrap_or_else(|panic| {
@@ -477,7 +465,7 @@ impl State {
     /// for IP addresses from which the account has logged in before.
     fn admit_bind(
         &mut self,
-        reference: &StoredPassword,
+        stored: &StoredPassword,
         entry: &LdapEntry,
         password: &Secret,
         is_known_address: bool,
@@ -488,7 +476,7 @@ impl State {
             limit => limit - 1,
         };
         self.binds
-            .admit(self.clock.tick(), reference.account, password, limit)
+            .admit(self.clock.tick(), stored.account, password, limit)
     }
 
     /// Whether the account's main password is allowed for this protocol and this client's network.
@@ -523,12 +511,12 @@ impl State {
     }
 
     /// Whether the password is in the cache of recently verified passwords. If so, the connection keeps the entry alive.
-    fn is_cached(&self, reference: &StoredPassword, attempt: &LoginAttempt, password: &Secret) -> bool {
+    fn is_cached(&self, stored: &StoredPassword, attempt: &LoginAttempt, password: &Secret) -> bool {
         let prepared = saslprep::for_hash(password.clone());
         let mut cache = self.cache.lock();
-        let is_cached = cache.contains(self.clock.tick(), reference.account, &reference.hash, &prepared);
+        let is_cached = cache.contains(self.clock.tick(), stored.account, &stored.hash, &prepared);
         if is_cached && let Some(holder) = attempt.holder.clone() {
-            cache.hold(holder, reference.account, &reference.hash, &prepared);
+            cache.hold(holder, stored.account, &stored.hash, &prepared);
         }
         is_cached
     }
@@ -543,10 +531,10 @@ impl State {
         } = hashed;
         let verified = match outcome {
             CheckOutcome::Hashed(verified) => verified,
-            CheckOutcome::Bound(reference, answer) => {
-                self.binds.finish(reference.account, &password, &answer);
+            CheckOutcome::Bound(stored, answer) => {
+                self.binds.finish(stored.account, &password, &answer);
                 match answer {
-                    Ok(BindAnswer::Accepted) => Some(reference),
+                    Ok(BindAnswer::Accepted) => Some(stored),
                     Ok(BindAnswer::Wrong | BindAnswer::Barred) => None,
                     Err(_) => return reply.send(PasswordResult::Busy),
                 }
@@ -596,7 +584,7 @@ impl State {
     }
 }
 
-async fn bind(reference: StoredPassword, entry: Arc<LdapEntry>, password: Secret) -> CheckOutcome {
+async fn bind(stored: StoredPassword, entry: Arc<LdapEntry>, password: Secret) -> CheckOutcome {
     // A panic counts as an outage of the LDAP server, so that a malformed answer cannot crash the authenticator again and again.
     let binding = ldap::try_password(&entry.directory, &entry.name, password.expose());
     let answer = catching(pin!(binding)).await.unwrap_or_else(|panic| {
@@ -607,7 +595,7 @@ async fn bind(reference: StoredPassword, entry: Arc<LdapEntry>, password: Secret
     if let Err(error) = &answer {
         tracing::warn!(target: "angarium::authenticator", directory = entry.source, why = error, "cannot check a password at the LDAP directory");
     }
-    CheckOutcome::Bound(reference, answer)
+    CheckOutcome::Bound(stored, answer)
 }
 
 fn throttle_limits(auth: &AuthConfig) -> ThrottleLimits {
@@ -635,11 +623,6 @@ fn exchange_limits(auth: &AuthConfig) -> PermitLimits {
         unknown: u32::MAX,
         per_address: auth.max_waiting_per_address,
     }
-}
-
-pub(crate) fn cost(auth: &AuthConfig) -> Result<Cost, ActorError> {
-    let memory_kib = u32::try_from(auth.argon2_memory.as_bytes() / 1024).unwrap_or(u32::MAX);
-    Cost::new(memory_kib, auth.argon2_iterations, auth.argon2_parallelism).map_err(ActorError::because)
 }
 
 #[cfg(test)]

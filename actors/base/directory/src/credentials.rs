@@ -23,6 +23,7 @@ pub mod invitations;
 pub mod long_requests;
 pub mod made;
 pub mod provenance;
+pub(crate) mod registry;
 pub mod restricting;
 pub mod rights;
 pub mod roles;

@@ -13,12 +13,11 @@ use store::{
 };
 
 use crate::{
-    access,
-    accounts::{FoundAccount, domain_of_account},
-    argument, commit,
-    domains::{commit_address, not_in_local_domain},
-    lists,
-    succession::Handover,
+    DirectorySnapshot, access,
+    accounts::lookup::FoundAccount,
+    addresses::{commit_address, domain_of_account, not_in_local_domain},
+    argument, commit, lists,
+    succession::{self, Handover},
     suspended,
 };
 
@@ -45,6 +44,21 @@ impl FoundDeleted {
             record: self.deleted.account,
             state: self.state,
         }
+    }
+
+    /// Builds the commands that remove this deleted account from aliases and catch-alls. Commit them before [`Self::purge`]. Does
+    /// blocking I/O.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub fn vacate(&self, view: &View, snapshot: &DirectorySnapshot) -> Result<Vec<Command>, Problem> {
+        succession::plan_expiry(
+            view,
+            snapshot,
+            self.tenant,
+            self.id,
+            &self.deleted.account.address,
+        )
     }
 
     /// Builds the command that deletes the account permanently. Does blocking I/O.

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use config::Config;
-use dkim::{Algorithm, KeyError, MessageSigner, SignatureIdentity, SigningKey};
+use dkim::{Algorithm, SigningKey};
 use message::{address::DomainName, id::TenantId, time::Timestamp};
 use operation_schema::{Problem, Spec, Time, command::TEXT};
 use runtime::{
@@ -20,96 +20,12 @@ use store::{
     read::directory,
     record::directory::DkimKey,
 };
-use tokio::sync::OnceCell;
 
-use super::{Directory, commit, dns, find_domain, require_adoption_level};
+pub use crate::domain_keys::DomainKeys;
+use crate::{Directory, commit, dns, find_domain, require_adoption_level};
 
 /// Mail is signed with both RSA and Ed25519, because some verifiers do not support Ed25519.
 const ALGORITHMS: [Algorithm; 2] = [Algorithm::Rsa, Algorithm::Ed25519];
-
-/// The keys that sign the mail of a domain.
-#[derive(Debug)]
-pub struct DomainKeys {
-    domain: DomainName,
-    /// At most one key of each algorithm, each with its selector.
-    keys: Vec<(DomainName, SigningKey)>,
-}
-
-/// The cache of a domain's DKIM keys, which are read from the store at their first use. Any change of the domain replaces the cell.
-pub(super) type KeyCell = Arc<OnceCell<Arc<DomainKeys>>>;
-
-impl DomainKeys {
-    /// Parses the stored keys of a domain, and keeps the first usable key of each algorithm.
-    #[must_use]
-    pub fn read(domain: DomainName, stored: &[DkimKey]) -> Self {
-        let mut keys: Vec<(DomainName, SigningKey)> = Vec::new();
-        for DkimKey {
-            selector,
-            private_key,
-            ..
-        } in stored
-        {
-            match SigningKey::parse(private_key) {
-                Ok(key) if keys.iter().any(|(_, known)| known.algorithm() == key.algorithm()) => {}
-                Ok(key) => keys.push((selector.clone(), key)),
-                Err(error) => {
-                    tracing::error!(target: "angarium::directory", %domain, %selector, why = %error, "cannot use a DKIM key");
-                }
-            }
-        }
-        Self { domain, keys }
-    }
-
-    /// Returns the DKIM-Signature header fields to prepend to a message. Empty if the domain has no keys.
-    ///
-    /// # Errors
-    /// Fails with [`KeyError`] if a key cannot be used.
-    pub fn sign(&self, message: MessageSigner, at: Timestamp) -> Result<String, KeyError> {
-        let keys = self.keys.iter();
-        let identities = keys.map(|(selector, key)| SignatureIdentity {
-            domain: &self.domain,
-            selector,
-            key,
-        });
-        message.finish(&identities.collect::<Vec<_>>(), at)
-    }
-
-    /// Whether the domain can add an ARC seal. That needs an RSA key, because ARC verifiers support no other kind.
-    #[must_use]
-    pub fn can_seal(&self) -> bool {
-        self.sealing_identity().is_some()
-    }
-
-    /// Returns the ARC header fields from [`MessageSigner::seal`] to prepend to a message. Empty unless the domain [can
-    /// seal](Self::can_seal).
-    ///
-    /// # Errors
-    /// Fails with [`KeyError`] if the key cannot be used.
-    pub fn seal(&self, message: MessageSigner, at: Timestamp) -> Result<String, KeyError> {
-        match self.sealing_identity() {
-            Some(identity) => message.seal(&identity, at),
-            None => Ok(String::new()),
-        }
-    }
-
-    /// Whether the key with this selector is one of those that sign the domain's mail now.
-    #[must_use]
-    pub fn signs_with(&self, selector: &DomainName) -> bool {
-        self.keys.iter().any(|(own, _)| own == selector)
-    }
-
-    fn sealing_identity(&self) -> Option<SignatureIdentity<'_>> {
-        let (selector, key) = self
-            .keys
-            .iter()
-            .find(|(_, key)| key.algorithm() == Algorithm::Rsa)?;
-        Some(SignatureIdentity {
-            domain: &self.domain,
-            selector,
-            key,
-        })
-    }
-}
 
 impl Directory {
     /// The DKIM keys that sign mail from a local domain. `None` if the domain is not local.

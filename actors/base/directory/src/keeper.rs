@@ -6,18 +6,17 @@
 use std::{sync::Arc, time::Duration};
 
 use config::Config;
-use operation_schema::Problem;
-use runtime::{condition::Condition, node::Node};
-use store::{
-    apply::Change,
-    command::Command,
-    feed::{Changes, Feed},
-    propose::Answer,
-};
+use runtime::node::Node;
+use store::{apply::Change, engine::StoreError, feed::Changes};
 use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Settings, Tasks};
 use tokio::{sync::mpsc, time::sleep};
 
-use crate::{Directory, DirectorySnapshot, credentials::connections, loader};
+use crate::{
+    Directory, DirectorySnapshot,
+    credentials::connections,
+    loader,
+    publishing::{Msg, send_changes},
+};
 
 /// How long the actor's start may wait for the main database. The server cannot work without that database, so giving up sooner
 /// would not help.
@@ -25,21 +24,6 @@ const START_LIMIT: Duration = Duration::from_secs(3600);
 
 /// The delay before a read is retried after the database has failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-/// The longest time that an operation waits for sessions to see its change.
-const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Messages to the directory actor.
-pub enum Msg {
-    /// These directory records have changed in the store, and must be read again.
-    Changed(Vec<Change>),
-    /// The store's change feed has dropped changes, so the whole directory must be read again.
-    Missed,
-    /// Asks for a reply once sessions see the changes of all messages that were sent before this one.
-    Publish(Reply<()>),
-    /// Asks for a reply once sessions see all changes that the local store has now.
-    CatchUp(Reply<()>),
-}
 
 /// Arguments of the directory actor.
 #[derive(Clone)]
@@ -81,8 +65,11 @@ impl Actor for DirectoryKeeper {
         let mut tasks = ctx.tasks();
         let (catching_up, requests) = mpsc::unbounded_channel();
         tasks.spawn_fallible("changes", forward_changes(changes, requests, ctx.address()));
-        tasks.spawn("loader", loader::run(args.clone()));
-        tasks.spawn("credentials", connections::watch(args.clone()));
+        tasks.spawn("loader", run_loader(args.clone()));
+        tasks.spawn(
+            "credentials",
+            connections::watch(args.node.clone(), args.directory.clone()),
+        );
 
         if args.node.cluster.is_some() {
             args.directory
@@ -160,6 +147,26 @@ async fn apply_changes(args: &Args, changes: Vec<Change>) -> Result<(), ActorErr
     }
 }
 
+/// The loader task: makes loading steps whenever the directory is incomplete. Runs until it is aborted.
+async fn run_loader(Args { node, directory }: Args) {
+    loop {
+        while directory.snapshot().is_complete() {
+            directory.loader.has_work.notified().await;
+        }
+
+        let step = directory.edit(&node, |backlog, store, snapshot| {
+            Ok::<_, StoreError>(backlog.step(store, snapshot))
+        });
+        match step.await {
+            Ok(Ok(true)) => continue,
+            // No tenant could be read. There is nothing to log, because the store reports its own outages.
+            Ok(_) => {}
+            Err(error) => tracing::error!(target: "angarium::directory", %error, "cannot load the directory"),
+        }
+        sleep(loader::RETRY_PAUSE).await;
+    }
+}
+
 /// Forwards the store's changes to the directory actor. This task never waits for the actor, which may be busy reading for a long
 /// time, and so it does not fall behind the change feed.
 async fn forward_changes(
@@ -183,71 +190,4 @@ async fn forward_changes(
             }
         }
     }
-}
-
-/// Waits until the local store and the snapshot have all changes that any node has acknowledged so far.
-pub(crate) async fn catch_up(node: &Node, keeper: &Address<Msg>) -> Result<(), Problem> {
-    node.catch_up().await?;
-    let published = keeper.call(PUBLISH_TIMEOUT, Msg::CatchUp).await;
-    published.map_err(|_| Problem::unavailable("the directory of this node is not up to date"))
-}
-
-/// Sends the directory changes in one item of the store's change feed to the directory actor.
-fn send_changes(keeper: &Address<Msg>, feed: Feed) {
-    let message = match feed {
-        Feed::Committed(group) => {
-            let changes = group.iter().flat_map(|committed| &committed.changes);
-            let changes: Vec<Change> = changes
-                .filter(|change| is_of_directory(change))
-                .cloned()
-                .collect();
-            if changes.is_empty() {
-                return;
-            }
-            Msg::Changed(changes)
-        }
-        Feed::Lagged(_) => Msg::Missed,
-    };
-    // A lost message does no harm: the actor is then being restarted, and will read the whole directory.
-    let _ = keeper.cast(message);
-}
-
-const fn is_of_directory(change: &Change) -> bool {
-    matches!(
-        change,
-        Change::Tenant(_)
-            | Change::Domain(..)
-            | Change::Account(..)
-            | Change::Address(..)
-            | Change::Access(_)
-    )
-}
-
-/// Proposes a command, and waits until sessions see its changes. This is [`crate::commit`] for callers outside an operation.
-///
-/// # Errors
-/// Fails if the store rejects the command or cannot be written.
-pub async fn publish(node: &Node, keeper: Option<&Address<Msg>>, command: Command) -> Answer {
-    publish_if(node, keeper, None, command).await
-}
-
-/// Like [`publish`], but the command takes effect only if `condition` holds, when one is given.
-///
-/// # Errors
-/// Fails if the store rejects the command or cannot be written.
-pub async fn publish_if(
-    node: &Node,
-    keeper: Option<&Address<Msg>>,
-    condition: Option<&Condition>,
-    command: Command,
-) -> Answer {
-    let mut changes = node.store.changes();
-    let outcome = node.propose_if(condition, command).await?;
-    if let Some(keeper) = keeper {
-        while let Some(ready) = changes.ready() {
-            send_changes(keeper, ready);
-        }
-        let _ = keeper.call(PUBLISH_TIMEOUT, Msg::Publish).await;
-    }
-    Ok(outcome)
 }

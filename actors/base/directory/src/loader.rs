@@ -12,20 +12,15 @@ use std::{
 
 use config::Config;
 use message::TenantId;
-use runtime::node::Node;
 use store::{
     apply::Change,
     engine::StoreError,
     key::{SYSTEM_TENANT, tenant_of},
     store::Store,
 };
-use supervision::ActorError;
-use tokio::{
-    sync::{Mutex, Notify, Semaphore},
-    time::sleep,
-};
+use tokio::sync::{Mutex, Notify, Semaphore};
 
-use crate::{Args, Directory, DirectorySnapshot, snapshot::pages::TenantCursor};
+use crate::{DirectorySnapshot, snapshot::pages::TenantCursor};
 
 const RECORDS_PER_STEP: usize = if cfg!(test) { 3 } else { 4096 };
 
@@ -38,7 +33,7 @@ const FIRST_STEPS: usize = 2;
 const FIRST_STEPS_TIME: Duration = Duration::from_secs(3);
 
 /// The delay before loading a tenant is retried after its database has failed.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// After this many consecutive failures to load a tenant, work for all tenants stops waiting for that tenant. The loader keeps
 /// retrying.
@@ -178,7 +173,7 @@ impl Backlog {
 
     /// The tenants whose reads keep failing although their shards are up, as when a database has lost the commits of a tenant's
     /// move.
-    fn stuck(&self) -> HashSet<TenantId> {
+    pub(crate) fn stuck(&self) -> HashSet<TenantId> {
         let stuck = self
             .failures
             .iter()
@@ -232,56 +227,6 @@ impl Backlog {
         if let Some(cursor) = self.cursors.iter_mut().find(|cursor| cursor.tenant == tenant) {
             cursor.postponed.push(change);
         }
-    }
-}
-
-impl Directory {
-    /// Takes the loader's lock, and lets `edit` change a copy of the snapshot on the thread pool. The copy is published if `edit`
-    /// succeeds.
-    pub(crate) async fn edit<T: Send + 'static, E: From<StoreError> + Send + 'static>(
-        &self,
-        node: &Node,
-        edit: impl FnOnce(&mut Backlog, &Store, &mut DirectorySnapshot) -> Result<T, E> + Send + 'static,
-    ) -> Result<Result<T, E>, ActorError> {
-        // The guard moves into the closure, because the pool thread keeps running even if the caller stops waiting.
-        let mut backlog = Arc::clone(&self.loader.backlog).lock_owned().await;
-        let directory = self.clone();
-        let edited = node.read(move |store| {
-            if let Some(error) = store.outage() {
-                return Err(E::from(error));
-            }
-            let mut snapshot = DirectorySnapshot::clone(&directory.snapshot());
-            let result = edit(&mut backlog, store, &mut snapshot)?;
-
-            *directory.loader.stuck.lock() = backlog.stuck();
-            let is_complete = snapshot.is_complete();
-            directory.replace(snapshot);
-            if !is_complete {
-                directory.loader.has_work.notify_one();
-            }
-            Ok(result)
-        });
-        edited.await
-    }
-}
-
-/// The loader task: makes loading steps whenever the directory is incomplete. Runs until it is aborted.
-pub(crate) async fn run(Args { node, directory }: Args) {
-    loop {
-        while directory.snapshot().is_complete() {
-            directory.loader.has_work.notified().await;
-        }
-
-        let step = directory.edit(&node, |backlog, store, snapshot| {
-            Ok::<_, StoreError>(backlog.step(store, snapshot))
-        });
-        match step.await {
-            Ok(Ok(true)) => continue,
-            // No tenant could be read. There is nothing to log, because the store reports its own outages.
-            Ok(_) => {}
-            Err(error) => tracing::error!(target: "angarium::directory", %error, "cannot load the directory"),
-        }
-        sleep(RETRY_PAUSE).await;
     }
 }
 

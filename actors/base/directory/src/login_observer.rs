@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crate::{DirectorySnapshot, authenticator::LoginAttempt};
+use crate::{DirectorySnapshot, login_attempt::LoginAttempt};
 
 /// An observer of logins with a password, in every protocol. The authenticator calls its methods directly, so they must not block.
 pub trait LoginObserver: Send + Sync {

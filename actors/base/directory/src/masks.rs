@@ -11,19 +11,17 @@ pub mod conversations;
 mod ids;
 pub mod operations;
 mod parts;
+mod resolution;
 mod subject;
 
 use message::{AccountId, DomainName, EmailAddress, TenantId};
 use operation_schema::Problem;
-use runtime::node::Node;
 use store::{
     key::masks::{MASK_OWNERS, MASKS},
     read::{self, ReadError, outbound::saved_after},
     record::masks::{Mask, MaskOwner},
     view::View,
 };
-
-use crate::{Directory, Resolution};
 
 /// The id of a mask: a hash of its address that ignores tag and case. Ids are stored, so this function must not change.
 #[must_use]
@@ -81,57 +79,4 @@ fn site_host(site: &str) -> Option<DomainName> {
 fn is_stranger(mask: &Mask, sender: &EmailAddress) -> bool {
     site_host(&mask.settings.site)
         .is_some_and(|site| !spam_signals::is_same_site(site.as_str(), &sender.domain().to_string()))
-}
-
-impl Directory {
-    /// Finds where mail for a mask in this tenant goes. A blocked mask resolves as unknown, so that a sender cannot tell that
-    /// somebody owns it.
-    pub async fn resolve_mask(
-        &self,
-        node: &Node,
-        tenant: TenantId,
-        mask: &EmailAddress,
-    ) -> Result<Resolution, Problem> {
-        // Catch up first, because another node may have created or blocked the mask a moment ago.
-        self.catch_up().await?;
-
-        self.snapshot().require_loaded(tenant)?;
-        let address = mask.clone();
-        let receiver = node.try_read(move |store| find_receiver(&store.snapshot(), tenant, &address));
-        Ok(match receiver.await? {
-            Some(account) => self.snapshot().resolve_mask(tenant, mask, account),
-            None => Resolution::Unknown,
-        })
-    }
-
-    /// Whether an address is a mask of which the account is the [`owner`].
-    pub async fn owns_mask(
-        &self,
-        node: &Node,
-        account: AccountId,
-        address: &EmailAddress,
-    ) -> Result<bool, Problem> {
-        let Some(tenant) = self.snapshot().tenant_of_mask(address) else {
-            return Ok(false);
-        };
-        self.catch_up().await?;
-
-        let mask = address.clone();
-        let found = node.try_read(move |store| owner(&store.snapshot(), tenant, &mask));
-        Ok(found.await? == Some(account))
-    }
-}
-
-fn find_receiver(
-    view: &View,
-    tenant: TenantId,
-    address: &EmailAddress,
-) -> Result<Option<AccountId>, ReadError> {
-    let Some(account) = owner(view, tenant, address)? else {
-        return Ok(None);
-    };
-    match find(view, tenant, account, &id(address))? {
-        Some(mask) if !mask.settings.state.is_blocked() => Ok(Some(account)),
-        _ => Ok(None),
-    }
 }

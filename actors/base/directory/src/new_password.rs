@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use store::record::directory::Password;
 
-use crate::{accounts, current_snapshot, require_format_level};
+use crate::{current_snapshot, password_hashing, require_format_level};
 
 /// The fields of a request that sets a password.
 #[derive(Deserialize, JsonSchema)]
@@ -172,7 +172,7 @@ impl GivenPassword {
             Self::None => (None, Notes::default()),
             Self::Imported(hash) => (Some(Password::hashed(hash)), Notes::default()),
             Self::Clear(password) => {
-                let (password, scram) = accounts::hash(context, password).await?;
+                let (password, scram) = password_hashing::hash(context, password).await?;
                 (Some(password), scram.notes())
             }
         })
@@ -216,7 +216,7 @@ pub async fn chosen_by_owner(
             .unwrap_or_default();
         let known = [address.as_str(), snapshot.name(account).unwrap_or_default()];
         policy.check(&password, &known)?;
-        accounts::hash_with(&config.auth, &Secret::new(password)).map_err(|error| error.message)
+        password_hashing::hash_with(&config.auth, &Secret::new(password)).map_err(|error| error.message)
     });
     match hashed.await? {
         Ok((password, _)) => Ok(password),

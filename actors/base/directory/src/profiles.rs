@@ -12,7 +12,7 @@ use store::{
 };
 
 use crate::{
-    accounts::{FoundAccount, find},
+    accounts::lookup::{FoundAccount, find},
     argument, commit, make, require_format_level,
 };
 

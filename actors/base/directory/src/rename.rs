@@ -23,11 +23,10 @@ use store::{
     view::View,
 };
 
-use super::{
-    accounts::{FoundAccount, address_taken, domain_of_account, find, find_in},
-    argument,
-    domains::{commit_address, not_in_local_domain},
-    has_format_level, profiles,
+use crate::{
+    accounts::{FoundAccount, find, find_in},
+    addresses::{address_taken, commit_address, domain_of_account, not_in_local_domain},
+    argument, has_format_level, profiles,
 };
 
 /// How many former addresses of a renamed account still work as login names.
@@ -224,18 +223,8 @@ fn plan_renaming(
     }
 
     let snapshot = store.snapshot();
-    let domain = domain_of_account(&to)?;
-    match directory::tenant_of_domain(&snapshot, domain)? {
-        Some(other) if other == tenant => {}
-        Some(_) => {
-            return Err(Problem::failed(format!(
-                "{domain} belongs to another tenant, and an account cannot move to one"
-            )));
-        }
-        None => return Err(not_in_local_domain(&to)),
-    }
+    check_same_tenant(&snapshot, tenant, &to)?;
 
-    // The new address must be free, or belong to the account itself, or be an alias that leads only to the account.
     let mut owners = HashMap::new();
     directory::addresses(&snapshot, tenant, |known| {
         owners.insert(known.address.lookup_key(), (known.address, known.owner));
@@ -274,6 +263,18 @@ fn plan_renaming(
         takes_alias,
         other_senders,
     })
+}
+
+/// Checks that the new address of an account is in a domain of the account's own tenant. Does blocking I/O.
+fn check_same_tenant(view: &View, tenant: TenantId, to: &EmailAddress) -> Result<(), Problem> {
+    let domain = domain_of_account(to)?;
+    match directory::tenant_of_domain(view, domain)? {
+        Some(other) if other == tenant => Ok(()),
+        Some(_) => Err(Problem::failed(format!(
+            "{domain} belongs to another tenant, and an account cannot move to one"
+        ))),
+        None => Err(not_in_local_domain(to)),
+    }
 }
 
 /// The aliases that lead to the address with the lookup key `key`, each with its targets after that address is renamed to `to`.

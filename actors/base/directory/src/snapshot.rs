@@ -1,5 +1,6 @@
 //! A snapshot of the directory: finds out where mail for an address goes, and who may log in and send.
 
+pub(crate) mod access_index;
 mod account_reader;
 mod answers;
 mod groups;
@@ -46,15 +47,18 @@ use store::record::{
     tenant::{Resource, Status, TenantPlan},
 };
 
-use self::index::{CountedMap, Indexes};
-use self::policy::PolicyIndex;
+use self::{
+    access_index::AccessIndex,
+    index::{CountedMap, Indexes},
+    policy::PolicyIndex,
+};
 pub use self::{
     index::{AccountSet, FactorCounts},
     local_users::{LocalUsers, SenderRight},
     policy::{SenderScope, sender_patterns},
     resolve::{Resolution, Routes},
 };
-use super::{access::AccessIndex, dkim_keys::KeyCell};
+use crate::domain_keys::KeyCell;
 
 /// An immutable view of the directory. One snapshot covers all tenants, because domains and addresses are unique on a server.
 /// Clones are cheap: they share all unchanged data.

@@ -20,7 +20,7 @@ use store::{
     view::View,
 };
 
-use crate::{DirectorySnapshot, argument, commit, current_snapshot, deleted::FoundDeleted};
+use crate::{DirectorySnapshot, argument, commit, current_snapshot};
 
 /// The planned changes to the aliases, catch-alls and identities that were meant for the former holder of an address.
 #[derive(Default)]
@@ -187,23 +187,23 @@ impl Handover {
     }
 }
 
-impl FoundDeleted {
-    /// Builds the commands that remove this deleted account from aliases and catch-alls. Commit them before [`Self::purge`]. Does
-    /// blocking I/O.
-    ///
-    /// # Errors
-    /// Fails if the store cannot be read.
-    pub fn vacate(&self, view: &View, snapshot: &DirectorySnapshot) -> Result<Vec<Command>, Problem> {
-        let address = &self.deleted.account.address;
-        let mut handover = Handover::default();
-        if is_last_holder(view, self.tenant, self.id, address)? && !snapshot.lives_elsewhere(address) {
-            handover.remove_from_aliases(view, snapshot, self.tenant, address)?;
-        }
-        for note in &handover.notes {
-            tracing::info!(target: "angarium::directory", note, "a deleted account has expired");
-        }
-        Ok(handover.commands)
+/// Builds the commands that remove a deleted account from aliases and catch-alls when it can no longer be restored, and logs the
+/// changes. Does blocking I/O.
+pub(crate) fn plan_expiry(
+    view: &View,
+    snapshot: &DirectorySnapshot,
+    tenant: TenantId,
+    account: AccountId,
+    address: &EmailAddress,
+) -> Result<Vec<Command>, Problem> {
+    let mut handover = Handover::default();
+    if is_last_holder(view, tenant, account, address)? && !snapshot.lives_elsewhere(address) {
+        handover.remove_from_aliases(view, snapshot, tenant, address)?;
     }
+    for note in &handover.notes {
+        tracing::info!(target: "angarium::directory", note, "a deleted account has expired");
+    }
+    Ok(handover.commands)
 }
 
 /// Whether `account` is the present or the most recent holder of an address, so that the aliases and catch-alls which point to the

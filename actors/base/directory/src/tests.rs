@@ -1,19 +1,20 @@
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use config::Config;
 use dkim::MessageSigner;
 use fixture::{Fixture, LOGIN, bad_disk::BadDisk};
 use message::{
+    AccountId, EmailAddress,
     address::DomainName,
     id::{Id, TenantId},
     time::Timestamp,
 };
-use runtime::admin::{DEFAULT_TENANT, RunningServices};
+use runtime::admin::{AdminContext, DEFAULT_TENANT, RunningServices};
 use store::{
     command::{
-        AddIdentity, CreateAccount, CreateAlias, CreateDomain, CreateTenant, DeleteAccount, DeleteAlias,
-        DeleteDomain, DeleteTenant, FollowingAlias, LimitAccount, LimitTenant, NewMailbox, RenameAccount,
-        ResumeAccount, RetireDkimKey, SetCatchAll, SetPassword, SuspendAccount,
+        AddIdentity, Command, CreateAccount, CreateAlias, CreateDomain, CreateTenant, DeleteAccount,
+        DeleteAlias, DeleteDomain, DeleteTenant, FollowingAlias, LimitAccount, LimitTenant, NewMailbox,
+        RenameAccount, ResumeAccount, RetireDkimKey, SetCatchAll, SetPassword, SuspendAccount,
     },
     key,
     options::Options,
@@ -23,6 +24,7 @@ use store::{
         spool::Route,
         state::Limits,
     },
+    store::Store,
 };
 use supervision::{Settings, alone};
 use tokio::time::timeout;

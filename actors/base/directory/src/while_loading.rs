@@ -9,9 +9,10 @@ use operation_schema::Problem;
 use runtime::status::DirectoryProgress;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{
-    Directory, DirectorySnapshot, LOADING_LIMIT, Resolution, snapshot::incomplete::Certainty, still_loading,
-};
+use crate::{Directory, DirectorySnapshot, Resolution, snapshot::incomplete::Certainty, still_loading};
+
+/// Timeout of a request that waits for the directory to load. It is below one minute, after which most proxies give up.
+pub const LOADING_LIMIT: Duration = Duration::from_secs(50);
 
 /// Timeout of a lookup. After it, the client gets a temporary error.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,7 +10,7 @@ use store::{
     record::directory::Password,
 };
 
-use crate::{Directory, DirectorySnapshot, accounts::hash_with};
+use crate::{Directory, DirectorySnapshot, password_hashing::hash_with};
 
 /// The stored password of an account, against which a login is checked.
 #[derive(Clone)]
@@ -68,7 +68,7 @@ impl StoredPassword {
 
 /// The result of a hash comparison in which the password was right.
 pub(super) struct Verified {
-    pub(super) reference: StoredPassword,
+    pub(super) stored: StoredPassword,
     /// The new hash that replaces an imported one, if the imported hash may be replaced.
     replacement: Option<Password>,
 }
@@ -76,26 +76,26 @@ pub(super) struct Verified {
 /// Compares a password with the stored hash. Also computes one hash of the configured cost for an unknown account and for a
 /// mismatch with an imported hash, so that the timing reveals neither. Blocks the thread while hashing.
 pub(super) fn compare(
-    reference: Option<StoredPassword>,
+    stored: Option<StoredPassword>,
     password: &Secret,
     decoy: &PasswordHash,
     auth: &AuthConfig,
 ) -> Option<Verified> {
     let prepared = saslprep::for_hash(password.clone());
-    match reference {
-        Some(reference) if !reference.hash.is_imported() => {
-            return reference.hash.verify(&prepared).then_some(Verified {
-                reference,
+    match stored {
+        Some(stored) if !stored.hash.is_imported() => {
+            return stored.hash.verify(&prepared).then_some(Verified {
+                stored,
                 replacement: None,
             });
         }
-        Some(reference) if reference.hash.verify(password) => {
-            let is_replaced = reference.hash.may_be_replaced(password);
+        Some(stored) if stored.hash.verify(password) => {
+            let is_replaced = stored.hash.may_be_replaced(password);
             let replacement = is_replaced
                 .then(|| hash_with(auth, password))
                 .and_then(Result::ok);
             return Some(Verified {
-                reference,
+                stored,
                 replacement: replacement.map(|(password, _)| password),
             });
         }
@@ -112,27 +112,27 @@ impl Verified {
     /// login retries.
     pub(super) async fn replace_hash(self, directory: &Directory) -> StoredPassword {
         let Self {
-            mut reference,
+            mut stored,
             replacement,
         } = self;
         let Some(after) = replacement else {
-            return reference;
+            return stored;
         };
 
         let hash = PasswordHash::from_phc(&after.hash);
         let rehash = Rehash {
-            tenant: reference.tenant,
-            account: reference.account,
-            before: Password::hashed(reference.hash.to_phc()),
+            tenant: stored.tenant,
+            account: stored.account,
+            before: Password::hashed(stored.hash.to_phc()),
             after,
         };
         match (directory.commit(Command::Rehash(rehash)).await, hash) {
-            (Ok(_), Ok(hash)) => reference.hash = hash,
+            (Ok(_), Ok(hash)) => stored.hash = hash,
             (Ok(_), Err(_)) => {}
             (Err(error), _) => {
-                tracing::info!(target: "angarium::authenticator", account = %reference.account, why = %error, "cannot replace an imported password hash");
+                tracing::info!(target: "angarium::authenticator", account = %stored.account, why = %error, "cannot replace an imported password hash");
             }
         }
-        reference
+        stored
     }
 }

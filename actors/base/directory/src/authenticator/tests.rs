@@ -1,6 +1,6 @@
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
-use auth::AppPassword;
+use auth::{AppPassword, LoginName};
 use fixture::{Fixture, LOGIN, PASSWORD};
 use message::time::Timestamp;
 use runtime::admin::DEFAULT_TENANT;

@@ -8,15 +8,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{
-        Arc, OnceLock, Weak,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+    sync::{Arc, OnceLock, Weak, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
-use message::{AccountId, TenantId, Timestamp};
-use parking_lot::Mutex;
+use message::{TenantId, Timestamp};
 use runtime::node::Node;
 use store::{key::SYSTEM_TENANT, record::directory::Protocol};
 use tokio::{
@@ -25,8 +21,13 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{CredentialRef, Ended, Purpose, access::Access};
-use crate::{Args, Directory, DirectorySnapshot};
+pub use super::registry::Holder;
+use super::{
+    CredentialRef, Ended,
+    access::Access,
+    registry::{Entry, OpenCredentials},
+};
+use crate::Directory;
 
 /// How long a node that is cut off from its cluster or database keeps logged-in connections open.
 pub const CUT_OFF_LIMIT: Duration = Duration::from_secs(30);
@@ -40,55 +41,6 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// How many credentials are checked before the task yields to other tasks.
 const CHECKED_AT_ONCE: usize = 1024;
-
-/// A logged-in connection that can be told when its credential may no longer be used.
-pub trait Holder: Send + Sync {
-    /// Called when the connection's credential has ended. The connection must check the credential now, instead of waiting for the
-    /// client.
-    fn recheck(&self);
-
-    /// Called when the node is cut off from its cluster or database. The connection must close, and tell the client to try again.
-    /// The call is repeated every few seconds.
-    fn close(&self);
-}
-
-/// The credentials of all connections of this process.
-#[derive(Default)]
-pub(crate) struct OpenCredentials {
-    entries: Mutex<HashMap<u64, Arc<Entry>>>,
-    next_number: AtomicU64,
-    /// Notified whenever a new snapshot is published, so that all credentials are checked again.
-    pub(crate) changed: Notify,
-}
-
-impl OpenCredentials {
-    /// Counts the connections whose credential has not ended and whose account `is_meant` accepts.
-    pub(crate) fn count(&self, is_meant: impl Fn(AccountId) -> bool) -> usize {
-        let entries = self.entries.lock();
-        let valid = entries.values().filter(|entry| entry.ended.get().is_none());
-        valid
-            .filter(|entry| entry.credential.account.is_some_and(&is_meant))
-            .count()
-    }
-}
-
-struct Entry {
-    credential: CredentialRef,
-    protocol: Protocol,
-    holder: Weak<dyn Holder>,
-    /// Why the credential has ended. Once set, this is final, even if a suspension is lifted before the connection checks again.
-    ended: OnceLock<Ended>,
-}
-
-impl Entry {
-    fn check(&self, snapshot: &DirectorySnapshot, now: Timestamp) -> Result<(), Ended> {
-        if let Some(ended) = self.ended.get() {
-            return Err(*ended);
-        }
-        let checked = snapshot.check_credential(&self.credential, Purpose::Live(self.protocol), now);
-        checked.map_err(|ended| *self.ended.get_or_init(|| ended))
-    }
-}
 
 /// The credential of one connection. The credential is watched until this value is dropped.
 pub struct HeldCredential {
@@ -190,7 +142,7 @@ impl Directory {
 }
 
 /// Checks all credentials after each change of the directory, and every few seconds. Runs until it is aborted.
-pub(crate) async fn watch(Args { node, directory }: Args) {
+pub(crate) async fn watch(node: Node, directory: Directory) {
     let mut cut_off_since = HashMap::new();
     loop {
         let began = Instant::now();

@@ -16,7 +16,7 @@ use super::{
     roles::{ARCHIVE_SCOPES, RoleName, includes, role_of},
     sessions,
 };
-use crate::{DirectorySnapshot, access::IndexedCredential};
+use crate::{DirectorySnapshot, snapshot::access_index::IndexedCredential};
 
 /// The scopes with which a caller can take over an account.
 const TAKEOVER_SCOPES: Scopes = Scopes::of(&[Scope::PasswordsWrite, Scope::AccountsWrite, Scope::RolesWrite]);

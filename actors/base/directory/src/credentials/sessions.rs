@@ -15,7 +15,7 @@ use std::time::Duration;
 use message::Timestamp;
 use store::record::{access::Grant, credential::SessionDetails};
 
-use crate::{DirectorySnapshot, access::IndexedCredential};
+use crate::{DirectorySnapshot, snapshot::access_index::IndexedCredential};
 
 const DAY: Duration = Duration::from_hours(24);
 

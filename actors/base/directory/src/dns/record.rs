@@ -80,15 +80,19 @@ pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement)
             .chain(&config.web.mta_sts_mx)
             .map(|host| format!("{host}.")),
     );
-    let mx = |host: &DomainName| {
-        Record::new(
-            name,
-            Kind::Mx(name.clone(), known_hosts.clone()),
-            format!("10 {host}."),
-            &[&format!("{host}.")],
-        )
-    };
-    let mut records = Vec::from_iter(config.hostnames().into_iter().filter(|_| is_receiver).map(mx));
+
+    let mut records = Vec::new();
+    if is_receiver {
+        for host in config.hostnames() {
+            let kind = Kind::Mx(name.clone(), known_hosts.clone());
+            records.push(Record::new(
+                name,
+                kind,
+                format!("10 {host}."),
+                &[&format!("{host}.")],
+            ));
+        }
+    }
     records.extend(spf_records(name, config));
     records.extend(domain.dkim_keys.iter().filter_map(|key| dkim_record(name, key)));
 

@@ -15,7 +15,7 @@ use store::{
 };
 
 use super::KnownList;
-use crate::{argument, current_snapshot, domains::check_target, make};
+use crate::{addresses::check_target, argument, current_snapshot, make};
 
 /// Add members to a mailing list, or resume suspended ones
 #[derive(Deserialize, JsonSchema)]

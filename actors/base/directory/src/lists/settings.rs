@@ -22,8 +22,8 @@ use store::{
 
 use super::{KnownList, propose_all};
 use crate::{
+    addresses::{check_new_alias, check_target, commit_address, note_unknown_targets},
     argument, commit,
-    domains::{check_new_alias, check_target, commit_address, note_unknown_targets},
     listing::{AddressSource, Listing},
     snapshot::index::AddressKind,
 };

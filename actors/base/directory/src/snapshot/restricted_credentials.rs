@@ -15,8 +15,8 @@ use store::{
     view::View,
 };
 
-use super::{DirectorySnapshot, validity::read_or};
-use crate::{access::IndexedCredential, credentials::access::Access};
+use super::{DirectorySnapshot, access_index::IndexedCredential, validity::read_or};
+use crate::credentials::access::value::Access;
 
 struct Entry {
     source: CredentialSource,

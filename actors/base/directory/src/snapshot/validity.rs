@@ -19,8 +19,7 @@ use store::{
     view::View,
 };
 
-use super::DirectorySnapshot;
-use crate::access::IndexedCredential;
+use super::{DirectorySnapshot, access_index::IndexedCredential};
 
 /// Replaces an access epoch that cannot be read. All earlier credentials of the account become invalid, but the account can still
 /// log in.

@@ -12,7 +12,7 @@ use store::{
 };
 
 use super::{Edit, SortedSet, hash};
-use crate::{access::IndexedCredential, snapshot::DirectorySnapshot};
+use crate::snapshot::{DirectorySnapshot, access_index::IndexedCredential};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CredentialSet {

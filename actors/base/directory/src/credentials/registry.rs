@@ -1,0 +1,64 @@
+//! The registry of the credentials with which open connections have logged in. [`connections`](super::connections) fills and checks it.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
+};
+
+use message::{AccountId, Timestamp};
+use parking_lot::Mutex;
+use store::record::directory::Protocol;
+use tokio::sync::Notify;
+
+use super::{CredentialRef, Ended, Purpose};
+use crate::DirectorySnapshot;
+
+/// A logged-in connection that can be told when its credential may no longer be used.
+pub trait Holder: Send + Sync {
+    /// Called when the connection's credential has ended. The connection must check the credential now, instead of waiting for the
+    /// client.
+    fn recheck(&self);
+
+    /// Called when the node is cut off from its cluster or database. The connection must close, and tell the client to try again.
+    /// The call is repeated every few seconds.
+    fn close(&self);
+}
+
+/// The credentials of all connections of this process.
+#[derive(Default)]
+pub(crate) struct OpenCredentials {
+    pub(super) entries: Mutex<HashMap<u64, Arc<Entry>>>,
+    pub(super) next_number: AtomicU64,
+    /// Notified whenever a new snapshot is published, so that all credentials are checked again.
+    pub(crate) changed: Notify,
+}
+
+impl OpenCredentials {
+    /// Counts the connections whose credential has not ended and whose account `is_meant` accepts.
+    pub(crate) fn count(&self, is_meant: impl Fn(AccountId) -> bool) -> usize {
+        let entries = self.entries.lock();
+        let valid = entries.values().filter(|entry| entry.ended.get().is_none());
+        valid
+            .filter(|entry| entry.credential.account.is_some_and(&is_meant))
+            .count()
+    }
+}
+
+/// The credential of one open connection.
+pub(super) struct Entry {
+    pub(super) credential: CredentialRef,
+    pub(super) protocol: Protocol,
+    pub(super) holder: Weak<dyn Holder>,
+    /// Why the credential has ended. Once set, this is final, even if a suspension is lifted before the connection checks again.
+    pub(super) ended: OnceLock<Ended>,
+}
+
+impl Entry {
+    pub(super) fn check(&self, snapshot: &DirectorySnapshot, now: Timestamp) -> Result<(), Ended> {
+        if let Some(ended) = self.ended.get() {
+            return Err(*ended);
+        }
+        let checked = snapshot.check_credential(&self.credential, Purpose::Live(self.protocol), now);
+        checked.map_err(|ended| *self.ended.get_or_init(|| ended))
+    }
+}
