@@ -1,15 +1,15 @@
 //! The trait that every actor implements.
 
-use std::fmt;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::context::Context;
+use crate::error::ActorError;
 use crate::inspection::Inspection;
 use crate::settings::Settings;
 
-/// How long `pre_start` may take. It must not wait for other hosts.
+/// The default time limit for [`Actor::pre_start`], which therefore must not wait for other hosts.
 pub const START_LIMIT: Duration = Duration::from_secs(10);
 
 /// A class of actors. The type itself has no data: `pre_start` makes the state from the arguments.
@@ -19,19 +19,19 @@ pub trait Actor: Sized + Send + Sync + 'static {
     /// The name in the tree, in crash reports and in metrics: `"smtp_session"`.
     const CLASS: &'static str;
 
-    /// A start that takes longer has failed.
+    /// The time limit for `pre_start`. A start that takes longer counts as a crash.
     const START_LIMIT: Duration = START_LIMIT;
 
-    /// Its messages.
+    /// The type of the messages that the actor handles.
     type Msg: Send + 'static;
 
-    /// What `pre_start` needs. It is made from the current settings at every start.
+    /// The arguments of `pre_start`. They are made anew from the current settings at every start.
     type Args: Send + 'static;
 
-    /// Its state, which is lost when the actor ends.
+    /// The actor's state, which is lost when the actor ends.
     type State: Send + 'static;
 
-    /// Makes the state. An error, a panic, or a duration above the limit counts as a crash.
+    /// Makes the actor's initial state. An error, a panic, or exceeding [`Self::START_LIMIT`] counts as a crash.
     fn pre_start(
         ctx: &Context<Self::Msg>,
         args: Self::Args,
@@ -44,7 +44,7 @@ pub trait Actor: Sized + Send + Sync + 'static {
         state: &mut Self::State,
     ) -> impl Future<Output = Result<(), ActorError>> + Send;
 
-    /// The settings of the tree have changed. An error is a crash; the restarted actor has the new settings.
+    /// Called when the settings of the tree have changed. An error is a crash; the restarted actor gets the new settings.
     fn configure(
         _ctx: &Context<Self::Msg>,
         _settings: &Settings,
@@ -53,7 +53,7 @@ pub trait Actor: Sized + Send + Sync + 'static {
         async { Ok(()) }
     }
 
-    /// Graceful shutdown until `deadline`, at which the actor is killed.
+    /// Begins the actor's graceful shutdown. If the actor still runs at `deadline`, it is killed.
     fn drain(
         _ctx: &Context<Self::Msg>,
         _deadline: Instant,
@@ -62,21 +62,9 @@ pub trait Actor: Sized + Send + Sync + 'static {
         async { Ok(Drained::Now) }
     }
 
-    /// Describes the state for administrators and tests.
+    /// Describes the actor's state for administrators and tests.
     fn inspect(_state: &Self::State) -> Inspection {
         Inspection::default()
-    }
-}
-
-/// A broken invariant, which crashes the actor. Errors of clients and administrators are ordinary values instead.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct ActorError(pub String);
-
-impl ActorError {
-    /// From another error.
-    pub fn because(why: impl fmt::Display) -> Self {
-        Self(why.to_string())
     }
 }
 

@@ -1,4 +1,5 @@
-//! Addresses, through which actors get messages. They point to a place in the tree, so they survive restarts.
+//! Addresses, through which actors get messages. An address points to a place in the tree, so it survives restarts of the
+//! actor.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -14,7 +15,7 @@ use crate::inspection::Inspection;
 use crate::mailbox::{Control, NanoInstant, SentMessage};
 use crate::slot::Slot;
 
-/// The address of an actor that accepts `M`. Cheap to clone.
+/// The address of an actor that accepts messages of type `M`. Cheap to clone.
 pub struct Address<M> {
     slot: Arc<Slot>,
     accepts: PhantomData<fn(M)>,
@@ -23,7 +24,7 @@ pub struct Address<M> {
 /// Why a call got no reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// The actor has not begun to handle the message, so it can be sent again.
+    /// The actor has not begun to handle the message, so the caller may safely send the message again.
     #[error("unavailable")]
     Unavailable,
     /// The actor may have handled the message, or may still do so. Only an idempotent message can be sent again.
@@ -31,12 +32,12 @@ pub enum CallError {
     Unknown,
 }
 
-/// There is no actor that could receive a cast.
+/// The error of [`Address::cast`]: the actor is not running, so the message was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unavailable")]
 pub struct Unavailable;
 
-/// Used instead of a duration that overflows the clock.
+/// A timeout so long that adding it to the clock would overflow is replaced by one year.
 pub(crate) const A_YEAR: Duration = Duration::from_secs(86_400 * 365);
 
 impl<M: Send + 'static> Address<M> {
@@ -47,7 +48,7 @@ impl<M: Send + 'static> Address<M> {
         }
     }
 
-    /// The path of the actor in the tree.
+    /// The path of the actor in the supervision tree, such as `/store/sweeper`.
     pub fn path(&self) -> String {
         self.slot.path()
     }
@@ -60,14 +61,15 @@ impl<M: Send + 'static> Address<M> {
             .map_or(0, |mailbox| mailbox.depth())
     }
 
-    /// The state of the actor; `None` if it is not running.
+    /// Asks the actor to describe its state. Returns `None` if the actor is not running.
     pub async fn inspect(&self) -> Option<Inspection> {
         let (reply, answer) = oneshot::channel();
         self.slot.control(Control::Inspect(reply));
         answer.await.ok()
     }
 
-    /// Sends a message with its subject, which is shown in the tree and in crash reports.
+    /// Attaches a subject, such as an email or an account, to the next message sent. The subject is shown in the tree and in
+    /// crash reports.
     pub fn subject(&self, subject: Subject) -> AddressWithSubject<'_, M> {
         let subject = Some(subject);
         AddressWithSubject {
@@ -76,10 +78,11 @@ impl<M: Send + 'static> Address<M> {
         }
     }
 
-    /// Sends a message that may be lost. It does not start an on-demand child and does not wait for a restart.
+    /// Sends a message without waiting for a reply, so the message may be lost. Unlike `call`, this neither starts an on-demand
+    /// child nor waits for a restart.
     ///
     /// # Errors
-    /// [`Unavailable`] if the actor is not running.
+    /// Returns [`Unavailable`] if the actor is not running.
     pub fn cast(&self, msg: M) -> Result<(), Unavailable> {
         let sending = AddressWithSubject {
             address: self,
@@ -88,17 +91,17 @@ impl<M: Send + 'static> Address<M> {
         sending.cast(msg)
     }
 
-    /// Starts the actor if it is an idle on-demand child or in an idle branch, and again if it is just ending. Does not wait
-    /// for it.
+    /// Starts the actor if it is an idle on-demand child or lies in an idle branch. An actor that is just ending is started
+    /// again afterwards. Returns without waiting for the start.
     pub fn start(&self) {
         self.slot.start_on_demand();
     }
 
-    /// Sends a message and waits for the reply, for `deadline` at most. It starts an on-demand child and waits for a
-    /// restart.
+    /// Sends a message and waits for the reply, with `deadline` as the timeout. If necessary, the call first starts an
+    /// on-demand child, or waits for a crashed actor to be restarted.
     ///
     /// # Errors
-    /// [`CallError`] says whether the message may have been handled.
+    /// Fails if no reply arrives. The [`CallError`] says whether the message may have been handled.
     pub async fn call<R: Send>(
         &self,
         deadline: Duration,
@@ -122,7 +125,7 @@ impl<M> Clone for Address<M> {
 }
 
 impl<M> PartialEq for Address<M> {
-    /// Whether both point to the same place in the tree.
+    /// Two addresses are equal if they point to the same place in the tree.
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.slot, &other.slot)
     }
@@ -145,14 +148,14 @@ pub struct AddressWithSubject<'a, M> {
 }
 
 impl<M: Send + 'static> AddressWithSubject<'_, M> {
-    /// As [`Address::cast`].
+    /// Sends a message with the subject, without waiting for a reply. See [`Address::cast`].
     pub fn cast(self, msg: M) -> Result<(), Unavailable> {
         let message = SentMessage::new(msg, NanoInstant::now(), self.subject);
         let sent = self.address.slot.send(message);
         sent.map(|_| ()).map_err(|_| Unavailable)
     }
 
-    /// As [`Address::call`].
+    /// Sends a message with the subject, and waits for the reply. See [`Address::call`].
     pub async fn call<R: Send>(
         self,
         deadline: Duration,
@@ -162,48 +165,58 @@ impl<M: Send + 'static> AddressWithSubject<'_, M> {
         let deadline = now.checked_add(deadline).unwrap_or(now + A_YEAR);
         let (reply, answer) = Reply::pair();
         let message = SentMessage::new(msg(reply), NanoInstant::at(now), self.subject);
+
         let slot = &self.address.slot;
         let sequence = match slot.send(message) {
             Ok(sequence) => sequence,
             Err(None) => return Err(CallError::Unavailable),
-            // Boxed: the rare path must not enlarge the future of every caller.
-            Err(Some(message)) => Box::pin(send_later(slot, message, deadline)).await?,
+            // The actor is not running. Waiting for it is rare, so that future is boxed: it must not enlarge the future of
+            // every caller.
+            Err(Some(message)) => Box::pin(send_when_running(slot, message, deadline)).await?,
         };
+
         match timeout_at(deadline, answer).await {
             Ok(Ok(answer)) => Ok(answer),
-            // The actor ended before it began with the message.
+            // The actor ended before it began to handle the message, so a retry is safe.
             Ok(Err(_dropped)) if !slot.may_have_begun(sequence) => Err(CallError::Unavailable),
             Ok(Err(_)) | Err(_) => Err(CallError::Unknown),
         }
     }
 }
 
-/// Waits until an actor can receive the message.
-async fn send_later(slot: &Arc<Slot>, mut message: SentMessage, deadline: Instant) -> Result<u64, CallError> {
+/// Waits until the actor is running, starting it on demand, and then sends the message. Returns the message's sequence number.
+async fn send_when_running(
+    slot: &Arc<Slot>,
+    mut message: SentMessage,
+    deadline: Instant,
+) -> Result<u64, CallError> {
     loop {
         let mut changed = pin!(slot.changed.notified());
-        // Before the phase is read, so that no change is missed in between.
+        // Register for the notification before the slot's phase is read, so that no change of phase is missed in between.
         changed.as_mut().enable();
+
         if !slot.start_on_demand() {
             return Err(CallError::Unavailable);
         }
+
         message = match slot.send(message) {
             Ok(sequence) => return Ok(sequence),
             Err(None) => return Err(CallError::Unavailable),
             Err(Some(message)) => message,
         };
+
         if timeout_at(deadline, changed).await.is_err() {
             return Err(CallError::Unavailable);
         }
     }
 }
 
-/// Answers a call, from any task or thread. If it is dropped, the caller gets [`CallError::Unknown`].
+/// Answers a call, from any task or thread. If the `Reply` is dropped unanswered, the caller gets [`CallError::Unknown`].
 #[must_use = "without an answer the caller gets an error"]
 pub struct Reply<R>(oneshot::Sender<R>);
 
 impl<R> Reply<R> {
-    /// A reply and its receiver, for tests.
+    /// Makes a `Reply` and the receiver of its answer, for tests.
     pub fn pair() -> (Self, oneshot::Receiver<R>) {
         let (sender, receiver) = oneshot::channel();
         (Self(sender), receiver)

@@ -1,8 +1,8 @@
-//! The one back-off: a wait that doubles after each failure, up to a limit.
+//! Exponential backoff, for all retries in the project: a delay that doubles after each failure, up to a limit.
 
 use std::time::Duration;
 
-/// How long to wait before trying again.
+/// Computes the delay before a retry.
 ///
 /// A loop calls [`Self::next_wait`] after each failure, and [`Self::reset`] after a success. Code that stores its number of
 /// failures asks [`Self::wait_after`].
@@ -23,7 +23,7 @@ impl Backoff {
         }
     }
 
-    /// The wait after this many failures in a row. Without a failure there is none.
+    /// The delay after `failures` consecutive failures. Zero failures give a delay of zero.
     pub fn wait_after(&self, failures: u32) -> Duration {
         let Some(doublings) = failures.checked_sub(1) else {
             return Duration::ZERO;
@@ -32,20 +32,20 @@ impl Backoff {
         self.first.saturating_mul(factor).min(self.longest)
     }
 
-    /// Counts a failure, and returns the wait after it.
+    /// Counts a failure, and returns the delay before the next retry.
     pub fn next_wait(&mut self) -> Duration {
         self.failures = self.failures.saturating_add(1);
         self.wait_after(self.failures)
     }
 
-    /// Forgets the failures.
+    /// Resets the count of failures, so that the next delay is the shortest again.
     pub const fn reset(&mut self) {
         self.failures = 0;
     }
 }
 
-/// Makes a wait longer or shorter at random, by at most this fraction of it, so that those who failed together do not try again
-/// together. With a fraction of 0.1, ten seconds become nine to eleven.
+/// Makes `wait` longer or shorter at random, by at most `fraction` of its length, so that clients that failed together do not
+/// retry together. With a fraction of 0.1, ten seconds become nine to eleven.
 pub fn with_jitter(wait: Duration, fraction: f64) -> Duration {
     debug_assert!((0.0..=1.0).contains(&fraction));
     let factor = 1.0 + fraction * rand::random_range(-1.0..=1.0);

@@ -1,4 +1,4 @@
-//! Context: what an actor uses of its own address, settings, tasks and timers.
+//! The [`Context`] gives an actor access to its own address, settings, tasks and timers.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -12,10 +12,10 @@ use crate::crash::{CrashKind, CrashReport, Subject};
 use crate::mailbox::{Mailbox, NanoInstant, SentMessage};
 use crate::run::Run;
 use crate::settings::Settings;
-use crate::slot::{Below, Phase};
+use crate::slot::{Below, Phase, Slot};
 use crate::task::Tasks;
 
-/// Passed to all functions of an actor.
+/// An actor's handle to its own address, settings, tasks and timers. It is passed to the functions of [`crate::Actor`].
 pub struct Context<M> {
     mailbox: Arc<Mailbox>,
     run: Arc<Run>,
@@ -36,29 +36,31 @@ impl<M: Send + 'static> Context<M> {
         Address::new(Arc::clone(&self.run.slot))
     }
 
-    /// Its path in the tree: `/store/sweeper`.
+    /// The path of this actor in the tree, such as `/store/sweeper`.
     pub fn path(&self) -> String {
         self.run.slot.path()
     }
 
-    /// The current settings.
+    /// The current settings of the whole tree.
     pub fn settings(&self) -> Settings {
         self.run.tree.settings()
     }
 
-    /// How often actors of the tree have crashed on this subject; see [`crate::CRASH_SUBJECTS`].
+    /// How often actors of the tree have crashed on `subject`. Counts are kept for at most [`crate::CRASH_SUBJECTS`] subjects.
     pub fn crashes(&self, subject: Subject) -> u32 {
         self.run.tree.crashes.of(subject)
     }
 
-    /// The last of these crashes, if it is among the latest [`crate::CRASH_REPORTS`].
+    /// The report of the last crash on `subject`, if it is among the latest [`crate::CRASH_REPORTS`] reports. Kills do not
+    /// count.
     pub fn last_crash(&self, subject: Subject) -> Option<Arc<CrashReport>> {
         let mut reports = self.run.tree.crashes.latest().into_iter();
         reports.rfind(|report| report.subject == Some(subject) && report.kind != CrashKind::Killed)
     }
 
-    /// Passes each crash in the tree that was not passed on yet to `handle`, one after the other and without end; also an earlier one of
-    /// this actor. Those that are no longer among the latest [`crate::CRASH_REPORTS`] are skipped.
+    /// Calls `handle` for each crash report of the tree, one after the other, and never returns. Each report is passed on only
+    /// once, and earlier reports that are still waiting come first, including crashes of this actor. Reports that are no longer
+    /// among the latest [`crate::CRASH_REPORTS`] are skipped.
     pub fn follow_crashes<H: Fn(Arc<CrashReport>) -> F, F: Future<Output = ()>>(
         &self,
         handle: H,
@@ -72,13 +74,13 @@ impl<M: Send + 'static> Context<M> {
         }
     }
 
-    /// An empty set for tasks that end with this actor, and crash it if they panic or fail.
+    /// Makes an empty set of tasks. Its tasks end with this actor, and crash this actor if they panic or fail.
     pub fn tasks<T: Send + 'static>(&self) -> Tasks<T> {
         Tasks::of(Some(self.run.task_owner()))
     }
 
-    /// Reports a panic that a task has caught with [`crate::catching`], because it concerns one subject only. The actor
-    /// continues.
+    /// Reports a panic that a task has caught with [`crate::catching`] because the panic concerns only one subject. The actor
+    /// keeps running.
     pub fn task_crashed(&self, panic: String, subject: Subject) {
         self.run.crashed(CrashKind::Panic, panic, Some(subject));
     }
@@ -88,34 +90,48 @@ impl<M: Send + 'static> Context<M> {
         self.mailbox.stop();
     }
 
-    /// Ends an idle on-demand child when it has handled the messages in its mailbox. Calls that arrive meanwhile start
-    /// it again, so no message is lost. Has no effect during a shutdown.
+    /// Ends this actor, an idle on-demand child, once it has handled the messages in its mailbox. Calls that arrive meanwhile
+    /// start the actor again, so no message is lost. Has no effect during a shutdown.
     ///
-    /// An actor in a branch of [`crate::Branches`] ends the branch, with all its actors. If messages to this one were lost,
-    /// the branch starts again.
+    /// An actor in a branch of [`crate::Branches`] ends the whole branch. If messages to this actor may be lost by that, the
+    /// branch starts again.
     pub fn passivate(&self) {
-        let mut slot = Arc::clone(&self.run.slot);
-        while let Some(parent) = slot.parent() {
-            if matches!(parent.below, Below::Pool(_)) {
-                if slot.shift(Phase::Up, Phase::Passivating) {
-                    slot.mailbox().iter().for_each(|mailbox| mailbox.stop());
-                    // The branch does not wait until this actor has handled what is in its mailbox.
-                    if !Arc::ptr_eq(&slot, &self.run.slot) && self.mailbox.depth() > 1 {
-                        slot.start_on_demand();
-                    }
-                }
-                return;
-            }
-            slot = parent;
+        let Some(slot) = self.enclosing_dynamic_child() else {
+            return;
+        };
+        if !slot.shift(Phase::Up, Phase::Passivating) {
+            return;
+        }
+
+        if let Some(mailbox) = slot.mailbox().as_deref() {
+            mailbox.stop();
+        }
+
+        // A branch ends without waiting until this actor has emptied its mailbox, so waiting messages would be lost.
+        let is_branch = !Arc::ptr_eq(&slot, &self.run.slot);
+        if is_branch && self.mailbox.depth() > 1 {
+            slot.start_on_demand();
         }
     }
 
-    /// Sends a message to this actor after a delay, unless the timer is dropped before.
+    /// The nearest slot whose parent is a dynamic supervisor: this actor's own slot, or the slot of its branch.
+    fn enclosing_dynamic_child(&self) -> Option<Arc<Slot>> {
+        let mut slot = Arc::clone(&self.run.slot);
+        while let Some(parent) = slot.parent() {
+            if matches!(parent.below, Below::Pool(_)) {
+                return Some(slot);
+            }
+            slot = parent;
+        }
+        None
+    }
+
+    /// Sends `msg` to this actor after `delay`, unless the returned timer is dropped first.
     pub fn after(&self, delay: Duration, msg: M) -> Timer {
         self.when(async move { tokio::time::sleep(delay).await }, msg)
     }
 
-    /// Sends a message to this actor when a future has completed, unless the timer is dropped before.
+    /// Sends `msg` to this actor when the future `event` has completed, unless the returned timer is dropped first.
     pub(crate) fn when(&self, event: impl Future<Output = ()> + Send + 'static, msg: M) -> Timer {
         let message = SentMessage::new(msg, NanoInstant::NEVER, None);
         Timer::start(Arc::clone(&self.mailbox), event, message)
@@ -140,7 +156,7 @@ impl<M> fmt::Debug for Context<M> {
     }
 }
 
-/// A delayed message. Dropping it cancels the message.
+/// The timer of a delayed message. Dropping the timer cancels the message.
 #[derive(Debug)]
 #[must_use = "dropping the timer cancels the message"]
 pub struct Timer(AbortHandle);

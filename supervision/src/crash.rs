@@ -9,27 +9,27 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use tokio::sync::Notify;
 
-/// Crash reports that are kept for the whole tree.
+/// How many of the latest crash reports are kept for the whole tree.
 pub const CRASH_REPORTS: usize = 256;
 
-/// Subjects whose crashes are counted. A new one replaces the one with the oldest crash.
+/// The number of subjects for which crashes are counted. A further subject evicts the subject whose last crash is oldest.
 pub const CRASH_SUBJECTS: usize = 4096;
 
-/// The longest text of a crash in bytes: a panic may print a whole message.
+/// The text of a crash report is truncated to this many bytes, because a panic may print a whole email.
 pub const CRASH_TEXT: usize = 1024;
 
-/// What an actor message is about, such as an email or an account. It is shown in the tree while the message is
-/// handled, and in crash reports. Crashes are counted by subject, to find an email on which deliveries crash.
+/// The thing that an actor's message is about, such as an email or an account. The subject is shown in the tree while the
+/// message is handled, and in crash reports. Crashes are counted by subject, to find an email on which deliveries crash.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Subject {
-    /// `"message"`, `"account"` or `"connection"`.
+    /// The type of the subject: `"message"`, `"account"` or `"connection"`.
     pub kind: &'static str,
-    /// Its id.
+    /// The id of the message, account or connection.
     pub id: u128,
 }
 
 impl Subject {
-    /// From kind and id.
+    /// Makes a subject from its type, such as `"message"`, and its id.
     pub const fn new(kind: &'static str, id: u128) -> Self {
         Self { kind, id }
     }
@@ -47,36 +47,36 @@ impl fmt::Debug for Subject {
     }
 }
 
-/// The kind of a crash.
+/// The cause of an actor's crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CrashKind {
     /// A function of the actor returned an error.
     Error,
-    /// A panic.
+    /// The actor or one of its tasks panicked.
     Panic,
     /// `pre_start` failed, panicked, or took too long.
     Start,
-    /// Killed by an administrator, or at a deadline.
+    /// The actor was killed by an administrator, or for missing a deadline.
     Killed,
 }
 
-/// A crash.
+/// The report of one crash of an actor.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CrashReport {
-    /// The path of the actor.
+    /// The path of the crashed actor in the tree.
     pub path: String,
-    /// Its class.
+    /// The [`crate::Actor::CLASS`] of the crashed actor.
     pub class: &'static str,
-    /// Its kind.
+    /// Whether the crash was an error, a panic, a failed start or a kill.
     pub kind: CrashKind,
-    /// The error, the message of the panic, or why it was killed.
+    /// The error, the panic message, or the reason for the kill.
     pub text: String,
-    /// The subject of the message that it was handling.
+    /// The subject of the message that the actor was handling when it crashed.
     pub subject: Option<Subject>,
     /// How long the actor had been running.
     pub alive: Duration,
-    /// The time.
+    /// When the crash happened, by the system clock.
     pub at: SystemTime,
 }
 
@@ -92,40 +92,48 @@ impl fmt::Display for CrashReport {
     }
 }
 
-/// The crashes of a tree.
+/// The crash history of a supervision tree, shared by all its actors.
 #[derive(Debug, Default)]
-pub(crate) struct Crashes(Mutex<CrashHistory>, Notify);
+pub(crate) struct Crashes {
+    history: Mutex<CrashHistory>,
+    /// Notified when a report was added.
+    added: Notify,
+}
 
 #[derive(Debug, Default)]
 struct CrashHistory {
     latest: VecDeque<Arc<CrashReport>>,
-    /// The crashes of each subject, and the number of the last one.
+    /// For each subject: its count of crashes, and the serial number of its last crash.
     subjects: HashMap<Subject, (u32, u64)>,
+    /// The serial number of the last crash that had a subject.
     number: u64,
-    /// How many of the latest reports were not taken yet.
+    /// How many reports at the end of `latest` have not been returned by `take` yet.
     untaken: usize,
 }
 
 impl Crashes {
-    /// Adds a report. A kill does not count for the subject, because the message did not cause it.
+    /// Adds a report. A kill is not counted against the subject, because the message did not cause the kill.
     pub(crate) fn add(&self, report: Arc<CrashReport>) {
-        let mut inner = self.inner();
-        if let (Some(subject), true) = (report.subject, report.kind != CrashKind::Killed) {
-            inner.count(subject);
+        let mut history = self.history();
+        if let Some(subject) = report.subject
+            && report.kind != CrashKind::Killed
+        {
+            history.count(subject);
         }
-        if inner.latest.len() >= CRASH_REPORTS {
-            inner.latest.pop_front();
+
+        if history.latest.len() >= CRASH_REPORTS {
+            history.latest.pop_front();
         }
-        inner.latest.push_back(report);
-        inner.untaken = inner.latest.len().min(inner.untaken + 1);
-        self.1.notify_waiters();
+        history.latest.push_back(report);
+        history.untaken = history.latest.len().min(history.untaken + 1);
+        self.added.notify_waiters();
     }
 
-    /// Waits for the oldest report that was not taken yet.
+    /// Waits for the oldest crash report that no earlier call has returned.
     pub(crate) async fn take(&self) -> Arc<CrashReport> {
         loop {
-            let added = self.1.notified();
-            if let Some(report) = self.inner().take() {
+            let added = self.added.notified();
+            if let Some(report) = self.history().take() {
                 return report;
             }
             added.await;
@@ -133,20 +141,23 @@ impl Crashes {
     }
 
     pub(crate) fn of(&self, subject: Subject) -> u32 {
-        self.inner().subjects.get(&subject).map_or(0, |(count, _)| *count)
+        self.history()
+            .subjects
+            .get(&subject)
+            .map_or(0, |(count, _)| *count)
     }
 
     pub(crate) fn forget(&self, subject: Subject) {
-        self.inner().subjects.remove(&subject);
+        self.history().subjects.remove(&subject);
     }
 
-    /// The latest reports, the newest last.
+    /// The latest crash reports, the newest last.
     pub(crate) fn latest(&self) -> Vec<Arc<CrashReport>> {
-        self.inner().latest.iter().cloned().collect()
+        self.history().latest.iter().cloned().collect()
     }
 
-    fn inner(&self) -> MutexGuard<'_, CrashHistory> {
-        self.0.lock()
+    fn history(&self) -> MutexGuard<'_, CrashHistory> {
+        self.history.lock()
     }
 }
 
@@ -156,6 +167,7 @@ impl CrashHistory {
         self.latest.iter().nth_back(self.untaken).cloned()
     }
 
+    /// Counts a crash on `subject`. If the table is full, first evicts the subject whose last crash is oldest.
     fn count(&mut self, subject: Subject) {
         if self.subjects.len() >= CRASH_SUBJECTS && !self.subjects.contains_key(&subject) {
             let oldest = self.subjects.iter().min_by_key(|(_, (_, last))| *last);
@@ -163,6 +175,7 @@ impl CrashHistory {
                 self.subjects.remove(&oldest);
             }
         }
+
         self.number += 1;
         let (count, last) = self.subjects.entry(subject).or_default();
         *count = count.saturating_add(1);
@@ -170,8 +183,8 @@ impl CrashHistory {
     }
 }
 
-/// Limits a text to [`CRASH_TEXT`] bytes.
-pub(crate) fn cut(mut text: String) -> String {
+/// Truncates a text to [`CRASH_TEXT`] bytes, and marks the truncation with an ellipsis.
+pub(crate) fn truncate_text(mut text: String) -> String {
     if text.len() > CRASH_TEXT {
         text.truncate(text.floor_char_boundary(CRASH_TEXT));
         text.push('…');
@@ -184,7 +197,9 @@ mod tests {
     use std::sync::Arc;
     use std::time::{Duration, SystemTime};
 
-    use super::{CRASH_REPORTS, CRASH_SUBJECTS, CRASH_TEXT, CrashKind, CrashReport, Crashes, Subject, cut};
+    use super::{
+        CRASH_REPORTS, CRASH_SUBJECTS, CRASH_TEXT, CrashKind, CrashReport, Crashes, Subject, truncate_text,
+    };
 
     fn report(kind: CrashKind, subject: Option<u128>) -> Arc<CrashReport> {
         Arc::new(CrashReport {
@@ -232,8 +247,8 @@ mod tests {
 
     #[test]
     fn limits_the_text() {
-        assert_eq!(cut("short".to_owned()), "short");
-        let text = cut("ä".repeat(CRASH_TEXT));
+        assert_eq!(truncate_text("short".to_owned()), "short");
+        let text = truncate_text("ä".repeat(CRASH_TEXT));
         assert!(text.len() <= CRASH_TEXT + '…'.len_utf8() && text.ends_with("ä…"));
     }
 

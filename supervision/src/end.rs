@@ -1,4 +1,4 @@
-//! Why the run of an actor ends, and how it is killed.
+//! The reasons for which the run of an actor ends, and the switch that kills a run.
 
 use std::sync::Arc;
 
@@ -7,9 +7,9 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::crash::{CrashKind, Subject};
 use crate::mailbox::Mailbox;
 
-/// Why a run ended.
+/// The reason why a run of an actor ended.
 pub(crate) enum End {
-    /// It stopped by itself, or its supervisor has stopped it.
+    /// The actor stopped by itself, or its supervisor stopped it.
     Stopped,
     Crashed {
         kind: CrashKind,
@@ -19,28 +19,29 @@ pub(crate) enum End {
 }
 
 impl End {
-    pub(crate) fn killed(why: &str) -> Self {
+    pub(crate) fn killed(reason: &str) -> Self {
         Self::Crashed {
             kind: CrashKind::Killed,
-            text: why.to_owned(),
+            text: reason.to_owned(),
             subject: None,
         }
     }
 }
 
-/// Kills one run, even before it has a mailbox.
+/// Kills one run of an actor, even before the run has a mailbox.
 #[derive(Default)]
 pub(crate) struct KillSwitch(Mutex<RunState>);
 
 #[derive(Default)]
 pub(crate) struct RunState {
     pub(crate) mailbox: Option<Arc<Mailbox>>,
-    /// The first reason.
+    /// Why the run ends. Only the first reason is kept.
     pub(crate) end: Option<End>,
 }
 
 impl KillSwitch {
-    /// Returns whether this is the reason that will be reported, because the run had no other yet.
+    /// Kills the run. Returns whether `end` is the reason that will be reported, which it is if the run had no other reason
+    /// yet.
     pub(crate) fn kill(&self, end: End) -> bool {
         let mut state = self.state();
         let is_first = state.end.is_none();

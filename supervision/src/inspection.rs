@@ -1,4 +1,4 @@
-//! What an actor reports about its state.
+//! The description that an actor gives of its own state.
 
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -8,14 +8,14 @@ use serde_json::{Map, Value};
 pub struct Inspection(Map<String, Value>);
 
 impl Inspection {
-    /// Adds a value.
+    /// Adds a named value to the description.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.0.insert(name.to_owned(), value.into());
         self
     }
 
-    /// The value of this name.
+    /// Looks up the value that was added under `name`.
     pub fn value(&self, name: &str) -> Option<&Value> {
         self.0.get(name)
     }

@@ -1,12 +1,14 @@
-//! OTP supervision for ractor: actors, addresses that survive restarts, and supervisors. It knows nothing of mail.
+//! Supervision trees in the style of Erlang/OTP, on top of the crate ractor: actors, addresses that survive restarts, and
+//! supervisors. This crate knows nothing of mail.
 //!
-//! Implement [`Actor`], make it a child with [`permanent`] or [`child`], add that to a [`Supervisor`], and [`start`] the root.
-//! Messages go to an [`Address`]. Children that come and go, such as connections, belong to a [`Dynamic`]. [`Running`] shows,
-//! reconfigures and shuts down the tree. An actor starts its tasks with [`Tasks`].
+//! Implement [`Actor`], make a child of your actor with [`permanent`] or [`child`], add the child to a [`Supervisor`], and
+//! [`start`] the root supervisor. Messages go to an [`Address`]. Children that come and go, such as connections, belong to a
+//! [`Dynamic`]. [`Running`] shows, reconfigures and shuts down the tree. An actor starts its tasks with [`Tasks`].
 //! `docs/development/supervision.md` describes the rules.
 //!
-//! Inside, a `slot` is the place of an actor in the tree, and a `run` is one execution in it, with its `mailbox`. The `runner`
-//! executes the actor on ractor. When a run ends, its `supervisor` or `pool` decides whether another begins.
+//! Inside the crate, a `slot` is the place of an actor in the tree, and a `run` is one execution of the actor in that slot,
+//! with its `mailbox`. The `runner` executes the actor on ractor. When a run ends, its `supervisor` or `pool` (dynamic
+//! supervisor) decides whether another run begins.
 
 mod actor;
 mod address;
@@ -14,6 +16,7 @@ mod backoff;
 mod context;
 mod crash;
 mod end;
+mod error;
 mod inspection;
 mod mailbox;
 mod panics;
@@ -30,16 +33,18 @@ mod supervisor;
 mod task;
 mod tree;
 
-pub use actor::{Actor, ActorError, Drained, START_LIMIT};
+pub use actor::{Actor, Drained, START_LIMIT};
 pub use address::{Address, AddressWithSubject, CallError, Reply, Unavailable};
 pub use backoff::{Backoff, with_jitter};
 pub use context::{Context, Timer};
 pub use crash::{CRASH_REPORTS, CRASH_SUBJECTS, CRASH_TEXT, CrashKind, CrashReport, Subject};
+pub use error::ActorError;
 pub use inspection::Inspection;
-pub use panics::{Essential, INJECTED_PANIC, UNOWNED_CLASS, essential_panic, report_panic, watch_panics};
+pub use panics::{
+    Essential, INJECTED_PANIC, UNOWNED_CLASS, catching, essential_panic, report_panic, watch_panics,
+};
 pub use pool::{Branches, Dynamic, Reservation, STOP_LIMIT, StartError};
 pub use restart::{Intensity, Restart};
-pub use runner::catching;
 pub use running::{ControlError, INSPECT_LIMIT, PanicIn, Row, Running, start};
 pub use serde_json::Value;
 pub use settings::Settings;

@@ -1,5 +1,5 @@
-//! The mailbox of a running actor, with the counters that the tree shows. They are atomics, so that the actor is not
-//! asked.
+//! The mailbox of a running actor, with the counters that administrators see. The counters are atomics, so they can be read
+//! without asking the actor.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::crash::Subject;
 use crate::inspection::Inspection;
 
-/// The content of a mailbox.
+/// One item in a mailbox: a message for the actor's own code, or a request of the supervision framework.
 pub(crate) enum Envelope {
     Message(SentMessage),
     Control(Control),
@@ -24,26 +24,26 @@ pub(crate) enum Envelope {
 
 impl ractor::Message for Envelope {}
 
-/// A message of any class of actors. [`crate::Address`] ensures that it has the type that the receiver expects.
+/// A type-erased message for any class of actor. [`crate::Address`] ensures that it has the type that the receiver expects.
 pub(crate) type AnyMessage = Box<dyn Any + Send>;
 
-/// A message with its time and subject.
+/// A message in a mailbox, with the time at which it was sent and its subject.
 pub(crate) struct SentMessage {
     pub(crate) msg: AnyMessage,
     pub(crate) at: NanoInstant,
-    /// Assigned by the mailbox.
+    /// The message's sequence number, which [`Mailbox::send`] assigns.
     pub(crate) sequence: u64,
     pub(crate) subject: Option<Subject>,
 }
 
-/// Requests to actors of any class.
+/// Requests of the supervision framework, which actors of every class accept.
 pub(crate) enum Control {
-    /// The settings have changed. The sender is dropped when the actor and all below it have handled this.
+    /// The settings have changed. The channel's sender is dropped when the actor and all its descendants have applied them.
     Configure(mpsc::Sender<Infallible>),
-    /// Graceful shutdown until a deadline.
+    /// Begin a graceful shutdown, which must end by the given deadline.
     Drain(Instant),
     Inspect(oneshot::Sender<Inspection>),
-    /// Wakes an idle actor that was suspended.
+    /// Wakes an idle actor, so that it notices that it has been suspended.
     Suspend,
     /// Fault injection: the actor panics.
     Panic,
@@ -53,32 +53,33 @@ pub(crate) struct Mailbox {
     cell: ActorCell,
     /// The sequence number before the first message.
     first: u64,
-    /// The sequence number of the last message.
+    /// The sequence number of the last message sent.
     sent: AtomicU64,
     /// `first` plus the number of messages handled.
     handled: AtomicU64,
     /// The largest sequence number whose handling has begun.
     begun: AtomicU64,
-    /// When the oldest message in the mailbox was sent.
+    /// When the oldest message in the mailbox was sent, as a [`NanoInstant`].
     oldest: AtomicU64,
     /// Nanoseconds spent in handlers.
     busy: AtomicU64,
+    /// Nanoseconds that the slowest message took to handle.
     longest: AtomicU64,
-    /// Whether there may be controls in `details`.
+    /// Whether `details.controls` may hold a suspension. This saves taking the lock for each message.
     suspended: AtomicBool,
     details: Mutex<Details>,
 }
 
-/// What changes rarely.
+/// The parts of a mailbox that change rarely, and can therefore be behind a lock.
 #[derive(Default)]
 struct Details {
-    /// The subject of the current message.
+    /// The subject of the message that is being handled.
     subject: Option<Subject>,
     /// One channel for each suspension that the actor has not noticed yet.
     controls: VecDeque<mpsc::UnboundedReceiver<Control>>,
 }
 
-/// The values of the counters.
+/// A snapshot of a mailbox's counters.
 #[derive(Default)]
 pub(crate) struct MailboxCounters {
     pub(crate) depth: u64,
@@ -101,7 +102,7 @@ impl SentMessage {
 }
 
 impl Mailbox {
-    /// Sequence numbers continue those of the previous run.
+    /// Makes a mailbox whose sequence numbers continue after `first`, the last number of the actor's previous run.
     pub(crate) fn new(cell: ActorCell, first: u64) -> Self {
         Self {
             cell,
@@ -117,12 +118,13 @@ impl Mailbox {
         }
     }
 
-    /// Adds a message and returns its sequence number. If the actor is ending, the message is returned.
+    /// Adds a message and returns its sequence number. If the actor is ending, the error gives the message back.
     pub(crate) fn send(&self, mut message: SentMessage) -> Result<u64, Option<SentMessage>> {
         let before = self.sent.fetch_add(1, Relaxed);
         if before == self.handled.load(Relaxed) {
             self.oldest.store(message.at.0, Relaxed);
         }
+
         let sequence = before.wrapping_add(1);
         message.sequence = sequence;
         match self.cell.send_message(Envelope::Message(message)) {
@@ -155,7 +157,8 @@ impl Mailbox {
         self.cell.kill();
     }
 
-    /// The actor handles only these controls until their sender is dropped.
+    /// Suspends the actor: it handles only requests from `controls` until their sender is dropped. Returns false if it is
+    /// ending.
     pub(crate) fn suspend(&self, controls: mpsc::UnboundedReceiver<Control>) -> bool {
         let mut details = self.details();
         details.controls.push_back(controls);
@@ -164,8 +167,8 @@ impl Mailbox {
         self.control(Control::Suspend)
     }
 
-    /// The controls of a suspension that the actor has not noticed yet.
-    pub(crate) fn suspended(&self) -> Option<mpsc::UnboundedReceiver<Control>> {
+    /// Takes the control channel of the oldest suspension that the actor has not noticed yet.
+    pub(crate) fn take_suspension(&self) -> Option<mpsc::UnboundedReceiver<Control>> {
         if !self.suspended.load(Relaxed) {
             return None;
         }
@@ -175,7 +178,7 @@ impl Mailbox {
         controls
     }
 
-    /// The actor begins to handle a message.
+    /// Records that the actor begins to handle `message`.
     pub(crate) fn begin(&self, message: &SentMessage) {
         self.oldest.store(message.at.0, Relaxed);
         if message.sequence > self.begun.load(Relaxed) {
@@ -186,7 +189,7 @@ impl Mailbox {
         }
     }
 
-    /// The actor has handled a message. Only the actor writes these counters, so a load and a store are enough.
+    /// Records that the actor has handled a message. Only the actor writes these counters, so a load and a store are enough.
     pub(crate) fn finish(&self, nanos: u64, had_subject: bool) {
         let add =
             |counter: &AtomicU64, more| counter.store(counter.load(Relaxed).wrapping_add(more), Relaxed);
@@ -200,13 +203,13 @@ impl Mailbox {
         add(&self.handled, 1);
     }
 
-    /// Messages in the mailbox, including the current one.
+    /// The number of messages in the mailbox, including the message being handled.
     pub(crate) fn depth(&self) -> u64 {
         let handled = self.handled.load(Relaxed);
         self.sent.load(Relaxed).saturating_sub(handled)
     }
 
-    /// The sequence numbers of the last message sent, and of the last one whose handling has begun.
+    /// The sequence numbers of the last message sent, and of the last message whose handling has begun.
     pub(crate) fn sequences(&self) -> (u64, u64) {
         (self.sent.load(Relaxed), self.begun.load(Relaxed))
     }
@@ -232,11 +235,12 @@ impl Mailbox {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NanoInstant(u64);
 
-/// The paused clock of a test may start before the first time that is read here.
+/// How far the epoch of [`NanoInstant`] lies before its first use. A test's paused clock may show an earlier time than the real
+/// one.
 const EPOCH_MARGIN: Duration = Duration::from_secs(3600);
 
 impl NanoInstant {
-    /// Before all others.
+    /// A placeholder that sorts before every real instant.
     pub(crate) const NEVER: Self = Self(0);
 
     pub(crate) fn now() -> Self {

@@ -1,7 +1,8 @@
-//! Panics that no actor owns: those of plain threads, of libraries' tasks, and of tasks that were spawned for a stated reason.
+//! Panics that no actor owns: panics in plain threads, in the tasks of libraries, and in tasks spawned outside
+//! [`crate::Tasks`]. This module also has the functions that catch a panic.
 //!
-//! [`watch_panics`] installs a hook that collects them, and [`crate::Running::list_unowned_panics`] turns them into crash
-//! reports. The hook does not log, because the thread that panics may hold a lock of the log.
+//! [`watch_panics`] installs a hook that collects unowned panics, and [`crate::Running::list_unowned_panics`] turns them into
+//! crash reports. The hook does not log, because the thread that panics may hold a lock of the log.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -15,7 +16,7 @@ use std::thread;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use crate::crash::{CRASH_REPORTS, cut};
+use crate::crash::{CRASH_REPORTS, truncate_text};
 
 /// The class in the crash report of a panic that no actor owns.
 pub const UNOWNED_CLASS: &str = "unowned";
@@ -25,13 +26,14 @@ pub const INJECTED_PANIC: &str = "an injected fault";
 
 /// Panics that have no crash report yet, the oldest first.
 static UNLISTED: Mutex<VecDeque<UnownedPanic>> = Mutex::new(VecDeque::new());
+/// Notified when a panic was added to `UNLISTED`.
 static ADDED: Notify = Notify::const_new();
 
-/// Describes the first panic of something [`Essential`].
+/// The description of the first panic in a thread or task that is marked [`Essential`].
 static FATAL: LazyLock<watch::Sender<Option<String>>> = LazyLock::new(|| watch::Sender::new(None));
 
 thread_local! {
-    /// Whether a panic on this thread would unwind into [`catch_panic`], whose caller takes care of it.
+    /// Whether a panic on this thread would unwind into [`catch_panic`], whose caller then reports the panic.
     static IS_CAUGHT: Cell<bool> = const { Cell::new(false) };
 
     /// The text of this thread's latest panic, for [`Essential`].
@@ -44,7 +46,7 @@ pub(crate) struct UnownedPanic {
     pub(crate) text: String,
 }
 
-/// Installs the process's panic hook, once. Each panic is still printed on standard error.
+/// Installs the process's panic hook; further calls do nothing. Each panic is still printed on standard error.
 pub fn watch_panics() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
@@ -58,12 +60,12 @@ pub fn watch_panics() {
 
 fn note_panic(panic: &PanicHookInfo<'_>) {
     let message = panic.payload_as_str().unwrap_or(NO_MESSAGE);
-    let text = cut(match panic.location() {
+    let text = truncate_text(match panic.location() {
         Some(location) => format!("{message} (at {location})"),
         None => message.to_owned(),
     });
 
-    // The thread may be ending, and have dropped its locals.
+    // The thread may be ending, and may have dropped its thread-local variables already.
     let _ = LATEST.try_with(|latest| latest.replace(Some(text.clone())));
 
     if !IS_CAUGHT.get() {
@@ -71,7 +73,8 @@ fn note_panic(panic: &PanicHookInfo<'_>) {
     }
 }
 
-/// Logs, lists and alerts a panic that the caller has caught with [`crate::catching`], and that crashes no actor.
+/// Reports a panic that the caller has caught with [`crate::catching`] and that crashes no actor. The panic is logged, appears
+/// in the list of crashes, and raises an alert.
 pub fn report_panic(place: &str, text: String) {
     let mut unlisted = UNLISTED.lock();
     if unlisted.len() >= CRASH_REPORTS {
@@ -104,7 +107,7 @@ pub(crate) async fn next_unowned() -> UnownedPanic {
 pub struct Essential(&'static str);
 
 impl Essential {
-    /// The name completes "… has panicked": `"the writer of the Raft log"`.
+    /// `name` is the subject of the message "… has panicked", for example `"the writer of the Raft log"`.
     pub const fn new(name: &'static str) -> Self {
         Self(name)
     }
@@ -126,7 +129,8 @@ impl Drop for Essential {
     }
 }
 
-/// Waits until something [`Essential`] has panicked, and describes that. The process should then exit with an error.
+/// Waits until an [`Essential`] thread or task has panicked, and returns a description of the panic. The process should then
+/// exit with an error.
 pub async fn essential_panic() -> String {
     let mut fatal = FATAL.subscribe();
     loop {
@@ -140,7 +144,8 @@ pub async fn essential_panic() -> String {
 
 const NO_MESSAGE: &str = "a panic without a message";
 
-/// A panic on its way to the code that waits for a result. If it is dropped instead, it is reported as unowned.
+/// A caught panic on its way to the code that waits for a result. If this value is dropped instead, the panic is reported as
+/// unowned.
 pub(crate) struct CaughtPanic(Option<String>);
 
 impl CaughtPanic {
@@ -148,7 +153,7 @@ impl CaughtPanic {
         Self(Some(text))
     }
 
-    /// The caller takes over the duty to report the panic.
+    /// Returns the panic message. The caller takes over the duty to report the panic.
     pub(crate) fn into_text(mut self) -> String {
         self.0.take().unwrap_or_else(|| NO_MESSAGE.to_owned())
     }
@@ -157,7 +162,7 @@ impl CaughtPanic {
     pub(crate) fn resume(self) -> ! {
         let text = self.into_text();
 
-        // A resumed panic does not reach the hook.
+        // `resume_unwind` does not call the panic hook, so the hook's work is done here.
         LATEST.set(Some(text.clone()));
         if !IS_CAUGHT.get() {
             report_panic(thread::current().name().unwrap_or("unnamed thread"), text.clone());
@@ -174,7 +179,7 @@ impl Drop for CaughtPanic {
     }
 }
 
-/// Calls a function, and keeps its panic from the hook's list.
+/// Calls `function` and catches its panic. The panic hook does not report such a panic as unowned.
 pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     let was_caught = IS_CAUGHT.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(function));
@@ -189,7 +194,7 @@ pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, CaughtPa
     })
 }
 
-/// As [`catch_panic`], for a future.
+/// Awaits `future` and catches its panic, as [`catch_panic`] does for a function.
 pub(crate) fn catching_panic<F: Future + ?Sized>(
     mut future: Pin<&mut F>,
 ) -> impl Future<Output = Result<F::Output, CaughtPanic>> {
@@ -202,4 +207,37 @@ pub(crate) fn catching_panic<F: Future + ?Sized>(
 #[expect(clippy::panic, reason = "fault injection needs a real panic")]
 pub(crate) fn injected_panic() -> ! {
     panic!("{INJECTED_PANIC}")
+}
+
+/// Calls a function and returns the message of a panic as an error.
+pub(crate) fn catch<T>(function: impl FnOnce() -> T) -> Result<T, String> {
+    catch_panic(function).map_err(CaughtPanic::into_text)
+}
+
+/// Awaits a future and returns the message of a panic as an error. The caller must report that panic: with
+/// [`crate::Context::task_crashed`], with [`report_panic`], or by crashing.
+pub fn catching<F: Future + ?Sized>(
+    mut future: Pin<&mut F>,
+) -> impl Future<Output = Result<F::Output, String>> {
+    poll_fn(move |cx| match catch(|| future.as_mut().poll(cx)) {
+        Ok(poll) => poll.map(Ok),
+        Err(panic) => Poll::Ready(Err(panic)),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use super::{catch, catching};
+
+    #[tokio::test]
+    async fn returns_the_message_of_a_panic() {
+        assert_eq!(catching(pin!(async { 7 })).await, Ok(7));
+        let panics = async { panic!("boom {}", 7) };
+        assert_eq!(catching(pin!(panics)).await, Err::<(), _>("boom 7".to_owned()));
+        assert_eq!(catch(|| panic!("boom")), Err::<(), _>("boom".to_owned()));
+        let odd = catch(|| std::panic::panic_any(7));
+        assert_eq!(odd, Err::<(), _>("a panic without a message".to_owned()));
+    }
 }

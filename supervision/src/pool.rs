@@ -1,5 +1,5 @@
-//! Dynamic supervisors, for many children of one class, such as connections. Each child has a restart intensity of its
-//! own; if it exceeds it, only this child is parked.
+//! Dynamic supervisors ("pools"), for many children of one class, such as connections. Each child has its own restart limit. A
+//! child that exceeds the limit is parked, which means no longer restarted, and the other children keep running.
 
 mod actor;
 mod branches;
@@ -26,20 +26,20 @@ pub use self::actor::STOP_LIMIT;
 pub use self::branches::Branches;
 pub use self::dynamic::{Dynamic, Reservation};
 
-/// Slots of idle on-demand children without addresses are removed when the number of slots has doubled, and is at least
-/// this.
+/// The smallest number of slots at which a sweep happens. A sweep removes the slots of idle on-demand children that no address
+/// points to, and runs whenever the number of slots has doubled.
 const MIN_SWEEP: usize = 1024;
 
 /// Why a dynamic child was not started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
-    /// The limit is reached.
+    /// The supervisor already has its maximum number of children.
     #[error("too many children")]
     LimitReached,
-    /// The child of this key is parked.
+    /// The child with this key has crashed too often, and is no longer restarted.
     #[error("parked after too many crashes")]
     Parked,
-    /// There is a child of this key.
+    /// A child with this key already exists.
     #[error("there is a child of this key")]
     Exists,
     /// The supervisor is shutting down, or has ended.
@@ -50,14 +50,15 @@ pub enum StartError {
     Down,
 }
 
-/// The children, shared by the handles, which start them, and the actor, which restarts them.
+/// The children of a dynamic supervisor. Shared by the handles, which start children, and the supervisor's actor, which
+/// restarts them.
 pub(crate) struct Pool {
     restart: Restart,
     intensity: Intensity,
     limit: AtomicUsize,
-    /// Children that count for the limit, and reservations.
+    /// The number of children and reservations that count towards `limit`.
     taken: AtomicUsize,
-    /// Whether children are started by calls.
+    /// Whether a child is started by the first call to its address.
     on_demand: bool,
     table: Mutex<PoolTable>,
 }
@@ -65,10 +66,11 @@ pub(crate) struct Pool {
 struct PoolTable {
     status: PoolStatus,
     children: HashMap<Arc<str>, PoolChild>,
+    /// The number of children at which the next sweep of idle slots runs.
     sweep_at: usize,
 }
 
-/// Whether children may be started.
+/// The state of a dynamic supervisor. Children may be started only while it is `Open`.
 enum PoolStatus {
     Down,
     Open(Arc<Run>),
@@ -79,22 +81,22 @@ enum PoolStatus {
 struct PoolChild {
     slot: Arc<Slot>,
     spawn: Spawn,
-    /// `None` if it is neither running nor being restarted.
+    /// The child's place under the supervisor's limit; `None` if the child is neither running nor being restarted.
     counted: Option<CountedChild>,
-    /// Allocated at the first crash, to save memory.
+    /// The child's recent restarts. Allocated at the first crash, to save memory.
     restarts: Option<Box<Restarts>>,
-    /// The timer of its backoff or its deadline.
+    /// The timer of the child's restart backoff, or of its deadline to stop.
     timer: Option<Timer>,
     companion: Option<AbortHandle>,
     /// Whether the actor is running, as far as the supervisor knows.
     is_running: bool,
-    /// Whether it is ending to be restarted by an administrator.
+    /// Whether the child is being stopped because an administrator has asked for a restart.
     is_restarting: bool,
-    /// Whether an on-demand child was needed while it was ending: then it is started again.
+    /// Whether an on-demand child was called while it was ending. If so, it is started again.
     is_needed: bool,
 }
 
-/// Counts for the limit until it is dropped.
+/// Occupies one place under the pool's limit on children, until this value is dropped.
 struct CountedChild(Arc<Pool>);
 
 impl Drop for CountedChild {
@@ -119,13 +121,13 @@ impl Pool {
         })
     }
 
-    /// The slot of its supervisor.
+    /// Makes the slot for the pool's supervisor actor.
     fn slot(self: &Arc<Self>, name: &str) -> Arc<Slot> {
         let below = Below::Pool(Arc::<Self>::clone(self));
         Slot::new(Arc::from(name), PoolActor::CLASS, below, Phase::Waiting)
     }
 
-    /// The supervisor as a child of another.
+    /// Makes the child specification with which another supervisor runs this pool's supervisor.
     fn child_in(self: &Arc<Self>, slot: &Arc<Slot>) -> Child {
         let pool = Arc::clone(self);
         let spawn = spawner::<PoolActor>(move |_, _| Arc::clone(&pool));
@@ -136,7 +138,8 @@ impl Pool {
         self.table.lock()
     }
 
-    fn count(self: &Arc<Self>) -> Result<CountedChild, StartError> {
+    /// Takes one place under the limit on children.
+    fn take_place(self: &Arc<Self>) -> Result<CountedChild, StartError> {
         let limit = self.limit.load(Relaxed);
         let take = |taken| (taken < limit).then_some(taken + 1);
         match self.taken.try_update(Relaxed, Relaxed, take) {
@@ -164,19 +167,22 @@ impl DynamicChildren for Pool {
     fn start_idle(self: Arc<Self>, slot: &Arc<Slot>) -> bool {
         let (run, spawn) = {
             let mut table = self.table();
-            let run = match table.status.open() {
+            let run = match table.status.run_if_open() {
                 Ok(run) => Arc::clone(run),
-                Err(why) => return why == StartError::Down,
+                // While the supervisor is being restarted, the caller may wait for it.
+                Err(error) => return error == StartError::Down,
             };
             let Some(child) = table.current(slot) else {
                 return false;
             };
+
             let phase = slot.phase();
             if phase != Phase::Idle {
                 child.is_needed |= child.is_running && matches!(phase, Phase::Passivating | Phase::Waiting);
                 return true;
             }
-            let Ok(counted) = self.count() else {
+
+            let Ok(counted) = self.take_place() else {
                 return false;
             };
             child.counted = Some(counted);
@@ -184,6 +190,7 @@ impl DynamicChildren for Pool {
             slot.set_phase(Phase::Starting);
             (run, Arc::clone(&child.spawn))
         };
+
         run.start_child(slot, &spawn);
         true
     }
@@ -219,7 +226,7 @@ impl DynamicChildren for Pool {
 }
 
 impl PoolStatus {
-    fn open(&self) -> Result<&Arc<Run>, StartError> {
+    fn run_if_open(&self) -> Result<&Arc<Run>, StartError> {
         match self {
             Self::Open(run) => Ok(run),
             Self::Down => Err(StartError::Down),
@@ -233,13 +240,13 @@ impl PoolTable {
         self.children.insert(Arc::clone(&child.slot.name), child);
     }
 
-    /// The child in a slot, unless another one has its key now.
+    /// The child that occupies `slot`; `None` if it was removed, or a newer child has taken over its key.
     fn current(&mut self, slot: &Arc<Slot>) -> Option<&mut PoolChild> {
         let child = self.children.get_mut(&slot.name)?;
         Arc::ptr_eq(&child.slot, slot).then_some(child)
     }
 
-    /// Removes idle slots without addresses. The cost is constant for each added slot.
+    /// Removes idle slots that no address points to. The amortised cost is constant for each added slot.
     fn sweep(&mut self) {
         if self.children.len() < self.sweep_at {
             return;
@@ -249,8 +256,9 @@ impl PoolTable {
         self.sweep_at = self.children.len().saturating_mul(2).max(MIN_SWEEP);
     }
 
-    /// A child has ended and is not restarted. It is removed, unless it is on demand or its companion is still running.
-    fn ended(&mut self, slot: &Arc<Slot>, on_demand: bool) {
+    /// Handles a child that has ended and is not restarted. The child is removed, unless it is an on-demand child or its
+    /// companion task is still running.
+    fn retire(&mut self, slot: &Arc<Slot>, on_demand: bool) {
         let Some(child) = self.current(slot) else {
             return;
         };

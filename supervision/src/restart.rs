@@ -1,4 +1,4 @@
-//! When and how often children are restarted. Pure functions: time is an argument.
+//! Decides when and how often children are restarted. The functions read no clock: the time is an argument.
 
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -9,19 +9,19 @@ use tokio::time::Instant;
 use crate::backoff::Backoff;
 use crate::slot::Slot;
 
-/// When a child is restarted.
+/// The restart policy of a child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Restart {
-    /// Always.
+    /// The child is restarted whenever it ends.
     Permanent,
-    /// After a crash.
+    /// The child is restarted after a crash, but not after it has stopped by itself.
     Transient,
-    /// Never.
+    /// The child is never restarted.
     Temporary,
 }
 
 impl Restart {
-    /// Whether a child is restarted after a crash, or after it has stopped by itself.
+    /// Whether this policy restarts a child that has ended. `crashed` is false if the child stopped by itself.
     pub(crate) fn applies(self, crashed: bool) -> bool {
         match self {
             Self::Permanent => true,
@@ -34,32 +34,32 @@ impl Restart {
 /// The restart intensity: the number of restarts that are allowed in a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Intensity {
-    /// Restarts that are allowed.
+    /// The maximum number of restarts within `period`.
     pub restarts: u32,
-    /// The period.
+    /// The length of the sliding window in which restarts are counted.
     pub period: Duration,
 }
 
 impl Intensity {
-    /// Allows this many restarts in a period.
+    /// Allows at most `restarts` restarts within any `period`.
     pub const fn new(restarts: u32, period: Duration) -> Self {
         Self { restarts, period }
     }
 }
 
 impl Default for Intensity {
-    /// Three restarts in ten seconds.
+    /// Allows three restarts in ten seconds.
     fn default() -> Self {
         Self::new(3, Duration::from_secs(10))
     }
 }
 
-/// The restarts of the current period.
+/// The times of the restarts within the current sliding window.
 #[derive(Debug, Default)]
 pub(crate) struct Restarts(VecDeque<Instant>);
 
 impl Restarts {
-    /// Counts a restart and returns its number in the period, or `None` if it is not allowed.
+    /// Counts a restart and returns its number within the period, from 1. Returns `None` if the restart would exceed the limit.
     pub(crate) fn count(&mut self, intensity: Intensity, now: Instant) -> Option<u32> {
         self.0
             .retain(|at| now.saturating_duration_since(*at) < intensity.period);
@@ -72,12 +72,12 @@ impl Restarts {
     }
 }
 
-/// The longest delays of the restarts of a period, beginning with the second.
+/// The upper bounds of the restart delays: 20 ms for the second restart in a period, doubling up to 30 s.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(30));
 
-/// The delay of a restart, by its number in the period. The first one is immediate. Later delays are between half and
-/// the whole of a time that doubles; the exact value depends on the name, so that children that crashed together do not
-/// restart together.
+/// The delay before a restart, given the restart's number in the period. The first restart is immediate. Later delays lie
+/// between 50 % and 100 % of an exponential backoff. The jitter depends on the child's name, so that children that crashed
+/// together do not restart together.
 fn backoff(restart: u32, name: &str) -> Duration {
     let half = BACKOFF.wait_after(restart.saturating_sub(1)) / 2;
     let mut hasher = DefaultHasher::new();
@@ -86,7 +86,7 @@ fn backoff(restart: u32, name: &str) -> Duration {
     half + jitter
 }
 
-/// Logs a restart and returns its delay.
+/// Logs that a child will be restarted, and returns the delay before the restart.
 pub(crate) fn log_restart(restart: u32, slot: &Slot) -> Duration {
     let wait = backoff(restart, &slot.name);
     tracing::warn!(
@@ -108,8 +108,8 @@ mod tests {
 
     #[test]
     fn counts_restarts_of_the_period() {
-        // Restarts allowed in 1,000 ms; the times of crashes, each with the number of the restart, 0 if it is not
-        // allowed.
+        // A row has the number of restarts allowed in 1,000 ms, and a list of crashes. A crash is its time in ms and the
+        // expected number of the restart, or 0 if the restart is refused.
         type Row<'a> = (u32, &'a [(u64, u32)]);
         let table: [Row<'_>; 6] = [
             (0, &[(0, 0)]),

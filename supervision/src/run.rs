@@ -1,5 +1,6 @@
-//! A run is one execution of an actor: from its start until its state was dropped and all actors below it have ended.
-//! They all hold a reference to it. When the last one is dropped, the supervisor is told and may restart the actor.
+//! A run is one execution of an actor. It lasts from the start until the actor's state is dropped and all its descendants have
+//! ended. The actor and its children each hold a reference to the run. When the last reference is dropped, the supervisor is
+//! told, and may restart the actor.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,26 +15,26 @@ use crate::slot::{Phase, Slot};
 use crate::task::Owner;
 use crate::tree::Tree;
 
-/// Makes the arguments of an actor and spawns it.
+/// A function that makes the arguments of an actor and spawns the actor.
 pub(crate) type Spawn = Arc<dyn Fn(Arc<Run>) + Send + Sync>;
 
-/// The messages of supervisors.
+/// The messages that supervisors handle.
 pub(crate) enum Event {
     /// A child has started.
     Started(Arc<Slot>),
-    /// A child and all below it have ended, with a report if it has crashed.
+    /// A child and all its descendants have ended. The report is present if the child crashed.
     Ended(Arc<Slot>, Option<Arc<CrashReport>>),
-    /// The backoff of a child has passed.
+    /// The backoff delay before a child's restart has passed.
     Retry(Arc<Slot>),
     /// A child has not ended by its deadline.
     Overdue(Arc<Slot>),
     /// The deadline of a shutdown has passed.
     AllOverdue,
-    /// The companion of a child has ended.
+    /// The companion task of a child has ended.
     CompanionEnded(Arc<Slot>),
-    /// The condition of a child must be evaluated again.
+    /// The child's condition (see `Child::only_while`) must be evaluated again.
     Outdated(Arc<Slot>),
-    /// An administrator restarts a child.
+    /// An administrator has asked for the restart of a child.
     Restart(Arc<Slot>),
 }
 
@@ -41,12 +42,12 @@ pub(crate) struct Run {
     pub(crate) slot: Arc<Slot>,
     pub(crate) tree: Arc<Tree>,
     began: Instant,
-    /// No child is started any more.
+    /// Set when the actor is ending, so that no further child is started.
     closed: AtomicBool,
     kill_switch: Arc<KillSwitch>,
-    /// Made with the first set of tasks, because sessions have none.
+    /// The owner of the actor's tasks. It is made on first use, because sessions, the most numerous actors, have no tasks.
     task_owner: OnceLock<Arc<Owner>>,
-    /// The last field, because the supervisor may end when it is dropped.
+    /// The supervisor's run. This field must be dropped last, because dropping it may end the supervisor.
     parent: Option<Arc<Run>>,
 }
 
@@ -56,13 +57,17 @@ impl Run {
         Self::start(slot, spawn, Arc::clone(tree), None);
     }
 
-    /// Starts an actor below this one, without waiting for its `pre_start`.
+    /// Starts a child actor of this run, without waiting for the child's `pre_start`.
     pub(crate) fn start_child(self: &Arc<Self>, slot: &Arc<Slot>, spawn: &Spawn) {
-        let (tree, parent) = (Arc::clone(&self.tree), Some(Arc::clone(self)));
-        Self::start(slot, |run| spawn(run), tree, parent);
+        Self::start(
+            slot,
+            |run| spawn(run),
+            Arc::clone(&self.tree),
+            Some(Arc::clone(self)),
+        );
     }
 
-    /// Counts a restart.
+    /// Counts a restart of the child in `slot`, both for the slot and in the totals of its class.
     pub(crate) fn count_restart(&self, slot: &Slot) {
         slot.state().restarts += 1;
         self.tree.totals(slot.class, |totals| totals.restarted += 1);
@@ -78,8 +83,9 @@ impl Run {
             task_owner: OnceLock::new(),
             parent,
         });
-        // Closing the parent or the slot also kills the run in the slot. So either that finds this run, or it is
-        // noticed here.
+
+        // Whoever closes the parent or the slot also kills the run in the slot. The run is registered before the check below,
+        // so either the kill finds this run, or the check sees that the parent or the slot is closed.
         slot.begin(&run.kill_switch);
         let is_closed = run
             .parent
@@ -89,14 +95,15 @@ impl Run {
             run.end(End::Stopped);
             return;
         }
+
         run.tree.totals(slot.class, |totals| totals.started += 1);
-        // A call from another runtime may start an on-demand child.
+        // The caller may be on another tokio runtime, because any call can start an on-demand child.
         let tree = Arc::clone(&run.tree);
         let _entered = tree.runtime.enter();
         spawn(run);
     }
 
-    /// Makes the mailbox. From now on the actor can be killed.
+    /// Makes the mailbox of this run. From now on the actor can be killed, and an earlier kill takes effect.
     pub(crate) fn attach(&self, cell: ActorCell) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::new(cell, self.slot.sequence()));
         let mut state = self.kill_switch.state();
@@ -107,21 +114,21 @@ impl Run {
         mailbox
     }
 
-    /// Sets the reason of the end, unless there is one.
+    /// Records why the run ends, unless a reason has been recorded already.
     pub(crate) fn end(&self, end: End) {
         self.kill_switch.state().end.get_or_insert(end);
     }
 
-    /// The state of the actor was dropped. Its tasks end, and its counters are added to those of its class.
+    /// Called when the actor's state is dropped. Ends the actor's tasks, and adds its counters to the totals of its class.
     pub(crate) fn vacate(&self) {
         if let Some(owner) = self.task_owner.get() {
             owner.end();
         }
         if let Some(mailbox) = self.slot.vacate() {
-            let read = mailbox.read(NanoInstant::NEVER);
+            let counters = mailbox.read(NanoInstant::NEVER);
             self.tree.totals(self.slot.class, |totals| {
-                totals.handled += read.handled;
-                totals.busy += read.busy;
+                totals.handled += counters.handled;
+                totals.busy += counters.busy;
             });
         }
     }
@@ -131,7 +138,8 @@ impl Run {
         self.closed.store(true, Ordering::SeqCst);
     }
 
-    /// Tells the supervisor that the actor has started. A static supervisor has when its children have.
+    /// Tells the supervisor that the actor has started. A static supervisor counts as started once all its children have
+    /// started.
     pub(crate) fn started(&self) {
         match &self.parent {
             Some(parent) => parent.tell(Event::Started(Arc::clone(&self.slot))),
@@ -147,7 +155,7 @@ impl Run {
         }
     }
 
-    /// Reports a crash.
+    /// Logs and records a crash of this run, and returns the report.
     pub(crate) fn crashed(
         &self,
         kind: CrashKind,
@@ -163,7 +171,7 @@ impl Run {
         let owner = self.task_owner.get_or_init(|| {
             let kill_switch = Arc::downgrade(&self.kill_switch);
             let owner = Owner::new(&self.slot, &self.tree, kill_switch, self.began);
-            self.slot.state().task_owner = Arc::downgrade(&owner);
+            self.slot.state().task_owner = Some(Arc::<Owner>::downgrade(&owner));
             owner
         });
         Arc::clone(owner)
@@ -178,6 +186,7 @@ impl Drop for Run {
             End::Stopped => None,
             End::Crashed { kind, text, subject } => Some(self.crashed(kind, text, subject)),
         };
+
         match &self.parent {
             Some(parent) => parent.tell(Event::Ended(Arc::clone(&self.slot), crash)),
             None => {

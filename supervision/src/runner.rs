@@ -1,43 +1,45 @@
-//! Runs an [`Actor`] as an actor of ractor: counts messages, catches panics, and holds the run until the state was dropped.
+//! Runs an [`Actor`] on the crate ractor: counts messages, catches panics, and keeps the run alive until the state is dropped.
 //!
-//! ractor sees one type, [`Runner`], for all classes. A type for each class would add about 45 KiB of code for each.
+//! ractor sees one type, [`Runner`], for all classes of actors. A type of its own for each class would add about 45 KiB of code
+//! per class.
 
 use std::convert::Infallible;
-use std::future::{poll_fn, ready};
+use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use ractor::{ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use crate::actor::{Actor, ActorError, Drained};
+use crate::actor::{Actor, Drained};
 use crate::context::Context;
 use crate::crash::{CrashKind, Subject};
 use crate::end::End;
+use crate::error::ActorError;
 use crate::inspection::Inspection;
 use crate::mailbox::{AnyMessage, Control, Envelope, Mailbox, NanoInstant, SentMessage};
-use crate::panics::{CaughtPanic, catch_panic, injected_panic};
+use crate::panics::{catch, catching, injected_panic};
 use crate::run::{Run, Spawn};
 use crate::settings::Settings;
 use crate::slot::{Below, Phase};
 
-/// Starts actors of a class. The arguments are made from the settings and the name of the slot.
+/// Returns a function that starts actors of class `A`. `make_args` gets the current settings and the name of the slot.
 pub(crate) fn spawner<A: Actor>(
     make_args: impl Fn(&Settings, &str) -> A::Args + Send + Sync + 'static,
 ) -> Spawn {
     Arc::new(move |run| spawn::<A>(run, &make_args))
 }
 
-/// Starts an actor. After an error the run is dropped, which tells the supervisor.
+/// Starts an actor. If the start fails, the run is dropped, which notifies the supervisor.
 pub(crate) fn spawn<A: Actor>(run: Arc<Run>, make_args: impl FnOnce(&Settings, &str) -> A::Args) {
     let settings = run.tree.settings();
     let args = match catch(|| make_args(&settings, &run.slot.name)) {
         Ok(args) => args,
         Err(panic) => return run.end(start_failed(panic)),
     };
+
     let start: Start = Box::new(|run, mailbox| {
         Box::pin(async move {
             let ctx = Context::new(run, mailbox);
@@ -55,8 +57,8 @@ pub(crate) fn spawn<A: Actor>(run: Arc<Run>, make_args: impl FnOnce(&Settings, &
 
 fn spawn_runner(startup: Startup) {
     let run = Arc::clone(&startup.run);
-    if let Err(why) = ActorRuntime::spawn_instant(None, Runner, startup) {
-        run.end(start_failed(why.to_string()));
+    if let Err(error) = ActorRuntime::spawn_instant(None, Runner, startup) {
+        run.end(start_failed(error.to_string()));
     }
 }
 
@@ -68,16 +70,16 @@ fn start_failed(text: String) -> End {
     }
 }
 
-/// Children that get new settings before other tasks may run.
+/// New settings are passed to this many children at a time. Between two batches, other tasks get to run.
 const CONFIGURED_AT_ONCE: usize = 256;
 
-/// A call of a function of an [`Actor`]. It is on the heap, so an idle actor needs no memory for it.
+/// The boxed future of one call to a function of an [`Actor`]. Boxing means that an idle actor needs no memory for the future.
 type Callback<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, ActorError>> + Send + 'a>>;
 
 /// Calls [`Actor::pre_start`].
 type Start = Box<dyn FnOnce(Arc<Run>, Arc<Mailbox>) -> Callback<'static, Box<dyn AnyActor>> + Send>;
 
-/// The functions of [`Actor`] for a started actor of any class.
+/// The functions of [`Actor`] as a trait object, for a started actor of any class.
 trait AnyActor: Send {
     fn handle(&mut self, msg: AnyMessage) -> Callback<'_>;
     fn configure<'a>(&'a mut self, settings: &'a Settings) -> Callback<'a>;
@@ -87,7 +89,7 @@ trait AnyActor: Send {
 
 struct ActorInstance<A: Actor> {
     state: A::State,
-    /// The last field, because dropping it vacates the slot.
+    /// This field must be dropped last, because dropping the context marks the slot as empty.
     ctx: Context<A::Msg>,
 }
 
@@ -125,12 +127,12 @@ struct Startup {
 
 struct RunningActor {
     instance: Box<dyn AnyActor>,
-    /// The last settings that it has handled.
+    /// The settings that the actor has last applied.
     settings: Settings,
-    /// When the last message was handled.
-    last: NanoInstant,
+    /// When the actor finished handling its last message.
+    last_finished: NanoInstant,
     mailbox: Arc<Mailbox>,
-    /// The last field, because the actor may be restarted when it is dropped.
+    /// This field must be dropped last, because dropping the run lets the supervisor restart the actor.
     run: Arc<Run>,
 }
 
@@ -143,22 +145,23 @@ impl ractor::Actor for Runner {
         let run = startup.run;
         let mailbox = run.attach(actor.get_cell());
         let mut start = (startup.start)(Arc::clone(&run), Arc::clone(&mailbox));
-        let why = match timeout(startup.limit, catching(start.as_mut())).await {
+
+        let error = match timeout(startup.limit, catching(start.as_mut())).await {
             Ok(Ok(Ok(instance))) => {
                 return Ok(RunningActor {
                     instance,
                     settings: startup.settings,
-                    last: NanoInstant::now(),
+                    last_finished: NanoInstant::now(),
                     mailbox,
                     run,
                 });
             }
-            Ok(Ok(Err(ActorError(why)))) => why,
+            Ok(Ok(Err(ActorError(error)))) => error,
             Ok(Err(panic)) => format!("panicked: {panic}"),
             Err(_elapsed) => format!("not started within {:?}", startup.limit),
         };
-        run.end(start_failed(why.clone()));
-        Err(why.into())
+        run.end(start_failed(error.clone()));
+        Err(error.into())
     }
 
     async fn post_start(&self, _: ActorRef<Envelope>, actor: &mut RunningActor) -> RactorResult {
@@ -167,11 +170,11 @@ impl ractor::Actor for Runner {
         if !matches!(run.slot.below, Below::Group(_)) {
             run.started();
         }
-        // The settings may have changed before the actor could be told.
+        // The settings may have changed during `pre_start`, when the actor could not be notified yet.
         actor.configure(None).await
     }
 
-    /// Boxed, because otherwise the task of each idle actor would contain this future twice.
+    /// The future is boxed, because otherwise the task of each idle actor would contain it twice.
     fn handle(
         &self,
         _: ActorRef<Envelope>,
@@ -181,7 +184,7 @@ impl ractor::Actor for Runner {
         Box::pin(actor.receive(envelope))
     }
 
-    /// The links of ractor are not used. Its default would stop the actor.
+    /// Ignores ractor's own supervision events, which are not used here. The default implementation would stop the actor.
     async fn handle_supervisor_evt(
         &self,
         _: ActorRef<Envelope>,
@@ -199,37 +202,39 @@ impl ractor::Actor for Runner {
 
 impl RunningActor {
     async fn receive(&mut self, envelope: Envelope) -> RactorResult {
-        while let Some(mut controls) = self.mailbox.suspended() {
+        // A suspended actor stays in this loop, and handles only controls, until it is resumed.
+        while let Some(mut controls) = self.mailbox.take_suspension() {
             while let Some(control) = controls.recv().await {
-                Box::pin(self.control(control)).await?;
+                Box::pin(self.handle_control(control)).await?;
             }
-            // Do not count the time while it was suspended.
-            self.last = NanoInstant::NEVER;
+            // The time spent suspended must not count as time spent on the next message.
+            self.last_finished = NanoInstant::NEVER;
         }
         match envelope {
-            Envelope::Message(message) => self.message(message).await,
-            // Boxed, so that it does not enlarge the future of each message.
-            Envelope::Control(control) => Box::pin(self.control(control)).await,
+            Envelope::Message(message) => self.handle_message(message).await,
+            // Boxed, so that the rare control does not enlarge the future of every message.
+            Envelope::Control(control) => Box::pin(self.handle_control(control)).await,
         }
     }
 
-    async fn message(&mut self, message: SentMessage) -> RactorResult {
+    async fn handle_message(&mut self, message: SentMessage) -> RactorResult {
         let mailbox = &self.mailbox;
-        // A message that was waiting begins when the last one ended. This saves reading the clock.
-        let begun = if message.at <= self.last {
-            self.last
+        // A message that was already waiting begins when the previous message ended. Reusing that time saves reading the clock.
+        let begun = if message.at <= self.last_finished {
+            self.last_finished
         } else {
             NanoInstant::now()
         };
+
         mailbox.begin(&message);
         let SentMessage { msg, subject, .. } = message;
         let outcome = catching(self.instance.handle(msg).as_mut()).await;
-        self.last = NanoInstant::now();
-        mailbox.finish(self.last.nanos_since(begun), subject.is_some());
-        self.outcome(outcome, subject)
+        self.last_finished = NanoInstant::now();
+        mailbox.finish(self.last_finished.nanos_since(begun), subject.is_some());
+        self.crash_on_failure(outcome, subject)
     }
 
-    async fn control(&mut self, control: Control) -> RactorResult {
+    async fn handle_control(&mut self, control: Control) -> RactorResult {
         let outcome = match control {
             Control::Configure(done) => return self.configure(Some(done)).await,
             Control::Drain(deadline) => {
@@ -246,20 +251,21 @@ impl RunningActor {
             Control::Suspend => Ok(Ok(())),
             Control::Panic => catch(|| injected_panic()),
         };
-        self.outcome(outcome, None)
+        self.crash_on_failure(outcome, None)
     }
 
-    /// Handles the current settings, then tells the children.
+    /// Applies the current settings to this actor. With `done`, also passes the notification on to the actor's children.
     async fn configure(&mut self, done: Option<mpsc::Sender<Infallible>>) -> RactorResult {
         let settings = self.run.tree.settings();
-        if !settings.is(&self.settings) {
+        if !settings.is_same_as(&self.settings) {
             self.settings = settings;
             let configured = catching(self.instance.configure(&self.settings).as_mut()).await;
-            self.outcome(configured, None)?;
+            self.crash_on_failure(configured, None)?;
         }
+
         let Some(done) = done else { return Ok(()) };
         for slots in self.run.slot.children().chunks(CONFIGURED_AT_ONCE) {
-            // Children that are starting read them themselves; those that are ending do not need them.
+            // A child that is starting reads the new settings itself, and a child that is ending does not need them.
             for slot in slots.iter().filter(|slot| slot.phase() == Phase::Up) {
                 slot.control(Control::Configure(done.clone()));
             }
@@ -268,7 +274,8 @@ impl RunningActor {
         Ok(())
     }
 
-    fn outcome(
+    /// Ends the run as crashed if a function of the actor has returned an error or has panicked.
+    fn crash_on_failure(
         &self,
         outcome: Result<Result<(), ActorError>, String>,
         subject: Option<Subject>,
@@ -278,44 +285,12 @@ impl RunningActor {
             Ok(Err(ActorError(text))) => (CrashKind::Error, text),
             Err(panic) => (CrashKind::Panic, panic),
         };
+
         self.run.end(End::Crashed {
             kind,
             text: text.clone(),
             subject,
         });
         Err(text.into())
-    }
-}
-
-/// Calls a function and returns the message of a panic as an error.
-pub(crate) fn catch<T>(function: impl FnOnce() -> T) -> Result<T, String> {
-    catch_panic(function).map_err(CaughtPanic::into_text)
-}
-
-/// Awaits a future and returns the message of a panic as an error. The caller must report that panic: with
-/// [`Context::task_crashed`], with [`crate::report_panic`], or by crashing.
-pub fn catching<F: Future + ?Sized>(
-    mut future: Pin<&mut F>,
-) -> impl Future<Output = Result<F::Output, String>> {
-    poll_fn(move |cx| match catch(|| future.as_mut().poll(cx)) {
-        Ok(poll) => poll.map(Ok),
-        Err(panic) => Poll::Ready(Err(panic)),
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::pin::pin;
-
-    use super::{catch, catching};
-
-    #[tokio::test]
-    async fn returns_the_message_of_a_panic() {
-        assert_eq!(catching(pin!(async { 7 })).await, Ok(7));
-        let panics = async { panic!("boom {}", 7) };
-        assert_eq!(catching(pin!(panics)).await, Err::<(), _>("boom 7".to_owned()));
-        assert_eq!(catch(|| panic!("boom")), Err::<(), _>("boom".to_owned()));
-        let odd = catch(|| std::panic::panic_any(7));
-        assert_eq!(odd, Err::<(), _>("a panic without a message".to_owned()));
     }
 }

@@ -1,4 +1,4 @@
-//! A running tree: how administrators see and control it.
+//! The handle to a running supervision tree, with which administrators inspect and control its actors.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::crash::{CrashKind, CrashReport, Subject, cut};
+use crate::crash::{CrashKind, CrashReport, Subject, truncate_text};
 use crate::end::End;
 use crate::inspection::Inspection;
 use crate::mailbox::{Control, MailboxCounters, NanoInstant, SentMessage};
@@ -20,10 +20,10 @@ use crate::slot::{Below, DynamicChildren, Phase, Slot};
 use crate::supervisor::{Child, DRAIN_GRACE, Supervisor};
 use crate::tree::{ClassSummary, Collapsed, Progress, Tree};
 
-/// How long [`Running::inspect`] waits for an actor, including the messages in its mailbox.
+/// How long [`Running::inspect`] waits for an answer. The time includes waiting behind the messages in the actor's mailbox.
 pub const INSPECT_LIMIT: Duration = Duration::from_secs(2);
 
-/// A running tree. Cheap to clone; dropping it does not end the tree.
+/// A handle to a running supervision tree. Cheap to clone; dropping the handle does not end the tree.
 #[derive(Clone)]
 pub struct Running {
     root: Arc<Slot>,
@@ -33,7 +33,7 @@ pub struct Running {
 /// Why an actor could not be inspected or controlled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ControlError {
-    /// There is no such path.
+    /// The tree has no actor at the given path.
     #[error("no such path")]
     NotFound,
     /// The actor is not running.
@@ -50,50 +50,50 @@ pub enum ControlError {
 /// Where [`Running::inject_panic`] causes a panic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PanicIn {
-    /// In the task that handles the actor's messages.
+    /// Panic in the task that handles the actor's messages.
     Actor,
-    /// In one of the actor's [`crate::Tasks`]: a running one at once, or else the next that it starts.
+    /// Panic in one of the actor's [`crate::Tasks`]: at once in a running task, or else in the next task that the actor starts.
     Task,
-    /// In the companion of a dynamic child.
+    /// Panic in the companion task of a dynamic child.
     Companion,
 }
 
-/// A place in the tree with its actor.
+/// The status and counters of one actor, as a row in a listing of the tree.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
-    /// Its path.
+    /// The actor's path in the tree, such as `/store/sweeper`.
     pub path: String,
-    /// Its class.
+    /// The actor's [`crate::Actor::CLASS`].
     pub class: &'static str,
-    /// Its state.
+    /// Where the actor is in its life cycle: starting, running, parked and so on.
     pub phase: Phase,
     /// Whether the actor is suspended.
     pub suspended: bool,
     /// When the actor was last started.
     pub started: Option<SystemTime>,
-    /// The number of restarts.
+    /// How often the actor at this path has been restarted.
     pub restarts: u32,
-    /// The last crash.
+    /// The report of the actor's last crash.
     pub failure: Option<Box<CrashReport>>,
     /// Messages handled since the last start.
     pub handled: u64,
     /// Messages in the mailbox, including the current one.
     pub depth: u64,
-    /// The age of the oldest of them.
+    /// The age of the oldest message in the mailbox.
     pub oldest: Option<Duration>,
     /// The mean time to handle a message.
     pub mean: Duration,
     /// The longest time to handle a message.
     pub longest: Duration,
-    /// The subject of the current message.
+    /// The subject of the message that is being handled.
     pub subject: Option<Subject>,
 }
 
 /// Starts a tree and waits until all static children have started.
 ///
 /// # Errors
-/// [`Collapsed`] if a child has crashed more often than the intensity allows, or two children of a supervisor have the
-/// same name.
+/// Returns [`Collapsed`] if a child has crashed more often than the restart limit allows, or if two children of a supervisor
+/// have the same name.
 pub async fn start(root: Supervisor, settings: Settings) -> Result<Running, Collapsed> {
     let tree = Tree::new(settings);
     let root = Child::from(root);
@@ -102,21 +102,22 @@ pub async fn start(root: Supervisor, settings: Settings) -> Result<Running, Coll
         root: root.slot,
         tree,
     };
+
     let mut progress = running.tree.progress.subscribe();
-    let is_past = |progress: &Progress| !matches!(progress, Progress::Starting);
-    if let Ok(Progress::Ended(Err(collapsed))) = progress.wait_for(is_past).await.as_deref() {
+    let is_start_over = |progress: &Progress| !matches!(progress, Progress::Starting);
+    if let Ok(Progress::Ended(Err(collapsed))) = progress.wait_for(is_start_over).await.as_deref() {
         return Err(collapsed.clone());
     }
     Ok(running)
 }
 
 impl Running {
-    /// The rows of a path and all below it. Reads counters without asking the actors.
+    /// Lists the actor at `path` and all its descendants. The counters are read without asking the actors.
     pub fn tree(&self, path: &str) -> Vec<Row> {
         self.tree_to(path, usize::MAX)
     }
 
-    /// As [`Running::tree`], with this many levels below the path.
+    /// Lists the actor at `path` and its descendants, down to `depth` levels below it.
     pub fn tree_to(&self, path: &str, depth: usize) -> Vec<Row> {
         let mut rows = Vec::new();
         self.survey(path, depth, |row| {
@@ -126,17 +127,19 @@ impl Running {
         rows
     }
 
-    /// As [`Running::tree_to`], but passes the rows to a function, because a tree may have 100,000, until it returns
-    /// `Break`.
+    /// Passes the rows of [`Running::tree_to`] to `see` one by one, until `see` returns `Break`. This avoids collecting them,
+    /// since a tree may have 100,000 actors.
     pub fn survey(&self, path: &str, depth: usize, mut see: impl FnMut(Row) -> ControlFlow<()>) {
         let Some(slot) = find(&self.root, path) else {
             return;
         };
-        let above = slot.parent().map_or_else(String::new, |parent| parent.path());
-        let _ = walk(&slot, &above, depth, &mut |slot, above| see(row(slot, above)));
+        let parent_path = slot.parent().map_or_else(String::new, |parent| parent.path());
+        let _ = walk(&slot, &parent_path, depth, &mut |slot, parent_path| {
+            see(make_row(slot, parent_path))
+        });
     }
 
-    /// The rows of all actors whose oldest message has waited longer than this.
+    /// The rows of all actors whose oldest message has waited longer than `older_than`.
     pub fn stuck(&self, older_than: Duration) -> Vec<Row> {
         let mut rows = Vec::new();
         self.survey("/", usize::MAX, |row| {
@@ -148,11 +151,12 @@ impl Running {
         rows
     }
 
-    /// The sums of all actors of each class, by class.
+    /// The counters of all actors, summed up for each class and sorted by the name of the class.
     pub fn classes(&self) -> Vec<ClassSummary> {
-        // The totals first: an actor that ends meanwhile is missing now, but is never counted twice.
+        // Read the totals of ended runs first. An actor that ends during the walk is then missed, but never counted twice.
         let mut classes = self.tree.classes();
         let now = NanoInstant::now();
+
         let _ = walk(&self.root, "", usize::MAX, &mut |slot, _| {
             let mailbox = slot.mailbox();
             let counters = mailbox.as_deref().map(|mailbox| mailbox.read(now));
@@ -169,14 +173,15 @@ impl Running {
             sums.longest = sums.longest.max(counters.longest);
             ControlFlow::Continue(())
         });
+
         let classes = classes.into_iter();
         classes
             .map(|(class, sums)| ClassSummary { class, ..sums })
             .collect()
     }
 
-    /// Replaces the settings and tells all running actors with [`crate::Actor::configure`]. Actors that start from now
-    /// on have the new settings. The returned future waits until all running actors have handled the message or ended.
+    /// Replaces the settings, and notifies all running actors through [`crate::Actor::configure`]. Actors that start from now
+    /// on get the new settings. The returned future waits until each running actor has applied the settings or has ended.
     pub fn configure(&self, settings: Settings) -> impl Future<Output = ()> + Send + use<> {
         self.tree.set_settings(settings);
         let (done, mut all_done) = mpsc::channel(1);
@@ -186,12 +191,12 @@ impl Running {
         }
     }
 
-    /// The current settings.
+    /// The current settings of the whole tree.
     pub fn settings(&self) -> Settings {
         self.tree.settings()
     }
 
-    /// The state of an actor.
+    /// Asks the actor at `path` to describe its state.
     pub async fn inspect(&self, path: &str) -> Result<Inspection, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.find(path)?.control(Control::Inspect(reply));
@@ -201,7 +206,7 @@ impl Running {
         }
     }
 
-    /// Kills an actor and all below it at once. This counts as a crash.
+    /// Kills an actor and all its descendants at once. The kill counts as a crash.
     pub fn kill(&self, path: &str) -> Result<(), ControlError> {
         self.find(path)?.kill(End::killed("killed"));
         Ok(())
@@ -210,36 +215,39 @@ impl Running {
     /// Fault injection: causes a real panic with the text [`crate::INJECTED_PANIC`].
     ///
     /// # Errors
-    /// [`ControlError::NotRunning`] also if the actor has no companion, or has made no set of tasks since its start.
+    /// Returns [`ControlError::NotRunning`] if the actor is not running, or if it lacks the chosen place: it has no companion
+    /// task, or has made no set of tasks since its start.
     pub fn inject_panic(&self, path: &str, place: PanicIn) -> Result<(), ControlError> {
         let slot = self.find(path)?;
         let owner = match place {
             PanicIn::Actor => {
-                let is_sent = slot.control(Control::Panic);
-                return is_sent.then_some(()).ok_or(ControlError::NotRunning);
+                if !slot.control(Control::Panic) {
+                    return Err(ControlError::NotRunning);
+                }
+                return Ok(());
             }
-            PanicIn::Task => slot.state().task_owner.upgrade(),
-            PanicIn::Companion => slot.state().companion_owner.upgrade(),
+            PanicIn::Task => slot.state().task_owner(),
+            PanicIn::Companion => slot.state().companion_owner(),
         };
         owner.ok_or(ControlError::NotRunning)?.inject_panic();
         Ok(())
     }
 
-    /// Fault injection: sends an actor a message, such as the one that its timer would send later. A message of another type than
-    /// the actor's crashes it.
+    /// Fault injection: sends an actor a message, such as the message that its timer would send later. A message of the wrong
+    /// type crashes the actor.
     pub fn inject_message<M: Send + 'static>(&self, path: &str, msg: M) -> Result<(), ControlError> {
         let address = crate::Address::new(self.find(path)?);
         address.cast(msg).map_err(|_| ControlError::NotRunning)
     }
 
-    /// The names of the running tasks of an actor; `None` if it has made no set of tasks since its start.
+    /// The names of an actor's running tasks; `None` if the actor has made no set of tasks since its start.
     pub fn tasks(&self, path: &str) -> Option<Vec<&'static str>> {
-        let owner = self.find(path).ok()?.state().task_owner.upgrade();
+        let owner = self.find(path).ok()?.state().task_owner();
         owner.map(|owner| owner.task_names())
     }
 
-    /// Makes a crash report in this tree of each panic that no actor owns, also of earlier ones, and never returns. Needs
-    /// [`crate::watch_panics`]. The report has the class [`UNOWNED_CLASS`], and the name of the thread instead of a path.
+    /// Makes a crash report in this tree for each panic that no actor owns, including earlier panics, and never returns. Needs
+    /// [`crate::watch_panics`]. Such a report has the class [`UNOWNED_CLASS`], and the name of the thread instead of a path.
     pub async fn list_unowned_panics(&self) -> Infallible {
         loop {
             let panic = next_unowned().await;
@@ -247,7 +255,7 @@ impl Running {
                 path: panic.place,
                 class: UNOWNED_CLASS,
                 kind: CrashKind::Panic,
-                text: cut(panic.text),
+                text: truncate_text(panic.text),
                 subject: None,
                 alive: Duration::ZERO,
                 at: SystemTime::now(),
@@ -255,17 +263,20 @@ impl Running {
         }
     }
 
-    /// Suspends an actor after its current message: further ones wait until it is resumed. It can still be inspected
-    /// and configured. A shutdown or a restart ends the suspension.
+    /// Suspends an actor after its current message. Further messages wait until the actor is resumed, but it can still be
+    /// inspected and configured. A shutdown or a restart ends the suspension.
     ///
     /// # Errors
-    /// [`ControlError`]; supervisors cannot be suspended.
+    /// Fails if the path is unknown, if the actor is not running, or if it is a supervisor.
     pub fn suspend(&self, path: &str) -> Result<(), ControlError> {
         let slot = self.find(path)?;
         if !matches!(slot.below, Below::Nothing) {
             return Err(ControlError::Supervisor);
         }
-        slot.suspend().then_some(()).ok_or(ControlError::NotRunning)
+        if !slot.suspend() {
+            return Err(ControlError::NotRunning);
+        }
+        Ok(())
     }
 
     /// Resumes a suspended actor.
@@ -277,7 +288,8 @@ impl Running {
     /// Restarts an actor, without counting a crash. Also starts a parked child.
     ///
     /// # Errors
-    /// [`ControlError::NotFound`], also for the root; [`ControlError::NotRunning`] if its supervisor is not running.
+    /// Returns [`ControlError::NotFound`] for an unknown path or the root, and [`ControlError::NotRunning`] if the actor's
+    /// supervisor is not running.
     pub fn restart(&self, path: &str) -> Result<(), ControlError> {
         let slot = self.find(path)?;
         let parent = slot.parent().ok_or(ControlError::NotFound)?;
@@ -285,25 +297,28 @@ impl Running {
         sent.map(|_| ()).map_err(|_| ControlError::NotRunning)
     }
 
-    /// Asks a dynamic child to end, as a shutdown does. It is not killed at the deadline: see [`Running::expel`].
+    /// Asks a dynamic child to shut down gracefully. The child is not killed at the deadline; use [`Running::expel`] for that.
     ///
     /// # Errors
-    /// [`ControlError::NotFound`], also for other children; [`ControlError::NotRunning`].
+    /// Returns [`ControlError::NotFound`] unless `path` names a dynamic child, and [`ControlError::NotRunning`] if that child
+    /// is not running.
     pub fn dismiss(&self, path: &str, deadline: Instant) -> Result<(), ControlError> {
-        self.in_pool(path, |_, slot| slot.drain(deadline))?
-            .then_some(())
-            .ok_or(ControlError::NotRunning)
+        let is_asked = self.with_dynamic_child(path, |_, slot| slot.drain(deadline))?;
+        if !is_asked {
+            return Err(ControlError::NotRunning);
+        }
+        Ok(())
     }
 
-    /// Ends a dynamic child and its companion at once. This does not count as a crash.
+    /// Ends a dynamic child and its companion task at once, without counting a crash.
     ///
     /// # Errors
-    /// [`ControlError::NotFound`], also for other children.
+    /// Returns [`ControlError::NotFound`] unless `path` names a dynamic child.
     pub fn expel(&self, path: &str) -> Result<(), ControlError> {
-        self.in_pool(path, |pool, slot| pool.expel(slot))
+        self.with_dynamic_child(path, |pool, slot| pool.expel(slot))
     }
 
-    fn in_pool<T>(
+    fn with_dynamic_child<T>(
         &self,
         path: &str,
         act: impl FnOnce(&dyn DynamicChildren, &Arc<Slot>) -> T,
@@ -320,7 +335,7 @@ impl Running {
     /// have ended.
     ///
     /// # Errors
-    /// [`Collapsed`] if the tree has crashed, or if an actor cannot be killed because it never awaits.
+    /// Returns [`Collapsed`] if the tree has crashed, or if an actor cannot be killed because it never awaits.
     pub async fn drain(&self, deadline: Instant) -> Result<(), Collapsed> {
         if !self.root.drain(deadline) {
             self.root.kill(End::killed("killed"));
@@ -336,7 +351,7 @@ impl Running {
     /// Waits until all actors have ended.
     ///
     /// # Errors
-    /// [`Collapsed`] if there was no shutdown. The process should exit with an error.
+    /// Returns [`Collapsed`] if the tree ended without a shutdown. The process should then exit with an error.
     pub async fn ended(&self) -> Result<(), Collapsed> {
         let mut progress = self.tree.progress.subscribe();
         let has_ended = |progress: &Progress| matches!(progress, Progress::Ended(_));
@@ -346,13 +361,13 @@ impl Running {
         }
     }
 
-    /// The latest crashes, the newest last; see [`crate::CRASH_REPORTS`].
+    /// The latest crash reports, the newest last. At most [`crate::CRASH_REPORTS`] are kept.
     pub fn crash_reports(&self) -> Vec<CrashReport> {
         let reports = self.tree.crashes.latest();
         reports.iter().map(|report| CrashReport::clone(report)).collect()
     }
 
-    /// How often actors have crashed on this subject; see [`crate::CRASH_SUBJECTS`].
+    /// How often actors have crashed on `subject`. Counts are kept for at most [`crate::CRASH_SUBJECTS`] subjects.
     pub fn crashes(&self, subject: Subject) -> u32 {
         self.tree.crashes.of(subject)
     }
@@ -373,7 +388,8 @@ impl fmt::Debug for Running {
     }
 }
 
-/// The slot of a path. The key of a dynamic child may contain slashes.
+/// Looks up the slot at `path`. The key of a dynamic child may contain slashes, so the whole rest of the path is tried as a key
+/// first.
 fn find(root: &Arc<Slot>, path: &str) -> Option<Arc<Slot>> {
     let mut rest = path.strip_prefix('/')?.trim_end_matches('/');
     let mut slot = Arc::clone(root);
@@ -391,32 +407,32 @@ fn find(root: &Arc<Slot>, path: &str) -> Option<Arc<Slot>> {
     Some(slot)
 }
 
-/// Calls a function with a slot and all below it, each with the path of its parent. Idle branches have nothing below.
+/// Calls `see` for a slot and its descendants, each with the path of its parent. The actors of an idle branch are skipped.
 fn walk(
     slot: &Slot,
-    above: &str,
+    parent_path: &str,
     depth: usize,
     see: &mut dyn FnMut(&Slot, &str) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    see(slot, above)?;
+    see(slot, parent_path)?;
     let is_idle = slot.phase() == Phase::Idle;
     let Some(depth) = depth.checked_sub(1).filter(|_| !is_idle) else {
         return ControlFlow::Continue(());
     };
-    let path = join(above, &slot.name);
+    let path = join(parent_path, &slot.name);
     let mut children = slot.children().into_iter();
     children.try_for_each(|child| walk(&child, &path, depth, see))
 }
 
-fn join(above: &str, name: &str) -> String {
-    let mut path = String::with_capacity(above.len() + 1 + name.len());
-    path.push_str(above.trim_end_matches('/'));
+fn join(parent_path: &str, name: &str) -> String {
+    let mut path = String::with_capacity(parent_path.len() + 1 + name.len());
+    path.push_str(parent_path.trim_end_matches('/'));
     path.push('/');
     path.push_str(name);
     path
 }
 
-fn row(slot: &Slot, above: &str) -> Row {
+fn make_row(slot: &Slot, parent_path: &str) -> Row {
     let mailbox = slot.mailbox();
     let reading = mailbox.as_deref().map(|mailbox| mailbox.read(NanoInstant::now()));
     let MailboxCounters {
@@ -429,7 +445,7 @@ fn row(slot: &Slot, above: &str) -> Row {
     } = reading.unwrap_or_default();
     let state = slot.state();
     Row {
-        path: join(above, &slot.name),
+        path: join(parent_path, &slot.name),
         class: slot.class,
         phase: slot.phase(),
         suspended: state.is_suspended(),

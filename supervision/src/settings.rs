@@ -1,4 +1,4 @@
-//! The configuration of a tree, of any type.
+//! The configuration that all actors of a tree share. Its type is erased, so that this crate need not know it.
 
 use std::any::{Any, type_name};
 use std::fmt;
@@ -9,39 +9,41 @@ use std::sync::Arc;
 pub struct Settings(Arc<dyn Any + Send + Sync>);
 
 impl Settings {
-    /// Wraps a configuration.
+    /// Wraps a configuration of any type.
     pub fn new<T: Any + Send + Sync>(value: T) -> Self {
         Self(Arc::new(value))
     }
 
-    /// Wraps a shared configuration.
+    /// Wraps a configuration that is already in an `Arc`.
     pub fn shared<T: Any + Send + Sync>(value: Arc<T>) -> Self {
         Self(value)
     }
 
-    /// The configuration, if it is a `T`.
+    /// Returns the configuration, or `None` if its type is not `T`.
     pub fn try_of<T: Any + Send + Sync>(&self) -> Option<&T> {
         self.0.downcast_ref()
     }
 
-    /// The configuration.
+    /// Returns the configuration as a `T`.
     ///
     /// # Panics
-    /// If it is not a `T`.
+    /// Panics if the configuration's type is not `T`.
     pub fn of<T: Any + Send + Sync>(&self) -> &T {
-        self.try_of().unwrap_or_else(|| not_a::<T>())
+        self.try_of().unwrap_or_else(|| panic_wrong_type::<T>())
     }
 
-    /// As [`Settings::of`], with shared ownership.
+    /// Returns the configuration as a `T`, in an `Arc` that shares ownership.
     ///
     /// # Panics
-    /// As [`Settings::of`].
+    /// Panics if the configuration's type is not `T`.
     pub fn shared_of<T: Any + Send + Sync>(&self) -> Arc<T> {
-        Arc::clone(&self.0).downcast().unwrap_or_else(|_| not_a::<T>())
+        Arc::clone(&self.0)
+            .downcast()
+            .unwrap_or_else(|_| panic_wrong_type::<T>())
     }
 
-    /// Whether both are the same value in memory.
-    pub(crate) fn is(&self, other: &Self) -> bool {
+    /// Whether `self` and `other` point to the same configuration in memory.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }
@@ -50,7 +52,7 @@ impl Settings {
     clippy::panic,
     reason = "a tree started with settings of another type is a bug"
 )]
-fn not_a<T>() -> ! {
+fn panic_wrong_type<T>() -> ! {
     panic!("the settings of this tree are not a {}", type_name::<T>())
 }
 

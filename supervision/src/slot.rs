@@ -1,4 +1,4 @@
-//! A slot is the place of an actor in the tree. It stays while the actor is restarted; addresses point to it.
+//! A slot is the place of an actor in the tree. Addresses point to the slot, which stays while the actor is restarted.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -12,30 +12,29 @@ use tokio::time::Instant;
 use crate::crash::CrashReport;
 use crate::end::{End, KillSwitch};
 use crate::mailbox::{Control, Mailbox, SentMessage};
-use crate::task::Owner;
 
-/// Bytes that are enough for the path of a connection.
+/// The initial capacity in bytes for an actor's path: enough for the path of a connection.
 const USUAL_PATH: usize = 64;
 
-/// The state of a place in the tree.
+/// Where the actor at one place in the tree is in its life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Phase {
-    /// Not running, until a call starts it or its condition holds.
+    /// The actor is not running, and starts when it is called or when its condition becomes true.
     Idle,
-    /// Not running. It will be started after others, after its backoff, or when its last run has ended.
+    /// The actor is not running yet. It will start after its siblings, after its backoff, or when its previous run has ended.
     Waiting,
-    /// Starting.
+    /// The actor is running its `pre_start`.
     Starting,
-    /// Running.
+    /// The actor has started and handles messages.
     Up,
-    /// Shutting down, but still handling messages.
+    /// The actor is shutting down, but still handles messages.
     Draining,
-    /// Ending because it is idle. Calls wait and start it again.
+    /// The actor is ending because it is idle. A call waits, and then starts the actor again.
     Passivating,
-    /// Not restarted any more after too many crashes. An administrator can restart it.
+    /// The actor has crashed too often and is not restarted any more. An administrator can restart it.
     Parked,
-    /// Ended, and not restarted.
+    /// The actor has ended and will not be restarted.
     Closed,
 }
 
@@ -51,7 +50,7 @@ impl Phase {
         Self::Closed,
     ];
 
-    /// Whether there is an actor.
+    /// Whether an actor exists in this phase, which includes starting and shutting down.
     pub fn is_running(self) -> bool {
         matches!(
             self,
@@ -60,7 +59,7 @@ impl Phase {
     }
 }
 
-/// What is below a slot.
+/// The children of a slot: none for a plain actor, or those of a static or dynamic supervisor.
 pub(crate) enum Below {
     Nothing,
     /// The children of a static supervisor, in the order of their start.
@@ -74,52 +73,69 @@ pub(crate) trait DynamicChildren: Send + Sync {
 
     fn child(&self, key: &str) -> Option<Arc<Slot>>;
 
-    /// Starts an idle child, now or when its last run has ended; `false` if that is not possible.
+    /// Starts an idle child, now or when its previous run has ended. Returns false if the child cannot be started.
     fn start_idle(self: Arc<Self>, slot: &Arc<Slot>) -> bool;
 
-    /// Ends a child and its companion at once.
+    /// Ends a child and its companion task at once.
     fn expel(&self, slot: &Arc<Slot>);
 
-    /// No child is started any more.
+    /// Closes the slots of all children, and refuses to start children from now on.
     fn close(&self);
 
-    /// How many shutdowns happen one after the other in a child. They are all alike.
+    /// How many consecutive steps the shutdown of one child takes. All children of a dynamic supervisor are alike in this.
     fn shutdown_steps(&self) -> u32;
+}
+
+/// The controls that administrators and tests have over the tasks of an actor or of its companion.
+pub(crate) trait TaskControl: Send + Sync {
+    /// Makes one task panic: a running task at once, or else the next task that is started.
+    fn inject_panic(&self);
+
+    /// The names of the running tasks, the oldest first.
+    fn task_names(&self) -> Vec<&'static str>;
 }
 
 pub(crate) struct Slot {
     pub(crate) name: Arc<str>,
     pub(crate) class: &'static str,
     pub(crate) below: Below,
-    /// The slot of its supervisor; not set for the root.
+    /// The slot of the actor's supervisor; not set for the root.
     parent: OnceLock<Weak<Slot>>,
     phase: AtomicU8,
     /// The mailbox of the running actor.
     mailbox: ArcSwapOption<Mailbox>,
-    /// Notified when a waiting call should try again.
+    /// Notified when a call that waits for the actor should try to send again.
     pub(crate) changed: Notify,
     state: Mutex<SlotState>,
 }
 
-/// What changes only when the actor starts, ends or is suspended.
+/// The parts of a slot that change only when the actor starts, ends or is suspended.
 #[derive(Default)]
 pub(crate) struct SlotState {
     run: Weak<KillSwitch>,
-    /// Set when the current run makes its first set of tasks.
-    pub(crate) task_owner: Weak<Owner>,
-    pub(crate) companion_owner: Weak<Owner>,
+    /// The owner of the actor's tasks. Set when the current run makes its first set of tasks.
+    pub(crate) task_owner: Option<Weak<dyn TaskControl>>,
+    pub(crate) companion_owner: Option<Weak<dyn TaskControl>>,
     pub(crate) started: Option<SystemTime>,
     pub(crate) restarts: u32,
     pub(crate) crash: Option<Arc<CrashReport>>,
-    /// Set while the actor is suspended.
+    /// The channel that carries controls to a suspended actor. Dropping it resumes the actor.
     controls: Option<mpsc::UnboundedSender<Control>>,
-    /// [`Mailbox::sequences`] of the last run.
+    /// The [`Mailbox::sequences`] with which the previous run ended.
     sequences: (u64, u64),
 }
 
 impl SlotState {
     pub(crate) fn is_suspended(&self) -> bool {
         self.controls.is_some()
+    }
+
+    pub(crate) fn task_owner(&self) -> Option<Arc<dyn TaskControl>> {
+        self.task_owner.as_ref()?.upgrade()
+    }
+
+    pub(crate) fn companion_owner(&self) -> Option<Arc<dyn TaskControl>> {
+        self.companion_owner.as_ref()?.upgrade()
     }
 }
 
@@ -137,7 +153,7 @@ impl Slot {
         })
     }
 
-    /// Sets the supervisor, once.
+    /// Sets the slot of the supervisor. Only the first call has an effect.
     pub(crate) fn set_parent(&self, parent: &Arc<Self>) {
         let _ = self.parent.set(Arc::downgrade(parent));
     }
@@ -156,7 +172,8 @@ impl Slot {
         path + &self.name
     }
 
-    /// Starts the actor if it is an idle on-demand child or in an idle branch; `false` if it cannot be reached.
+    /// Starts the actor if it is an idle on-demand child or lies in an idle branch. Returns false if waiting for the actor is
+    /// futile, for example because it is parked.
     pub(crate) fn start_on_demand(self: &Arc<Self>) -> bool {
         let parent = self.parent();
         if !parent.as_ref().is_none_or(Self::start_on_demand) {
@@ -185,7 +202,7 @@ impl Slot {
         Phase::ALL.get(phase).copied().unwrap_or(Phase::Closed)
     }
 
-    /// Changes the phase and wakes the calls that wait.
+    /// Changes the phase, and wakes the calls that wait for the actor.
     pub(crate) fn set_phase(&self, phase: Phase) {
         self.phase.store(phase as u8, Ordering::Release);
         match phase {
@@ -194,21 +211,20 @@ impl Slot {
         }
     }
 
-    /// Wakes the calls that wait for this actor or one below it.
+    /// Wakes the calls that wait for this actor or for one of its descendants.
     fn wake_callers(&self) {
         self.changed.notify_waiters();
         self.children().iter().for_each(|slot| slot.wake_callers());
     }
 
-    /// Changes the phase if it is `from`, and returns whether it was.
+    /// Atomically changes the phase from `from` to `to`. Returns false, and changes nothing, if the phase was not `from`.
     pub(crate) fn shift(&self, from: Phase, to: Phase) -> bool {
-        let exchange = (from as u8, to as u8);
         self.phase
-            .compare_exchange(exchange.0, exchange.1, Ordering::AcqRel, Ordering::Acquire)
+            .compare_exchange(from as u8, to as u8, Ordering::AcqRel, Ordering::Acquire)
             .is_ok()
     }
 
-    /// Sends a message. It is returned if the actor is not running.
+    /// Sends a message and returns its sequence number. If the actor is not running, the error gives the message back.
     pub(crate) fn send(&self, message: SentMessage) -> Result<u64, Option<SentMessage>> {
         match self.mailbox().as_deref() {
             Some(mailbox) => mailbox.send(message),
@@ -219,6 +235,7 @@ impl Slot {
     /// Whether an actor may have begun to handle a message whose reply was dropped.
     pub(crate) fn may_have_begun(&self, sequence: u64) -> bool {
         let (last, begun) = self.state().sequences;
+        // The message was sent to a run that has ended.
         if sequence <= last {
             return sequence <= begun;
         }
@@ -228,9 +245,10 @@ impl Slot {
             .is_none_or(|mailbox| sequence <= mailbox.sequences().1)
     }
 
-    /// Sends a control; `false` if the actor is not running.
+    /// Sends a control request. Returns false if the actor is not running.
     pub(crate) fn control(&self, control: Control) -> bool {
-        // Under the lock of `publish`, so that an actor that starts meanwhile reads the new settings afterwards.
+        // `publish` takes the same lock. So an actor that is starting either gets this control, or reads the new settings
+        // afterwards.
         let state = self.state();
         match &state.controls {
             Some(controls) => controls.send(control).is_ok(),
@@ -248,7 +266,7 @@ impl Slot {
         self.control(Control::Drain(deadline))
     }
 
-    /// Ends the actor after its current message. Returns whether there may be one.
+    /// Ends the actor after its current message. Returns whether the actor may be in the middle of a message.
     pub(crate) fn stop_now(&self) -> bool {
         self.resume();
         let mailbox = self.mailbox();
@@ -260,7 +278,7 @@ impl Slot {
         mailbox.depth() > 0
     }
 
-    /// Suspends the actor; `false` if it is not running or is ending.
+    /// Suspends the actor. Returns false if the actor is not running or is ending.
     pub(crate) fn suspend(&self) -> bool {
         let mut state = self.state();
         let mailbox = self.mailbox();
@@ -269,7 +287,9 @@ impl Slot {
         };
         if state.controls.is_none() {
             let (sender, receiver) = mpsc::unbounded_channel();
-            state.controls = mailbox.suspend(receiver).then_some(sender);
+            if mailbox.suspend(receiver) {
+                state.controls = Some(sender);
+            }
         }
         state.is_suspended()
     }
@@ -278,11 +298,11 @@ impl Slot {
         self.state().controls = None;
     }
 
-    /// A run begins.
+    /// Records that a new run begins in this slot, and keeps the run's kill switch.
     pub(crate) fn begin(&self, run: &Arc<KillSwitch>) {
         let mut state = self.state();
         state.run = Arc::downgrade(run);
-        state.task_owner = Weak::new();
+        state.task_owner = None;
         state.started = Some(SystemTime::now());
         let phase = self.phase();
         if phase != Phase::Closed {
@@ -295,7 +315,7 @@ impl Slot {
         self.state().sequences.0
     }
 
-    /// The actor has started and can receive messages.
+    /// Makes the mailbox of a started actor available to senders.
     pub(crate) fn publish(&self, mailbox: &Arc<Mailbox>) {
         let _state = self.state();
         self.mailbox.store(Some(Arc::clone(mailbox)));
@@ -303,7 +323,7 @@ impl Slot {
         self.changed.notify_waiters();
     }
 
-    /// The state of the actor was dropped. Returns its mailbox, if it was published.
+    /// Empties the slot after the actor's state was dropped. Returns the actor's mailbox, if the actor had finished starting.
     pub(crate) fn vacate(&self) -> Option<Arc<Mailbox>> {
         let mut state = self.state();
         let mailbox = self.mailbox.swap(None);
@@ -326,7 +346,6 @@ impl Slot {
         }
     }
 
-    /// The slots of the children.
     pub(crate) fn children(&self) -> Vec<Arc<Self>> {
         match &self.below {
             Below::Nothing => Vec::new(),
@@ -335,7 +354,7 @@ impl Slot {
         }
     }
 
-    /// Nothing is started here or below any more.
+    /// Closes this slot and its descendants, so that no actor is started in them any more.
     pub(crate) fn close(&self) {
         self.set_phase(Phase::Closed);
         match &self.below {
@@ -344,7 +363,7 @@ impl Slot {
         }
     }
 
-    /// How many shutdowns happen one after the other here and below.
+    /// The number of consecutive steps in the shutdown of this actor and its descendants. Each step may need a grace period.
     pub(crate) fn shutdown_steps(&self) -> u32 {
         match &self.below {
             Below::Nothing => 1,

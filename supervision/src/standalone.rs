@@ -5,35 +5,36 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use crate::actor::{Actor, ActorError};
+use crate::actor::Actor;
 use crate::address::Address;
 use crate::context::Context;
+use crate::error::ActorError;
 use crate::run::Run;
 use crate::runner::spawn;
 use crate::settings::Settings;
 use crate::slot::{Below, Phase, Slot};
 use crate::tree::Tree;
 
-/// Receives the messages of a detached address.
+/// Receives the messages sent to an address from [`Address::detached`].
 #[derive(Debug)]
 pub struct Inbox<M>(mpsc::UnboundedReceiver<M>);
 
 impl<M> Inbox<M> {
-    /// The next message.
+    /// Waits for the next message sent to the detached address.
     pub async fn next(&mut self) -> Option<M> {
         self.0.recv().await
     }
 }
 
 impl<M: Send + 'static> Address<M> {
-    /// An address and the inbox that gets its messages. Needs a tokio runtime.
+    /// Makes an address whose messages go to the returned inbox, for tests. Needs a tokio runtime.
     pub fn detached() -> (Self, Inbox<M>) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let address = alone::<Forwarder<M>>(Settings::default(), sender);
         (address, Inbox(receiver))
     }
 
-    /// An address without an actor.
+    /// Makes an address without an actor, so that every message sent to it fails.
     pub fn closed() -> Self {
         Self::new(Slot::new(
             Arc::from("closed"),
@@ -65,7 +66,7 @@ impl<M: Send + 'static> Actor for Forwarder<M> {
     }
 
     async fn handle(_: &Context<M>, msg: M, sender: &mut Self::State) -> Result<(), ActorError> {
-        // Without an inbox the message is dropped, and the caller gets an error.
+        // If the inbox was dropped, the message is dropped too, and the caller gets an error.
         let _ = sender.send(msg);
         Ok(())
     }

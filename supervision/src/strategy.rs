@@ -1,37 +1,37 @@
-//! Which children are restarted together, and when each may start. Pure functions.
+//! Restart strategies, as pure functions: which children are restarted together, and when each child may start.
 
 use std::ops::Range;
 
-/// Which children are restarted when one ends.
+/// Which children a supervisor restarts when one child ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strategy {
-    /// Only this child.
+    /// Only the child that ended is restarted.
     OneForOne,
-    /// All children.
+    /// All children of the supervisor are restarted.
     OneForAll,
-    /// This child and those that were started after it.
+    /// The child that ended is restarted, and so are the children that were started after it.
     RestForOne,
 }
 
 /// The state of a child of a static supervisor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// To be started when others have started or ended.
+    /// The child will start as soon as its siblings have started or ended, as the strategy requires.
     Due,
-    /// To be started after its backoff.
+    /// The child will start after its backoff delay.
     Waiting,
-    /// Starting. A supervisor is starting until all its children have started.
+    /// The child is starting. A child that is a supervisor is starting until all its own children have started.
     Starting,
-    /// Running.
+    /// The child has started and is running.
     Up,
-    /// Ending, to be started again.
+    /// The child is being stopped, and will be started again.
     Restarting,
-    /// Ended, and not restarted.
+    /// The child has ended and is not restarted.
     Done,
 }
 
 impl Strategy {
-    /// The positions of the children that are restarted with the one at `index`, including itself.
+    /// The positions of the children that are restarted together with the child at `index`, including that child.
     pub(crate) fn affected(self, index: usize, children: usize) -> Range<usize> {
         match self {
             Self::OneForOne => index..index.saturating_add(1).min(children),
@@ -40,8 +40,8 @@ impl Strategy {
         }
     }
 
-    /// Whether the child at `index` may be started now. At the `first` start of the supervisor children are always
-    /// started one after the other, because later ones depend on earlier ones.
+    /// Whether the child at `index` may be started now. During the `first` start of the supervisor, children always start one
+    /// after the other, because later children depend on earlier ones.
     pub(crate) fn may_start(self, first: bool, index: usize, stages: &[Stage]) -> bool {
         if stages.get(index) != Some(&Stage::Due) {
             return false;

@@ -1,7 +1,7 @@
 //! Supervisors with fixed children, or with children that the settings determine.
 //!
-//! At new settings, a child with the same name and kind keeps running. Restarting the supervisor with another list
-//! would close the connections of listeners that have not changed.
+//! When the settings change, a child with the same name and kind keeps running. Restarting the whole supervisor with a new list
+//! of children would close the connections of listeners that have not changed.
 
 mod actor;
 
@@ -23,7 +23,7 @@ use crate::slot::{Below, Phase, Slot};
 use crate::strategy::Strategy;
 use crate::tree::Tree;
 
-/// The time for the shutdown of a child that begins after the deadline, because others took too long.
+/// The time that a child gets for its shutdown if its turn comes only after the deadline, because other children took too long.
 pub const DRAIN_GRACE: Duration = Duration::from_millis(500);
 
 /// The default time for the shutdown of a child that was removed from the settings.
@@ -34,15 +34,17 @@ pub struct Child {
     pub(crate) slot: Arc<Slot>,
     restart: Restart,
     pub(crate) spawn: Spawn,
-    /// Its kind in the settings; `None` if it does not depend on them.
+    /// The kind that the settings give this child; a change of kind replaces the child. `None` for a fixed child.
     kind: Option<String>,
     condition: Option<Condition>,
 }
 
-/// See [`Child::only_while`].
+/// Decides whether a child should run, and returns a future that completes when the decision is outdated. See
+/// [`Child::only_while`].
 type Condition = Box<dyn Fn() -> (bool, Pin<Box<dyn Future<Output = ()> + Send>>) + Send + Sync>;
 
-/// An actor as a child, and its address. `make_args` is called at every start with the current settings.
+/// Makes a child specification for an actor, and the actor's address. `make_args` is called at every start with the current
+/// settings.
 #[must_use]
 pub fn child<A: Actor>(
     name: &str,
@@ -54,12 +56,12 @@ pub fn child<A: Actor>(
     (Child::new(&slot, restart, spawn), Address::new(slot))
 }
 
-/// A permanent [`child`] that has the same arguments at every start.
+/// Makes a [`child`] that is always restarted, and gets the same arguments at every start.
 pub fn permanent<A: Actor<Args: Clone + Sync>>(name: &str, args: A::Args) -> (Child, Address<A::Msg>) {
     child::<A>(name, Restart::Permanent, move |_| args.clone())
 }
 
-/// For a child whose address is not needed.
+/// Turns the result of [`child`] into a `Child`, when the address is not needed.
 impl<M> From<(Self, Address<M>)> for Child {
     fn from((child, _): (Self, Address<M>)) -> Self {
         child
@@ -77,8 +79,9 @@ impl Child {
         }
     }
 
-    /// Makes it depend on a condition, which is evaluated before each start: whether it runs or stays idle, and a future that
-    /// completes when this answer is outdated. Then the child is stopped, which is not a crash, and the condition is evaluated again.
+    /// Runs the child only while a condition holds. `condition` is called before each start. It returns whether the child
+    /// should run or stay idle, and a future that completes when this answer is outdated. The child is then stopped, which is
+    /// not a crash, and the condition is evaluated again.
     #[must_use]
     pub fn only_while<F: Future<Output = ()> + Send + 'static>(
         mut self,
@@ -96,7 +99,7 @@ impl Child {
     }
 }
 
-/// A supervisor. Children start one after the other, and are shut down in reverse order.
+/// A static supervisor. Its children start one after the other, and are shut down in reverse order.
 pub struct Supervisor {
     name: String,
     strategy: Strategy,
@@ -108,24 +111,24 @@ pub struct Supervisor {
 type Wanted = Box<dyn Fn(&Settings) -> Vec<(String, String)> + Send + Sync>;
 type Make = Box<dyn Fn(&Settings, &str) -> Child + Send + Sync>;
 
-/// Determines the children from the settings.
+/// The functions that derive a supervisor's children from the settings.
 struct ConfiguredChildren {
     wanted: Wanted,
     make: Make,
     deadline: Box<dyn Fn(&Settings) -> Duration + Send + Sync>,
 }
 
-/// The arguments of the actor of a supervisor.
+/// The definition of a static supervisor, which its actor gets as arguments at every start.
 pub(crate) struct Group {
     strategy: Strategy,
     intensity: Intensity,
-    /// Changed only by the actor.
+    /// The children in the order of their start. Only the supervisor's actor changes this list.
     children: Mutex<Vec<Arc<Child>>>,
     configured: Option<ConfiguredChildren>,
 }
 
 impl Supervisor {
-    /// A supervisor without children, with the default [`Intensity`].
+    /// Makes a supervisor without children, with the default [`Intensity`].
     pub fn new(name: &str, strategy: Strategy) -> Self {
         Self {
             name: name.to_owned(),
@@ -136,16 +139,16 @@ impl Supervisor {
         }
     }
 
-    /// The root of a tree, whose path is `/`.
+    /// Makes the root supervisor of a tree, whose path is `/`.
     pub fn root(strategy: Strategy) -> Self {
         Self::new("", strategy)
     }
 
-    /// A supervisor whose children are determined by the settings, at each start and change. `wanted` returns their
-    /// names and kinds, `make` makes the child of a name.
+    /// Makes a supervisor whose children are derived from the settings, at each start and at each change of settings. `wanted`
+    /// returns the names and kinds of the children, and `make` builds the child for a name.
     ///
-    /// A child whose name is missing, or has another kind, is shut down and removed. When it has ended, its name is
-    /// used again.
+    /// A child whose name is no longer wanted, or is wanted with another kind, is shut down and removed. A new child with the
+    /// same name starts only after the old child has ended.
     pub fn varying(
         name: &str,
         strategy: Strategy,
@@ -174,7 +177,8 @@ impl Supervisor {
         self
     }
 
-    /// Allows this many restarts in a period. One more ends this supervisor and its children, which counts as its crash.
+    /// Allows `restarts` restarts of children within `period`. A further restart ends this supervisor and its children, which
+    /// counts as a crash of the supervisor.
     #[must_use]
     pub fn intensity(self, restarts: u32, period: Duration) -> Self {
         Self {
@@ -183,7 +187,8 @@ impl Supervisor {
         }
     }
 
-    /// Adds a child after those that it depends on.
+    /// Appends a child. Children start in the order in which they are added, so add a child after the children that it depends
+    /// on.
     #[must_use]
     pub fn child(mut self, child: impl Into<Child>) -> Self {
         self.children.push(Arc::new(child.into()));
@@ -199,6 +204,7 @@ impl From<Supervisor> for Child {
             children: Mutex::new(supervisor.children),
             configured: supervisor.configured,
         });
+
         let listed = Arc::clone(&group);
         let below = Below::Group(Box::new(move || {
             listed
@@ -211,6 +217,7 @@ impl From<Supervisor> for Child {
         for child in group.children() {
             child.slot.set_parent(&slot);
         }
+
         let spawn = spawner::<GroupActor>(move |_, _| Arc::clone(&group));
         Self::new(&slot, Restart::Permanent, spawn)
     }

@@ -13,36 +13,36 @@ use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
 pub(crate) use self::owner::Owner;
-use crate::actor::ActorError;
+use crate::error::ActorError;
 use crate::panics::{CaughtPanic, catch_panic, catching_panic};
 
-/// A future for `tokio::spawn` or a `JoinSet`. All boxed tasks with one type of result share their machinery, which the
-/// compiler would otherwise build again for each type of future.
+/// Boxes a future for `tokio::spawn` or a `JoinSet`. All boxed tasks with the same result type share one copy of tokio's
+/// generic code, which the compiler would otherwise generate for each type of future.
 pub fn boxed<T>(task: impl Future<Output = T> + Send + 'static) -> Pin<Box<dyn Future<Output = T> + Send>> {
     Box::pin(task)
 }
 
-/// The work of a task. An error crashes its actor.
+/// The future of a task. If it returns an error, the task's actor crashes.
 type Work<T> = Pin<Box<dyn Future<Output = Result<T, ActorError>> + Send>>;
 
 /// How a task of [`Tasks`] has ended.
 enum Outcome<T> {
     Returned(T),
-    /// Its actor has ended or has crashed, perhaps because of this task.
+    /// The task's actor has ended or crashed, perhaps because of this task.
     Interrupted,
-    /// The task had no actor to crash, so whoever joins it gets the panic.
+    /// The task panicked or failed, but had no actor to crash, so the code that joins the task gets the panic.
     Panicked(CaughtPanic),
 }
 
 /// Tasks of one actor, from [`crate::Context::tasks`]. Keep them in the actor's state: dropping the set ends its tasks.
 ///
 /// A task is dropped at its current `.await` when its actor ends. If a task panics or fails, the actor is killed at once, and
-/// its supervisor sees a crash that names the task. Nobody has to join a task for that.
+/// its supervisor sees a crash that names the task. This happens whether or not the task is ever joined.
 #[must_use = "dropping the set ends its tasks"]
 pub struct Tasks<T = ()> {
     set: JoinSet<Outcome<T>>,
     owner: Option<Arc<Owner>>,
-    /// Without one, tasks run on the runtime of whoever starts them.
+    /// The runtime on which tasks are spawned; `None` means the runtime of the caller.
     runtime: Option<Handle>,
 }
 
@@ -59,15 +59,16 @@ impl<T: Send + 'static> Tasks<T> {
         }
     }
 
-    /// A set for code that has no [`crate::Context`] at hand. Inside a task of an actor, the new tasks belong to that actor.
+    /// Makes a set of tasks in code that has no [`crate::Context`] at hand. Inside a task of an actor, the new tasks belong to
+    /// that actor.
     ///
-    /// Anywhere else, such as in [`crate::Actor::handle`], a panic or failure continues as a panic in the code that joins
-    /// the task. If nobody does, it is reported like a panic that no actor owns.
+    /// Anywhere else, such as in [`crate::Actor::handle`], a task's panic or failure continues as a panic in the code that
+    /// joins the task. If the task is never joined, the panic is reported like a panic that no actor owns.
     pub fn nested() -> Self {
         Self::of(Owner::current())
     }
 
-    /// Runs the tasks on another runtime.
+    /// Makes this set spawn its tasks on `runtime` instead of the caller's runtime.
     pub fn on(self, runtime: Handle) -> Self {
         Self {
             runtime: Some(runtime),
@@ -95,7 +96,7 @@ impl<T: Send + 'static> Tasks<T> {
         None
     }
 
-    /// The result of a task that has returned already.
+    /// Returns the result of a task that has already finished, without waiting.
     pub fn try_join_next(&mut self) -> Option<T> {
         while let Some(joined) = self.set.try_join_next() {
             if let Some(result) = result_of(joined) {
@@ -105,12 +106,12 @@ impl<T: Send + 'static> Tasks<T> {
         None
     }
 
-    /// The tasks that are running, and those that have ended but were not joined yet.
+    /// The number of tasks that are running, or that have ended but were not joined yet.
     pub fn len(&self) -> usize {
         self.set.len()
     }
 
-    /// Whether [`Self::len`] is 0.
+    /// Whether the set has no task that is running or waiting to be joined.
     pub fn is_empty(&self) -> bool {
         self.set.is_empty()
     }
@@ -145,7 +146,7 @@ impl Tasks {
         self.spawn_for_result(name, task)
     }
 
-    /// As [`Self::spawn`], for a task whose error crashes the actor.
+    /// Starts a task whose error crashes the actor. Otherwise the same as [`Self::spawn`].
     pub fn spawn_fallible(
         &mut self,
         name: &'static str,
@@ -155,7 +156,7 @@ impl Tasks {
         self.start(name, Box::pin(task))
     }
 
-    /// Starts a task that runs a job again and again. Rounds never overlap.
+    /// Starts a task that runs `job` periodically. Two rounds of the job never overlap.
     pub fn spawn_periodic<Round: Future<Output = ()> + Send>(
         &mut self,
         name: &'static str,
@@ -177,7 +178,7 @@ impl Tasks {
         self.len()
     }
 
-    /// Keeps the tasks running until the result is dropped.
+    /// Converts the set into a value that keeps the tasks running until it is dropped.
     pub fn hold(self) -> HeldTasks {
         let mut holder = JoinSet::new();
         holder.spawn(async move {
@@ -192,7 +193,8 @@ impl Tasks {
     }
 }
 
-/// The state of the actors that were released with a `JoinSet` as their state: see [`Tasks::hold`]. New actors keep [`Tasks`].
+/// The result of [`Tasks::hold`]. It exists for actors whose released public API has a `JoinSet` as their state. New actors
+/// keep [`Tasks`] in their state instead.
 pub type HeldTasks = JoinSet<()>;
 
 impl<T> fmt::Debug for Tasks<T> {
@@ -203,16 +205,16 @@ impl<T> fmt::Debug for Tasks<T> {
     }
 }
 
-/// When the job of [`Tasks::spawn_periodic`] runs.
+/// The schedule of a job in [`Tasks::spawn_periodic`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Periodic {
     first_delay: Duration,
-    /// From the end of a round to the beginning of the next.
+    /// The time from the end of one round of the job to the beginning of the next round.
     pause: Duration,
 }
 
 impl Periodic {
-    /// A round at once, and this pause after each round.
+    /// Runs the job at once, and again after each `pause`, which counts from the end of a round.
     pub const fn every(pause: Duration) -> Self {
         Self {
             first_delay: Duration::ZERO,
@@ -220,15 +222,15 @@ impl Periodic {
         }
     }
 
-    /// Delays the first round.
+    /// Delays the first round of the job by `first_delay`.
     #[must_use]
     pub const fn starting_after(self, first_delay: Duration) -> Self {
         Self { first_delay, ..self }
     }
 }
 
-/// Runs blocking code on a thread of tokio's pool, beginning at once. A panic continues in the code that awaits the result, so
-/// it crashes that code's actor. If nobody waits any more, the panic is reported like one that no actor owns.
+/// Runs blocking code on a thread of tokio's pool, beginning at once. A panic continues in the code that awaits the result, and
+/// so crashes the actor of that code. If the future was dropped, the panic is reported like a panic that no actor owns.
 ///
 /// Blocking code cannot be interrupted: it runs to its end even if the future is dropped.
 pub fn blocking<T, Function>(work: Function) -> impl Future<Output = T> + Send + use<T, Function>
@@ -262,12 +264,13 @@ async fn supervise<T>(owner: Option<Arc<Owner>>, name: &'static str, mut work: W
     }
 }
 
-/// `None` for a task that was aborted or interrupted.
+/// Unwraps the result of a joined task, or resumes its panic. Returns `None` for a task that was aborted or interrupted.
 fn result_of<T>(joined: Result<Outcome<T>, JoinError>) -> Option<T> {
     match joined {
         Ok(Outcome::Returned(result)) => Some(result),
         Ok(Outcome::Panicked(panic)) => panic.resume(),
-        // Only a destructor can panic past `supervise`, and the panic hook has reported that.
+        // A `JoinError` is an abort, or a panic in a destructor, which `supervise` cannot catch. The panic hook has reported
+        // such a panic.
         Ok(Outcome::Interrupted) | Err(_) => None,
     }
 }

@@ -1,4 +1,4 @@
-//! What all actors of a tree share: settings, crash reports, and the totals of each class.
+//! The state that all actors of a tree share: settings, crash reports, and the totals of each class of actors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,47 +9,47 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use crate::crash::{CrashKind, CrashReport, Crashes, Subject, cut};
+use crate::crash::{CrashKind, CrashReport, Crashes, Subject, truncate_text};
 use crate::settings::Settings;
 use crate::slot::Slot;
 
-/// The tree has ended without a shutdown.
+/// The error that the supervision tree has ended without being shut down, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Collapsed(pub String);
 
-/// The sums of all actors of a class.
+/// The counters of all actors of one class, summed up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClassSummary {
-    /// The class.
+    /// The [`crate::Actor::CLASS`] that the actors share.
     pub class: &'static str,
-    /// Actors in the tree, whether they run or not.
+    /// The number of actors in the tree, whether they run or not.
     pub actors: u64,
-    /// Running actors.
+    /// The number of actors that are running.
     pub running: u64,
-    /// Parked children.
+    /// The number of actors that are no longer restarted after too many crashes.
     pub parked: u64,
-    /// Suspended actors.
+    /// The number of actors that an administrator has suspended.
     pub suspended: u64,
-    /// Messages in their mailboxes.
+    /// The number of messages in the mailboxes of these actors.
     pub depth: u64,
-    /// The age of the oldest of these.
+    /// The age of the oldest message in any of the mailboxes.
     pub oldest: Duration,
-    /// Starts since the start of the tree.
+    /// How many actors of the class were started since the tree began.
     pub started: u64,
-    /// Crashes, including kills.
+    /// How many actors of the class have crashed or were killed.
     pub crashed: u64,
-    /// Restarts.
+    /// How many restarts the actors of the class have had.
     pub restarted: u64,
-    /// Messages handled.
+    /// How many messages the actors of the class have handled.
     pub handled: u64,
-    /// Time spent handling them.
+    /// The total time spent handling messages.
     pub busy: Duration,
-    /// The longest time that a running actor took for one.
+    /// The longest time that an actor that is still running took for one message.
     pub longest: Duration,
 }
 
-/// The progress of a tree.
+/// Where a whole tree is in its life cycle.
 #[derive(Clone, Debug)]
 pub(crate) enum Progress {
     /// Not all children have started.
@@ -64,7 +64,7 @@ pub(crate) struct Tree {
     settings: ArcSwap<Settings>,
     pub(crate) crashes: Crashes,
     pub(crate) progress: watch::Sender<Progress>,
-    /// What has happened so far, without the messages of running actors, which have counters of their own.
+    /// The totals of each class so far. They exclude the messages of running actors, which are counted in their mailboxes.
     classes: Mutex<BTreeMap<&'static str, ClassSummary>>,
 }
 
@@ -106,7 +106,7 @@ impl Tree {
             path: slot.path(),
             class: slot.class,
             kind,
-            text: cut(text),
+            text: truncate_text(text),
             subject,
             alive,
             at: SystemTime::now(),
@@ -116,7 +116,7 @@ impl Tree {
         report
     }
 
-    /// Logs, counts and lists a crash.
+    /// Logs a crash, counts it for its class, and adds it to the list of crash reports.
     pub(crate) fn add_crash(&self, report: &Arc<CrashReport>) {
         tracing::error!(
             target: "supervision::run",

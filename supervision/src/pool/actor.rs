@@ -7,26 +7,27 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Pool, PoolChild, PoolStatus};
-use crate::actor::{Actor, ActorError, Drained};
+use crate::actor::{Actor, Drained};
 use crate::context::{Context, Timer};
 use crate::end::End;
+use crate::error::ActorError;
 use crate::inspection::Inspection;
 use crate::restart::{Restart, log_restart};
 use crate::run::{Event, Run};
 use crate::slot::{DynamicChildren as _, Phase, Slot};
 use crate::supervisor::DRAIN_GRACE;
 
-/// How long an actor may take for its current message after its companion has ended.
+/// How long an actor may take to finish its current message after its companion task has ended. Then the actor is killed.
 pub const STOP_LIMIT: Duration = Duration::from_secs(10);
 
-/// When it ends, children are killed and companions aborted. Only on-demand children
-/// are started again, by the next call.
+/// The actor of a dynamic supervisor. When this actor ends, its children are killed and their companion tasks aborted. Only
+/// on-demand children are started again, by the next call to them.
 pub(super) struct PoolActor;
 
 pub(super) struct PoolState {
     run: Arc<Run>,
     pool: Arc<Pool>,
-    /// The deadline of a shutdown.
+    /// The timer for the deadline of a shutdown in progress.
     deadline: Option<Timer>,
 }
 
@@ -40,28 +41,33 @@ impl Actor for PoolActor {
         let run = Arc::clone(ctx.run());
         let mut table = pool.table();
         table.status = PoolStatus::Open(Arc::clone(&run));
-        // After a restart there are only on-demand children.
-        table
-            .children
-            .values()
-            .for_each(|child| child.slot.set_phase(Phase::Idle));
+
+        // After a restart of the supervisor, only on-demand children are left. They wait for their next call.
+        for child in table.children.values() {
+            child.slot.set_phase(Phase::Idle);
+        }
         drop(table);
-        let deadline = None;
-        Ok(PoolState { run, pool, deadline })
+
+        Ok(PoolState {
+            run,
+            pool,
+            deadline: None,
+        })
     }
 
     async fn handle(ctx: &Context<Event>, event: Event, state: &mut PoolState) -> Result<(), ActorError> {
         match event {
-            Event::Ended(slot, crash) => state.ended(ctx, &slot, crash.is_some()),
+            Event::Ended(slot, crash) => state.handle_child_end(ctx, &slot, crash.is_some()),
             Event::Retry(slot) => state.restart(&slot),
             Event::Restart(slot) => state.restart_now(&slot),
-            Event::CompanionEnded(slot) => state.companion_ended(ctx, &slot),
+            Event::CompanionEnded(slot) => state.handle_companion_end(ctx, &slot),
             Event::Overdue(slot) => {
                 slot.kill(End::killed("killed: still busy after its companion has ended"))
             }
             Event::AllOverdue => state.kill_all(),
             Event::Started(_) | Event::Outdated(_) => {}
         }
+
         let table = state.pool.table();
         if matches!(table.status, PoolStatus::Draining) && table.children.is_empty() {
             ctx.stop();
@@ -76,6 +82,8 @@ impl Actor for PoolActor {
     ) -> Result<Drained, ActorError> {
         let mut table = state.pool.table();
         table.status = PoolStatus::Draining;
+
+        // Ask each running child to shut down, and forget the children of which nothing runs any more.
         table.children.retain(|_, child| {
             child.timer = None;
             if child.is_running && !child.slot.drain(deadline) {
@@ -87,11 +95,13 @@ impl Actor for PoolActor {
             }
             stays
         });
+
         if table.children.is_empty() {
             return Ok(Drained::Now);
         }
         drop(table);
-        // The children of a branch may need more time one after the other.
+
+        // The actors of a branch shut down one after the other, so each further step gets a grace period.
         let grace = DRAIN_GRACE.saturating_mul(state.pool.shutdown_steps() - 1);
         let left = deadline.saturating_duration_since(Instant::now()) + grace;
         state.deadline = Some(ctx.after(left, Event::AllOverdue));
@@ -110,34 +120,40 @@ impl Actor for PoolActor {
 }
 
 impl PoolState {
-    fn ended(&self, ctx: &Context<Event>, slot: &Arc<Slot>, crashed: bool) {
+    /// Decides whether a child that has ended is restarted, parked or removed.
+    fn handle_child_end(&self, ctx: &Context<Event>, slot: &Arc<Slot>, crashed: bool) {
         let on_demand = self.pool.on_demand;
         let mut table = self.pool.table();
         let is_open = matches!(table.status, PoolStatus::Open(_));
         let Some(child) = table.current(slot) else {
             return;
         };
+
         child.is_running = false;
         child.timer = None;
         let is_needed = std::mem::take(&mut child.is_needed);
-        // The phase is closed after the companion has ended.
+
+        // No restart happens during a shutdown, or in a closed slot. A slot is closed when its companion task has ended.
         if !is_open || slot.phase() == Phase::Closed {
-            return table.ended(slot, false);
+            return table.retire(slot, false);
         }
+
         if std::mem::take(&mut child.is_restarting) {
             drop(table);
             return self.restart(slot);
         }
-        // Crashes of on-demand children count for the intensity, although only the next call restarts them.
-        let counts = self.pool.restart.applies(crashed) || (on_demand && crashed);
-        if !counts {
-            table.ended(slot, on_demand);
+
+        // Crashes of on-demand children count towards the restart limit, although only the next call restarts such a child.
+        let counts_as_restart = self.pool.restart.applies(crashed) || (on_demand && crashed);
+        if !counts_as_restart {
+            table.retire(slot, on_demand);
             drop(table);
             if on_demand && is_needed {
                 Arc::clone(&self.pool).start_idle(slot);
             }
             return;
         }
+
         let restarts = child.restarts.get_or_insert_default();
         match restarts.count(self.pool.intensity, Instant::now()) {
             None => {
@@ -147,7 +163,7 @@ impl PoolState {
                     child.counted = None;
                 }
             }
-            Some(_) if self.pool.restart == Restart::Temporary => table.ended(slot, true),
+            Some(_) if self.pool.restart == Restart::Temporary => table.retire(slot, true),
             Some(count) => {
                 let wait = log_restart(count, slot);
                 if wait.is_zero() {
@@ -171,46 +187,51 @@ impl PoolState {
             child.timer = None;
             Arc::clone(&child.spawn)
         };
+
         self.run.count_restart(slot);
         self.run.start_child(slot, &spawn);
     }
 
-    /// An administrator restarts a child, without backoff, also if it is parked.
+    /// Restarts a child at an administrator's request: without backoff, and even if the child is parked.
     fn restart_now(&self, slot: &Arc<Slot>) {
         let mut table = self.pool.table();
         let Some(child) = table.current(slot) else {
             return;
         };
+
         if child.is_running {
             child.is_restarting = true;
             drop(table);
             return slot.kill(End::Stopped);
         }
+
         if !matches!(slot.phase(), Phase::Parked | Phase::Waiting) {
             return;
         }
         if child.counted.is_none() {
-            child.counted = self.pool.count().ok();
+            child.counted = self.pool.take_place().ok();
         }
         if child.counted.is_none() {
             return tracing::warn!(path = slot.path(), "not restarted: too many children");
         }
+
         child.restarts = None;
         drop(table);
         self.restart(slot);
     }
 
-    /// The child is stopped and removed.
-    fn companion_ended(&self, ctx: &Context<Event>, slot: &Arc<Slot>) {
+    /// Stops and removes a child whose companion task has ended.
+    fn handle_companion_end(&self, ctx: &Context<Event>, slot: &Arc<Slot>) {
         let mut table = self.pool.table();
         let Some(child) = table.current(slot) else {
             return;
         };
         child.companion = None;
         if !child.is_running {
-            return table.ended(slot, false);
+            return table.retire(slot, false);
         }
-        // It is not restarted, even if it crashes.
+
+        // Closing the slot keeps the child from being restarted, even if it crashes while it stops.
         slot.set_phase(Phase::Closed);
         if slot.stop_now() {
             child.timer = Some(ctx.after(STOP_LIMIT, Event::Overdue(Arc::clone(slot))));
@@ -219,7 +240,7 @@ impl PoolState {
 
     fn kill_all(&self) {
         let left = self.pool.children();
-        // No crash reports, because there may be so many that they would replace all others.
+        // The kills make no crash reports, because there may be so many that they would evict all other reports.
         tracing::warn!(
             path = self.run.slot.path(),
             children = left.len(),
@@ -233,15 +254,17 @@ impl Drop for PoolState {
     fn drop(&mut self) {
         self.run.close();
         let mut table = self.pool.table();
-        let returns = matches!(table.status, PoolStatus::Open(_));
-        table.status = if returns {
+        // If the supervisor has crashed, it will be restarted, and the slots of on-demand children must stay valid.
+        let will_restart = matches!(table.status, PoolStatus::Open(_));
+        table.status = if will_restart {
             PoolStatus::Down
         } else {
             PoolStatus::Closed
         };
+
         let children = std::mem::take(&mut table.children);
         for child in children.values() {
-            if returns && self.pool.on_demand {
+            if will_restart && self.pool.on_demand {
                 child.slot.set_phase(Phase::Waiting);
                 table.insert(PoolChild::new(&child.slot, &child.spawn));
             } else {
@@ -249,6 +272,7 @@ impl Drop for PoolState {
             }
         }
         drop(table);
+
         for child in children.into_values() {
             if let Some(companion) = &child.companion {
                 companion.abort();

@@ -13,9 +13,9 @@ use crate::supervisor::{Child, Supervisor};
 
 /// A dynamic supervisor whose children are supervisors. Cheap to clone.
 ///
-/// A branch starts with the first call to an actor in it, or with [`crate::Address::start`], and ends when one of its
-/// actors calls [`crate::Context::passivate`]. After a crash it is restarted; if it exceeds the intensity, only this
-/// branch is parked.
+/// A branch starts with the first call to one of its actors, or with [`crate::Address::start`], and ends when one of its actors
+/// calls [`crate::Context::passivate`]. A crashed branch is restarted. A branch that exceeds the restart limit is parked, and
+/// the other branches keep running.
 #[derive(Clone)]
 pub struct Branches {
     slot: Arc<Slot>,
@@ -23,7 +23,7 @@ pub struct Branches {
 }
 
 impl Branches {
-    /// A supervisor without branches.
+    /// Makes a supervisor without branches. `intensity` limits the restarts of each branch.
     pub fn new(name: &str, intensity: Intensity) -> Self {
         let pool = Pool::new(usize::MAX, Restart::Transient, intensity, true);
         Self {
@@ -32,7 +32,7 @@ impl Branches {
         }
     }
 
-    /// Adds a branch, which is idle. Its name must not be in use.
+    /// Adds a branch, which stays idle until it is called. The branch's name must not be in use.
     pub fn add(&self, branch: Supervisor) {
         let Child { slot, spawn, .. } = branch.into();
         slot.set_parent(&self.slot);
@@ -40,20 +40,21 @@ impl Branches {
         self.pool.table().insert(PoolChild::new(&slot, &spawn));
     }
 
-    /// Shuts a branch down until a deadline and removes it. Calls to its actors fail from now on.
+    /// Shuts a branch down by `deadline`, and removes it. Calls to the branch's actors fail from now on.
     pub fn remove(&self, name: &str, deadline: Instant) {
         let mut table = self.pool.table();
         let Some(child) = table.children.get(name) else {
             return;
         };
-        let (slot, is_running) = (Arc::clone(&child.slot), child.is_running);
-        if !is_running {
+        let slot = Arc::clone(&child.slot);
+        if !child.is_running {
             table.children.remove(name);
             drop(table);
             return slot.close();
         }
         drop(table);
-        // It is not restarted, and removed when it has ended.
+
+        // A branch in a closed slot is not restarted, and is removed once it has ended.
         slot.set_phase(Phase::Closed);
         if !slot.drain(deadline) {
             slot.kill(End::Stopped);

@@ -25,19 +25,19 @@ use crate::task::Owner;
 pub struct Dynamic<A: Actor> {
     slot: Arc<Slot>,
     pool: Arc<Pool>,
-    /// Starts the child of any key, if children are started on demand.
+    /// The function that starts the child for any key; `None` unless children are started on demand.
     on_demand: Option<Spawn>,
     actor: PhantomData<fn() -> A>,
 }
 
 impl<A: Actor> Dynamic<A> {
-    /// A supervisor whose children are started by [`Dynamic::start`] and [`Reservation::start_with`].
+    /// Makes a supervisor whose children are started explicitly, by [`Dynamic::start`] or [`Reservation::start_with`].
     pub fn new(name: &str, limit: usize, restart: Restart, intensity: Intensity) -> Self {
         Self::with(name, limit, restart, intensity, None)
     }
 
-    /// A supervisor whose children are started by the first call to [`Dynamic::address`], and again after they have
-    /// crashed or ended with [`Context::passivate`](crate::Context::passivate).
+    /// Makes a supervisor that starts a child at the first call to the child's [address](Dynamic::address). The next call
+    /// starts the child again after it has crashed or ended with [`Context::passivate`](crate::Context::passivate).
     pub fn on_demand(
         name: &str,
         limit: usize,
@@ -69,11 +69,11 @@ impl<A: Actor> Dynamic<A> {
         }
     }
 
-    /// Starts a child, without waiting for its `pre_start`. `make_args` is called at every start. The key is the last
-    /// part of its path.
+    /// Starts a child, without waiting for its `pre_start`. `make_args` is called at every start. `key` becomes the last part
+    /// of the child's path.
     ///
     /// # Errors
-    /// [`StartError`]; then no child was started.
+    /// Fails, without starting a child, if the limit is reached, the key is in use, or the supervisor is not running.
     pub fn start(
         &self,
         key: impl Into<Arc<str>>,
@@ -85,25 +85,26 @@ impl<A: Actor> Dynamic<A> {
         Ok(Address::new(slot))
     }
 
-    /// Reserves room under the limit before the child is started.
+    /// Reserves a place under the limit on children, for a child that is started later.
     ///
     /// # Errors
-    /// [`StartError::LimitReached`], [`StartError::Draining`] or [`StartError::Down`].
+    /// Fails with [`StartError::LimitReached`], [`StartError::Draining`] or [`StartError::Down`].
     pub fn reserve(&self) -> Result<Reservation<A>, StartError> {
-        self.pool.table().status.open()?;
+        self.pool.table().status.run_if_open()?;
         Ok(Reservation {
             dynamic: self.clone(),
-            counted: self.pool.count()?,
+            counted: self.pool.take_place()?,
         })
     }
 
-    /// The address of the child of a key. An on-demand child need not be running. For other children that do not exist,
-    /// calls return [`crate::CallError::Unavailable`].
+    /// The address of the child with this key. An on-demand child need not be running. If children are not started on demand
+    /// and the key is unknown, calls to the address return [`crate::CallError::Unavailable`].
     pub fn address(&self, key: &str) -> Address<A::Msg> {
         let mut table = self.pool.table();
         if let Some(child) = table.children.get(key) {
             return Address::new(Arc::clone(&child.slot));
         }
+
         let on_demand = self.on_demand.as_ref();
         let Some(spawn) = on_demand.filter(|_| !matches!(table.status, PoolStatus::Closed)) else {
             return Address::new(self.new_slot(Arc::from(key), Phase::Closed));
@@ -114,7 +115,7 @@ impl<A: Actor> Dynamic<A> {
         Address::new(slot)
     }
 
-    /// The address of the child of a key if it is running or being restarted.
+    /// The address of the child with this key, if that child is running or being restarted.
     pub fn running(&self, key: &str) -> Option<Address<A::Msg>> {
         let table = self.pool.table();
         let child = table.children.get(key).filter(|child| child.counted.is_some())?;
@@ -130,12 +131,12 @@ impl<A: Actor> Dynamic<A> {
             .collect()
     }
 
-    /// Children that are running or being restarted, and reservations.
+    /// The number of children that are running or being restarted, plus the number of reservations.
     pub fn count(&self) -> usize {
         self.pool.taken.load(Relaxed)
     }
 
-    /// Changes the limit. Running children above it continue.
+    /// Changes the maximum number of children. Children that already run are not stopped, even above the new limit.
     pub fn set_limit(&self, limit: usize) {
         self.pool.limit.store(limit, Relaxed);
     }
@@ -147,7 +148,7 @@ impl<A: Actor> Dynamic<A> {
     }
 }
 
-/// Room under the limit of a [`Dynamic`]. Dropping it releases the room.
+/// A reserved place under a [`Dynamic`]'s limit on children. Dropping the reservation releases the place.
 #[must_use = "dropping the reservation releases it"]
 pub struct Reservation<A: Actor> {
     dynamic: Dynamic<A>,
@@ -158,12 +159,12 @@ impl<A: Actor> Reservation<A> {
     /// Starts a child with a companion: a task that continues while the child is restarted. For a connection, the task
     /// owns the socket and the child is the session.
     ///
-    /// When the companion ends, the child is stopped and removed. When the child is not restarted any more, calls to it
-    /// return [`crate::CallError::Unavailable`] at once, and the companion should end. It is aborted when the
-    /// supervisor ends, or at the deadline of a shutdown. Its panic is reported as a crash at the child's path.
+    /// When the companion ends, the child is stopped and removed. When the child is not restarted any more, calls to the child
+    /// return [`crate::CallError::Unavailable`] at once, and the companion should end. The companion is aborted when the
+    /// supervisor ends, or at the deadline of a shutdown. A panic of the companion is reported as a crash at the child's path.
     ///
     /// # Errors
-    /// [`StartError`]; then the companion was not started.
+    /// Fails, without starting the companion, if the key is in use or the supervisor is not running.
     pub fn start_with<F>(
         self,
         key: impl Into<Arc<str>>,
@@ -187,13 +188,14 @@ impl<A: Actor> Reservation<A> {
     fn admit(self, slot: &Arc<Slot>, spawn: Spawn, companion: Option<Companion>) -> Result<(), StartError> {
         let run = {
             let mut table = self.dynamic.pool.table();
-            let run = Arc::clone(table.status.open()?);
+            let run = Arc::clone(table.status.run_if_open()?);
             if let Some(child) = table.children.get(&slot.name) {
                 return Err(match child.slot.phase() {
                     Phase::Parked => StartError::Parked,
                     _ => StartError::Exists,
                 });
             }
+
             table.insert(PoolChild {
                 counted: Some(self.counted),
                 is_running: true,
@@ -202,6 +204,7 @@ impl<A: Actor> Reservation<A> {
             });
             run
         };
+
         run.start_child(slot, &spawn);
         Ok(())
     }
@@ -209,14 +212,15 @@ impl<A: Actor> Reservation<A> {
 
 type Companion = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Starts a companion. It holds the run of the supervisor, which is not restarted before the companion has ended.
+/// Starts a companion task. The task holds a reference to the supervisor's run, so the supervisor is not restarted before the
+/// companion has ended.
 fn spawn_companion(companion: Companion, slot: &Arc<Slot>, run: &Arc<Run>) -> AbortHandle {
     let guard = CompanionGuard(Arc::clone(run), Arc::clone(slot));
-    // One value, so that the companion is dropped before the guard, even if the task is aborted.
+    // A tuple drops its fields in order, so the companion is dropped before the guard, even if the task is aborted.
     let pair = (companion, guard);
 
     let owner = Owner::new(slot, &run.tree, Weak::new(), Instant::now());
-    slot.state().companion_owner = Arc::downgrade(&owner);
+    slot.state().companion_owner = Some(Arc::<Owner>::downgrade(&owner));
 
     let _entered = run.tree.runtime.enter();
     let task = tokio::spawn(async move {
@@ -226,7 +230,7 @@ fn spawn_companion(companion: Companion, slot: &Arc<Slot>, run: &Arc<Run>) -> Ab
     task.abort_handle()
 }
 
-/// Tells the supervisor when the companion has ended.
+/// When dropped, tells the supervisor that the companion task has ended.
 struct CompanionGuard(Arc<Run>, Arc<Slot>);
 
 impl Drop for CompanionGuard {

@@ -7,11 +7,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Child, DRAIN_GRACE, Group};
-use crate::actor::{Actor, ActorError, Drained};
+use crate::actor::{Actor, Drained};
 use crate::address::A_YEAR;
 use crate::context::{Context, Timer};
 use crate::crash::CrashReport;
 use crate::end::End;
+use crate::error::ActorError;
 use crate::inspection::Inspection;
 use crate::restart::{Intensity, Restart, Restarts, log_restart};
 use crate::run::{Event, Run};
@@ -19,7 +20,7 @@ use crate::settings::Settings;
 use crate::slot::Phase;
 use crate::strategy::Stage;
 
-/// When it ends, its children are killed. When it is restarted, so are they.
+/// The actor of a static supervisor. When this actor ends, its children are killed; when it is restarted, its children are too.
 pub(super) struct GroupActor;
 
 pub(super) struct GroupState {
@@ -27,7 +28,7 @@ pub(super) struct GroupState {
     group: Arc<Group>,
     children: Vec<Supervised>,
     restarts: Restarts,
-    /// Until all children have started once.
+    /// True until all children have started for the first time.
     is_starting: bool,
     shutdown: Option<Shutdown>,
 }
@@ -38,17 +39,17 @@ struct Shutdown {
     index: usize,
 }
 
-/// A child with its state.
+/// A child specification together with the supervisor's bookkeeping about that child.
 struct Supervised {
     child: Arc<Child>,
     stage: Stage,
-    /// Its own restarts, which determine its backoff.
+    /// The recent restarts of this child, which determine its backoff.
     restarts: Restarts,
-    /// The timer of its backoff or its deadline.
+    /// The timer of the child's restart backoff, or of its shutdown deadline.
     timer: Option<Timer>,
-    /// Reports when its condition must be evaluated again.
+    /// Sends `Event::Outdated` when the child's condition must be evaluated again.
     condition: Option<Timer>,
-    /// The deadline of its shutdown, if one has begun.
+    /// The deadline of the child's shutdown, if a shutdown has begun.
     deadline: Option<Instant>,
 }
 
@@ -64,6 +65,7 @@ impl Actor for GroupActor {
         if let Some(twice) = children.iter().find(|child| !names.insert(&child.slot.name)) {
             return Err(ActorError(format!("two children named {:?}", twice.slot.name)));
         }
+
         let mut state = GroupState {
             run: Arc::clone(ctx.run()),
             children: children.into_iter().map(Supervised::new).collect(),
@@ -88,18 +90,19 @@ impl Actor for GroupActor {
         else {
             return Ok(());
         };
-        let is_it = |known: &Supervised| Arc::ptr_eq(&known.child.slot, slot);
-        let Some(index) = state.children.iter().position(is_it) else {
+        let is_in_slot = |known: &Supervised| Arc::ptr_eq(&known.child.slot, slot);
+        let Some(index) = state.children.iter().position(is_in_slot) else {
             return Ok(());
         };
         let Some(supervised) = state.children.get_mut(index) else {
             return Ok(());
         };
+
         match (event, supervised.stage) {
             (Event::Started(_), Stage::Starting) => supervised.stage = Stage::Up,
             (Event::Retry(_), Stage::Waiting) => supervised.stage = Stage::Due,
             (Event::Overdue(slot), _) => slot.kill(End::killed("killed: not drained by the deadline")),
-            (Event::Ended(_, crash), _) => state.ended(ctx, index, crash.as_deref())?,
+            (Event::Ended(_, crash), _) => state.handle_child_end(ctx, index, crash.as_deref())?,
             (Event::Outdated(_), _) if state.shutdown.is_some() || supervised.deadline.is_some() => {}
             (Event::Outdated(_), Stage::Done) => supervised.stage = Stage::Due,
             (Event::Outdated(slot), Stage::Starting | Stage::Up) => {
@@ -109,6 +112,7 @@ impl Actor for GroupActor {
             (Event::Restart(_), _) if supervised.deadline.is_none() => state.restart_group(index),
             _ => {}
         }
+
         state.start_due(ctx);
         state.continue_shutdown(ctx);
         Ok(())
@@ -150,7 +154,8 @@ impl Drop for GroupState {
 }
 
 impl GroupState {
-    fn ended(
+    /// Decides whether the child at `index`, which has ended, is restarted or stays down.
+    fn handle_child_end(
         &mut self,
         ctx: &Context<Event>,
         index: usize,
@@ -161,11 +166,13 @@ impl GroupState {
         };
         supervised.timer = None;
         let restart = supervised.child.restart;
+
         if supervised.deadline.is_some() {
             supervised.finish();
-            // The settings may have another child of this name.
+            // The settings may ask for a new child with the same name, which had to wait until the old child ended.
             return self.configure_children(ctx);
         }
+
         match supervised.stage {
             Stage::Restarting if restart != Restart::Temporary => supervised.stage = Stage::Due,
             Stage::Restarting => supervised.finish(),
@@ -175,21 +182,25 @@ impl GroupState {
         Ok(())
     }
 
-    /// Restarts a child that has ended, and others depending on the strategy. An error if the intensity is exceeded.
+    /// Restarts a child that has ended, and its siblings as the strategy requires. Fails, which crashes the supervisor, if the
+    /// restart limit is exceeded.
     fn restart(
         &mut self,
         ctx: &Context<Event>,
         index: usize,
         crash: Option<&CrashReport>,
     ) -> Result<(), ActorError> {
-        let (intensity, now) = (self.group.intensity, Instant::now());
+        let intensity = self.group.intensity;
+        let now = Instant::now();
         let Some(supervised) = self.children.get_mut(index) else {
             return Ok(());
         };
         let slot = Arc::clone(&supervised.child.slot);
-        // The intensity limits the restarts of all children together. The backoff depends on those of this child.
-        let own = supervised.restarts.count(intensity, now);
-        let (Some(_), Some(count)) = (self.restarts.count(intensity, now), own) else {
+
+        // The restart limit applies to all children together, while the backoff depends only on the restarts of this child.
+        let own_count = supervised.restarts.count(intensity, now);
+        let total_count = self.restarts.count(intensity, now);
+        let (Some(_), Some(count)) = (total_count, own_count) else {
             let Intensity { restarts, period } = intensity;
             let path = slot.path();
             let last = crash.map_or_else(|| "it stopped".to_owned(), ToString::to_string);
@@ -197,17 +208,20 @@ impl GroupState {
                 "restart intensity exceeded ({restarts} in {period:?}) by {path}; last: {last}"
             )));
         };
+
         let wait = log_restart(count, &slot);
         supervised.stage = Stage::Done;
         self.restart_group(index);
-        if let (Some(supervised), false) = (self.children.get_mut(index), wait.is_zero()) {
+        if !wait.is_zero()
+            && let Some(supervised) = self.children.get_mut(index)
+        {
             supervised.stage = Stage::Waiting;
             supervised.timer = Some(ctx.after(wait, Event::Retry(slot)));
         }
         Ok(())
     }
 
-    /// Restarts a child, and others depending on the strategy. Running ones are stopped first.
+    /// Restarts the child at `index`, and its siblings as the strategy requires. Children that are running are stopped first.
     fn restart_group(&mut self, index: usize) {
         let affected = self.group.strategy.affected(index, self.children.len());
         for at in affected.rev() {
@@ -245,6 +259,8 @@ impl GroupState {
         let deadline = now
             .checked_add((configured.deadline)(&settings))
             .unwrap_or(now + A_YEAR);
+
+        // Shut down the children that are no longer wanted. Each stays in the list until it has ended.
         self.children.retain_mut(|supervised| {
             let slot = &supervised.child.slot;
             let is_wanted = |kind| {
@@ -262,11 +278,14 @@ impl GroupState {
             }
             !has_ended
         });
+
+        // Add the wanted children that are missing.
         for (name, kind) in wanted {
-            // A removed child of this name may still be ending.
+            // The name is taken by a child that stays, or by a removed child that is still ending.
             if self.children.iter().any(|known| *known.child.slot.name == *name) {
                 continue;
             }
+
             let child = (configured.make)(&settings, &name);
             if *child.slot.name != *name {
                 return Err(ActorError(format!(
@@ -274,11 +293,13 @@ impl GroupState {
                     child.slot.name
                 )));
             }
+
             child.slot.set_parent(&self.run.slot);
             let kind = Some(kind);
             self.children
                 .push(Supervised::new(Arc::new(Child { kind, ..child })));
         }
+
         let children = self
             .children
             .iter()
@@ -302,11 +323,13 @@ impl GroupState {
                 }
                 continue;
             }
+
             supervised.stage = Stage::Starting;
             let Child { slot, spawn, .. } = &*supervised.child;
             slot.set_phase(Phase::Waiting);
             self.run.start_child(slot, spawn);
         }
+
         let is_up = |stage: &Stage| matches!(stage, Stage::Up | Stage::Done);
         if self.is_starting && stages.iter().all(is_up) {
             self.is_starting = false;
@@ -314,15 +337,17 @@ impl GroupState {
         }
     }
 
-    /// Shuts the children down one after the other, beginning with the last.
+    /// Shuts the children down one after the other, beginning with the last, and stops the supervisor when all have ended.
     fn continue_shutdown(&mut self, ctx: &Context<Event>) {
         let Some(Shutdown { deadline, index }) = &mut self.shutdown else {
             return;
         };
         let deadline = (*deadline).max(Instant::now() + DRAIN_GRACE);
+
         loop {
-            let told = self.children.get(*index);
-            if told.is_some_and(|supervised| supervised.stage != Stage::Done) {
+            // Wait for the child that was last asked to shut down.
+            let ending = self.children.get(*index);
+            if ending.is_some_and(|supervised| supervised.stage != Stage::Done) {
                 return;
             }
             let Some(next) = index.checked_sub(1) else {
@@ -333,6 +358,7 @@ impl GroupState {
                 supervised.shut_down(ctx, deadline);
             }
         }
+
         ctx.stop();
     }
 }
@@ -358,14 +384,15 @@ impl Supervised {
         holds
     }
 
-    /// Shuts the child down until a deadline. If a shutdown has begun, this can only shorten its deadline.
+    /// Begins the shutdown of the child, which must end by `deadline`. If a shutdown has begun already, the deadline can only
+    /// be shortened.
     fn shut_down(&mut self, ctx: &Context<Event>, deadline: Instant) {
         let slot = &self.child.slot;
         match self.stage {
             Stage::Due | Stage::Waiting | Stage::Done => return self.finish(),
             _ if self.deadline.is_some_and(|told| told <= deadline) => return,
             Stage::Up if self.deadline.is_some() || slot.drain(deadline) => {
-                // The children of a supervisor may need more time one after the other.
+                // A supervisor's children shut down one after the other, so each step gets a grace period.
                 let grace = match slot.shutdown_steps() {
                     1 => Duration::ZERO,
                     steps => DRAIN_GRACE.saturating_mul(steps),
@@ -378,7 +405,7 @@ impl Supervised {
         self.deadline = Some(deadline);
     }
 
-    /// The child is not restarted.
+    /// Marks the child as ended for good, and closes its slot.
     fn finish(&mut self) {
         self.stage = Stage::Done;
         self.timer = None;

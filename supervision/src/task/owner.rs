@@ -1,4 +1,4 @@
-//! What connects tasks with the actor that owns them: the end of the actor ends the tasks, and a task's panic or failure
+//! The link between tasks and the actor that owns them: the end of the actor ends the tasks, and a task's panic or failure
 //! crashes the actor.
 
 use std::collections::BTreeMap;
@@ -11,12 +11,11 @@ use std::task::{Poll, Waker};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::actor::ActorError;
 use crate::crash::CrashKind;
 use crate::end::{End, KillSwitch};
-use crate::panics::injected_panic;
-use crate::runner::catch;
-use crate::slot::Slot;
+use crate::error::ActorError;
+use crate::panics::{catch, injected_panic};
+use crate::slot::{Slot, TaskControl};
 use crate::tree::Tree;
 
 tokio::task_local! {
@@ -28,7 +27,7 @@ tokio::task_local! {
 pub(crate) struct Owner {
     slot: Arc<Slot>,
     tree: Arc<Tree>,
-    /// Kills the run. A companion outlives the runs of its actor, so its owner has none.
+    /// Kills the actor's run when a task fails. Empty for a companion task, which outlives the runs of its actor.
     kill_switch: Weak<KillSwitch>,
     began: Instant,
     has_ended: AtomicBool,
@@ -43,7 +42,7 @@ struct RunningTasks {
     by_number: BTreeMap<u64, (&'static str, Waker)>,
 }
 
-/// Keeps a task in the list of its owner.
+/// Keeps a task in its owner's list of running tasks, until this value is dropped.
 struct Registration<'a> {
     owner: &'a Owner,
     number: u64,
@@ -78,7 +77,7 @@ impl Owner {
         CURRENT.try_with(Arc::clone).ok()
     }
 
-    /// Polls the work of a task until it returns. Gives `None` if it has panicked or failed, or if the owner has ended.
+    /// Polls a task's future until it returns. Returns `None` if the task has panicked or failed, or if the owner has ended.
     pub(crate) async fn run<T, Work>(
         self: &Arc<Self>,
         name: &'static str,
@@ -87,7 +86,8 @@ impl Owner {
     where
         Work: Future<Output = Result<T, ActorError>> + ?Sized,
     {
-        // Registered before the first look at the flags, so that whoever sets one later finds this task and wakes it.
+        // Register the task before checking `has_ended` and `must_panic`, so that whoever sets either flag later wakes this
+        // task.
         let _registration = poll_fn(|cx| Poll::Ready(self.register(name, cx.waker()))).await;
 
         let polling = poll_fn(|cx| {
@@ -111,22 +111,10 @@ impl Owner {
         CURRENT.scope(Arc::clone(self), polling).await
     }
 
-    /// Ends all tasks at their current `.await`, and those that are started later at once.
+    /// Ends all tasks at their current `.await`. Tasks that are started later end at once.
     pub(crate) fn end(&self) {
         self.has_ended.store(true, Ordering::SeqCst);
         self.wake_all();
-    }
-
-    /// Makes one task panic: a running one at once, or else the next that is started.
-    pub(crate) fn inject_panic(&self) {
-        self.must_panic.store(true, Ordering::SeqCst);
-        self.wake_all();
-    }
-
-    /// The names of the running tasks, the oldest first.
-    pub(crate) fn task_names(&self) -> Vec<&'static str> {
-        let tasks = self.tasks.lock();
-        tasks.by_number.values().map(|(name, _)| *name).collect()
     }
 
     fn register(&self, name: &'static str, waker: &Waker) -> Registration<'_> {
@@ -138,7 +126,8 @@ impl Owner {
     }
 
     fn wake_all(&self) {
-        // Woken outside the lock: a runtime that is shutting down drops a woken task at once, and that takes the lock.
+        // The tasks are woken outside the lock: a runtime that is shutting down drops a woken task at once, which takes the
+        // same lock.
         let wakers: Vec<Waker> = {
             let tasks = self.tasks.lock();
             tasks.by_number.values().map(|(_, waker)| waker.clone()).collect()
@@ -149,7 +138,7 @@ impl Owner {
     fn crash(&self, kind: CrashKind, task: &str, cause: &str) {
         let text = format!("task {task}: {cause}");
 
-        // The kill comes before the end of the other tasks, so that the actor cannot take their end for a regular one.
+        // Kill the actor before ending its other tasks, so that the actor cannot mistake their end for a regular one.
         let is_reported = self.kill_switch.upgrade().is_some_and(|kill_switch| {
             let end = End::Crashed {
                 kind,
@@ -160,11 +149,24 @@ impl Owner {
         });
         self.end();
 
-        // A task may well fail while its actor is ending for another reason, but a panic is always a bug.
+        // Report the crash here if the kill did not. An error is normal while the actor is ending for another reason, and is
+        // then ignored, but a panic is always a bug.
         let is_companion = Weak::ptr_eq(&self.kill_switch, &Weak::new());
         if !is_reported && (is_companion || kind == CrashKind::Panic) {
             self.tree
                 .report_crash(&self.slot, kind, text, None, self.began.elapsed());
         }
+    }
+}
+
+impl TaskControl for Owner {
+    fn inject_panic(&self) {
+        self.must_panic.store(true, Ordering::SeqCst);
+        self.wake_all();
+    }
+
+    fn task_names(&self) -> Vec<&'static str> {
+        let tasks = self.tasks.lock();
+        tasks.by_number.values().map(|(name, _)| *name).collect()
     }
 }
