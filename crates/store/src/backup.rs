@@ -1,12 +1,11 @@
 //! Backups of a running store.
 //!
-//! A backup directory has *segments*, files of records that never change, and for each backup a *manifest*,
-//! which lists the segments that are the store at one moment. A hash of the keys decides where a segment
-//! ends, so that a change affects only the segments next to it. Segments that exist already are not written
-//! again, and the data of messages in them is not even read.
+//! A backup directory has *segments*, which are immutable files of records, and for each backup a *manifest*, which lists the
+//! segments that make up the store at one moment. A hash of the keys decides where a segment ends, so that a change affects
+//! only the segments next to it. Segments that exist already are not written again, and the message data in them is not even
+//! read.
 //!
-//! The manifest is written last: an interrupted backup leaves segments without a manifest, which the next one
-//! uses.
+//! The manifest is written last. An interrupted backup leaves segments without a manifest, which the next backup reuses.
 
 mod configuration;
 mod install;
@@ -53,47 +52,48 @@ use crate::{
     record::{self, Record},
 };
 
-/// The format of backups.
+/// The format number of a backup directory.
 const FORMAT: u32 = 2;
-/// The same for [`BackupContent::RecordsOnly`]. Versions without those must refuse them: they would take records for objects.
+/// The format number of a directory with [`BackupContent::RecordsOnly`]. Versions that do not know such backups must refuse
+/// them: they would mistake the records of objects for the objects' content.
 const RECORDS_ONLY_FORMAT: u32 = 1002;
 const FORMAT_TITLE: &str = "angarium backup format ";
 const SUBDIRECTORIES: [&str; 2] = ["segments", "manifests"];
-/// Octets that a backup leaves free on its disk, which may be the disk of the store.
+/// The bytes that a backup leaves free on its disk, which may also be the disk of the store.
 const LEAVE_FREE: u64 = 64 << 20;
 
-/// What all backups in a directory have.
+/// How much the backups in a directory contain. All backups in one directory are of the same kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupContent {
-    /// Also the objects of the bucket.
+    /// All records and all message data, including the objects in the S3 bucket.
     Everything,
-    /// Only the names of the objects, so that a restored store needs the same bucket.
+    /// The records, but of the objects in the S3 bucket only the names. A restored store needs the same bucket.
     RecordsOnly,
 }
 
-/// One backup.
+/// The description of one backup: its time, and the segments that it consists of.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The format of the store.
+    /// The format number of the store that was backed up.
     pub format: u32,
-    /// The number of its newest command.
+    /// The sequence number of the newest command in the backup.
     pub sequence: u64,
     /// When the backup began.
     pub at: Timestamp,
-    /// How many records it has.
+    /// The number of records in the backup.
     pub records: u64,
-    /// Its segments.
+    /// The segments of the backup, in the order of their keys.
     pub parts: Vec<Part>,
 }
 
-/// A segment of a backup.
+/// A manifest's entry for one segment of the backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// The name of its file.
+    /// The name of the segment's file.
     pub name: String,
-    /// BLAKE3 of its compressed records.
+    /// The BLAKE3 hash of the segment's compressed records.
     pub checksum: [u8; 32],
-    /// Octets of the file.
+    /// The size of the segment's file, in bytes.
     pub octets: u64,
 }
 
@@ -102,66 +102,68 @@ impl Record for Manifest {
 }
 
 impl Manifest {
-    /// The name of the backup: its date and its sequence. [`BackupOrder`] says which backup is the newer one.
+    /// The name of the backup, made of its date and its sequence number. Use [`BackupOrder`], not the name, to tell which
+    /// backup is newer.
     #[must_use]
     pub fn name(&self) -> String {
         BackupName::of(self).to_string()
     }
 
-    /// Octets of its segments.
+    /// The total size of the backup's segments, in bytes.
     #[must_use]
     pub fn octets(&self) -> u64 {
         self.parts.iter().map(|part| part.octets).sum()
     }
 }
 
-/// The progress of a backup or a restoration.
+/// The progress of a backup or a restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BackupProgress {
-    /// Records so far.
+    /// The number of records processed so far.
     pub records: u64,
-    /// Octets of segments that were written or read.
+    /// The bytes of the segments that were written or read so far.
     pub octets: u64,
-    /// Segments that were written or read.
+    /// The number of segments that were written or read so far.
     pub segments: u64,
-    /// Segments that existed already.
+    /// The number of segments that an earlier backup had already written, and that were reused.
     pub known: u64,
-    /// How many segments there are to read; `None` while a backup is taken.
+    /// The number of segments that a restore has to read; `None` while a backup is taken.
     pub total: Option<u64>,
 }
 
 /// Why a backup cannot be taken or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The operating system refused.
+    /// The operating system returned an error for a file or directory.
     #[error("{path}: {why}")]
     Io {
-        /// The file or directory.
+        /// The file or directory that could not be read or written.
         path: PathBuf,
-        /// The reason. Not named `source`, or a chain of errors would print it again.
+        /// The error of the operating system. The field is not named `source`, because a chain of errors would then print it
+        /// twice.
         why: io::Error,
     },
-    /// A file or directory is not as it must be.
+    /// A file or directory is damaged, missing, or otherwise unfit for the operation.
     #[error("{path}: {why}")]
     Unusable {
-        /// The file or directory.
+        /// The file or directory that cannot be used.
         path: PathBuf,
-        /// The reason.
+        /// The reason why the file or directory cannot be used.
         why: String,
     },
     /// The store cannot be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// An object cannot be downloaded or uploaded.
+    /// An object cannot be downloaded from the S3 bucket, or uploaded to it.
     #[error(transparent)]
     Bucket(#[from] BucketError),
     /// The restored store cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The backup is complete, but the master key and the saved keys do not open its messages.
+    /// The backup is complete, but the master key and the saved keys do not decrypt its messages.
     #[error("the backup is complete, but its mail cannot be decrypted: {0}")]
     Unproven(BlobError),
-    /// The caller stopped it. The next backup continues from here.
+    /// The caller's progress callback stopped the work. The next backup reuses the segments written so far.
     #[error("it was stopped; start it again to continue")]
     Stopped,
 }
@@ -180,8 +182,8 @@ impl BackupError {
     }
 }
 
-/// A locked backup directory: `format`, `lock`, `order`, `segments/<two digits>/<name>`, `manifests/<name>`, `keys/<name>`,
-/// `configuration/<name>`.
+/// A locked backup directory. It contains `format`, `lock`, `order`, `segments/<two digits>/<name>`, `manifests/<name>`,
+/// `keys/<name>` and `configuration/<name>`.
 struct BackupDir {
     dir: PathBuf,
     content: BackupContent,
@@ -189,58 +191,67 @@ struct BackupDir {
 }
 
 impl BackupDir {
-    /// Opens a backup directory, or creates one for this content in an empty directory.
+    /// Opens a backup directory. A missing or empty directory is first set up for backups with this `content`.
     fn create(dir: &Path, content: BackupContent) -> Result<Self, BackupError> {
-        let format = dir.join("format");
-        if !format.exists() {
-            disk::create_dir_all(dir, 0o700).map_err(BackupError::io(dir))?;
-            for path in entries(dir)? {
-                // Left by a backup that was interrupted at its beginning.
-                let is_own_file = path.ends_with("lock") || path.ends_with("format.new");
-                let is_own_dir =
-                    SUBDIRECTORIES.iter().any(|name| path.ends_with(name)) && entries(&path)?.is_empty();
-                if !is_own_file && !is_own_dir {
-                    return Err(BackupError::unusable(
-                        dir,
-                        "neither empty nor a directory of backups",
-                    ));
-                }
-            }
-            for part in SUBDIRECTORIES {
-                let part = dir.join(part);
-                disk::create_dir_all(&part, 0o700).map_err(BackupError::io(&part))?;
-            }
-            let line = match content {
-                BackupContent::Everything => format!("{FORMAT_TITLE}{FORMAT}\n"),
-                BackupContent::RecordsOnly => format!("{FORMAT_TITLE}{RECORDS_ONLY_FORMAT}\n"),
-            };
-            disk::write_file(&format, 0o600, line.as_bytes()).map_err(BackupError::io(&format))?;
+        if !dir.join("format").exists() {
+            Self::initialise(dir, content)?;
         }
         Self::open(dir)
+    }
+
+    /// Creates the folders of a backup directory, and last its file `format`. Fails if the directory has foreign files.
+    fn initialise(dir: &Path, content: BackupContent) -> Result<(), BackupError> {
+        disk::create_dir_all(dir, 0o700).map_err(BackupError::io(dir))?;
+        for path in entries(dir)? {
+            // A backup that was interrupted at its very beginning may have left these files and empty folders.
+            let is_own_file = path.ends_with("lock") || path.ends_with("format.new");
+            let is_own_dir =
+                SUBDIRECTORIES.iter().any(|name| path.ends_with(name)) && entries(&path)?.is_empty();
+            if !is_own_file && !is_own_dir {
+                return Err(BackupError::unusable(
+                    dir,
+                    "neither empty nor a directory of backups",
+                ));
+            }
+        }
+
+        for name in SUBDIRECTORIES {
+            let folder = dir.join(name);
+            disk::create_dir_all(&folder, 0o700).map_err(BackupError::io(&folder))?;
+        }
+
+        let line = match content {
+            BackupContent::Everything => format!("{FORMAT_TITLE}{FORMAT}\n"),
+            BackupContent::RecordsOnly => format!("{FORMAT_TITLE}{RECORDS_ONLY_FORMAT}\n"),
+        };
+        let format = dir.join("format");
+        disk::write_file(&format, 0o600, line.as_bytes()).map_err(BackupError::io(&format))
     }
 
     fn open(dir: &Path) -> Result<Self, BackupError> {
         Self::open_tolerating(dir, &[ErrorKind::ReadOnlyFilesystem])
     }
 
-    /// Opens the backups for a restore, which needs no right to write: root may have copied the backups.
+    /// Opens the backups for a restore, which needs no write permission: root may have copied the backups.
     fn open_to_read(dir: &Path) -> Result<Self, BackupError> {
         Self::open_tolerating(dir, &[ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied])
     }
 
-    /// Opens the backups. If the lock file fails with an error in `read_only`, that file is opened for reading only.
+    /// Opens and locks the backups. If opening the lock file for writing fails with an error in `read_only`, it is opened for
+    /// reading only.
     fn open_tolerating(dir: &Path, read_only: &[ErrorKind]) -> Result<Self, BackupError> {
         let content = content_of(dir)?;
         let path = dir.join("lock");
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(false).mode(0o600);
         let file = match options.open(&path) {
-            // Backups are restored from read-only snapshots and media, too. A copy may lack the empty file.
-            Err(why) if read_only.contains(&why.kind()) => File::open(&path).or_else(|_| File::open(dir)),
+            // Backups are also restored from read-only snapshots and media. A copy may lack the empty lock file, and then the
+            // directory itself is locked.
+            Err(error) if read_only.contains(&error.kind()) => File::open(&path).or_else(|_| File::open(dir)),
             opened => opened,
         };
         let file = file.map_err(BackupError::io(&path))?;
-        let lock = Lock::try_take(file).map_err(|(_, why)| match why {
+        let lock = Lock::try_take(file).map_err(|(_, error)| match error {
             TryLockError::WouldBlock => BackupError::unusable(dir, "another process is using these backups"),
             TryLockError::Error(error) => BackupError::io(&path)(error),
         })?;
@@ -259,15 +270,15 @@ impl BackupDir {
         self.dir.join("manifests").join(name)
     }
 
-    /// Fails if so many octets more would fill the disk.
+    /// Fails if writing `octets` more bytes would leave less than `LEAVE_FREE` on the disk.
     fn require_space(&self, octets: u64) -> Result<(), BackupError> {
         let stat =
             rustix::fs::statvfs(&self.dir).map_err(|error| BackupError::io(&self.dir)(error.into()))?;
         let free = stat.f_bavail.saturating_mul(stat.f_frsize);
         let needed = octets.saturating_add(LEAVE_FREE);
         if free < needed {
-            let why = format!("the disk is full: {free} octets are free, {needed} are needed");
-            return Err(BackupError::unusable(&self.dir, why));
+            let reason = format!("the disk is full: {free} octets are free, {needed} are needed");
+            return Err(BackupError::unusable(&self.dir, reason));
         }
         Ok(())
     }
@@ -279,37 +290,37 @@ fn segment_path(dir: &Path, name: &str) -> PathBuf {
         .join(name)
 }
 
-/// Makes sure that the next backups in a directory have this content. Blocks.
+/// Makes sure that the next backups in a directory will be of the kind `content`. Blocks.
 ///
 /// # Errors
-/// If it has backups of the other kind, or cannot be created.
+/// Fails if the directory has backups of the other kind, or cannot be created.
 pub fn prepare(dir: &Path, content: BackupContent) -> Result<(), BackupError> {
     let found = match (content_of(dir), content) {
         (Ok(found), _) => found,
-        // The backup creates the directory, or says what is wrong with it.
+        // Nothing to prepare: taking the backup creates the directory, or reports what is wrong with it.
         (Err(_), BackupContent::Everything) => content,
         (Err(_), BackupContent::RecordsOnly) => BackupDir::create(dir, content)?.content,
     };
 
-    let why = match found {
+    let reason = match found {
         _ if found == content => return Ok(()),
         BackupContent::Everything => "it has whole backups: use another directory with --records-only",
         BackupContent::RecordsOnly => {
             "it has backups of records only: add --records-only, or use another directory"
         }
     };
-    Err(BackupError::unusable(dir, why))
+    Err(BackupError::unusable(dir, reason))
 }
 
-/// What the backups in a directory have.
+/// Reads which kind of backups a directory holds.
 pub fn content_of(dir: &Path) -> Result<BackupContent, BackupError> {
     let path = dir.join("format");
     match disk::read_number(&path, FORMAT_TITLE) {
         Ok(FORMAT) => Ok(BackupContent::Everything),
         Ok(RECORDS_ONLY_FORMAT) => Ok(BackupContent::RecordsOnly),
         Ok(found) => {
-            let why = format!("this version reads backup format {FORMAT}, not {found}");
-            Err(BackupError::unusable(&path, why))
+            let reason = format!("this version reads backup format {FORMAT}, not {found}");
+            Err(BackupError::unusable(&path, reason))
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
             Err(BackupError::unusable(dir, "there are no backups"))
@@ -318,18 +329,22 @@ pub fn content_of(dir: &Path) -> Result<BackupContent, BackupError> {
     }
 }
 
-/// The backups in a directory, the oldest first, and the files of backups that are damaged.
+/// Lists the backups in a directory, the oldest first. Also returns the paths of damaged manifests and of a damaged file
+/// `order`.
 pub fn list(dir: &Path) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
     list_at(dir, END_OF_TIME)
 }
 
-/// Like [`list`], but notices if an earlier version has dated a backup after `now`, which proves that its clock was wrong.
+/// Lists backups like [`list`], but knows the time `now`. If an earlier version has dated a backup after `now`, its clock was
+/// wrong, and the order takes that into account.
 pub fn list_at(dir: &Path, now: Timestamp) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
     content_of(dir)?;
     let mut paths = entries(&dir.join("manifests"))?;
     paths.retain(|path| path.extension().is_none());
     paths.sort_unstable();
-    let (mut intact, mut damaged) = (Vec::new(), Vec::new());
+
+    let mut intact = Vec::new();
+    let mut damaged = Vec::new();
     for path in paths {
         let octets = fs::read(&path).map_err(BackupError::io(&path))?;
         match record::decode(&octets) {
@@ -344,12 +359,12 @@ pub fn list_at(dir: &Path, now: Timestamp) -> Result<(Vec<Manifest>, Vec<PathBuf
     Ok((intact, damaged))
 }
 
-/// The name of the last backup of [`list_at`]; `None` if no backup is intact.
+/// The name of the newest backup in the order of [`list_at`]; `None` if no backup is intact.
 pub fn newest_name(dir: &Path, now: Timestamp) -> Result<Option<String>, BackupError> {
     Ok(list_at(dir, now)?.0.last().map(Manifest::name))
 }
 
-/// The backup with this name, or the newest one.
+/// Finds the intact backup with this name or, without a name, the newest intact backup.
 fn find(dir: &Path, name: Option<&str>) -> Result<Manifest, BackupError> {
     let mut backups = list(dir)?.0.into_iter().rev();
     let found = backups.find(|backup| name.is_none_or(|name| backup.name() == name));
@@ -361,11 +376,12 @@ fn find(dir: &Path, name: Option<&str>) -> Result<Manifest, BackupError> {
     })
 }
 
-/// Deletes all but the newest `keep` backups, and the segments that only they need; returns the number of
-/// deleted backups and octets. This counts the backups of all stores; `Store::prune_backups` spares those of other stores.
+/// Deletes all but the newest `keep` backups, and the segments that only the deleted backups need. Returns the number of
+/// deleted backups and the bytes freed. This function counts the backups of all stores in the directory, whereas
+/// `Store::prune_backups` spares the backups of other stores.
 ///
 /// # Errors
-/// [`BackupError`]; the other backups stay intact.
+/// Fails if a manifest or the file `order` is damaged, or a file cannot be deleted. The backups to be kept stay intact.
 pub fn prune(dir: &Path, keep: usize) -> Result<(usize, u64), BackupError> {
     let target = BackupDir::open(dir)?;
     let intact = list_undamaged(dir)?;
@@ -397,17 +413,19 @@ fn require_intact_order(dir: &Path) -> Result<(), BackupError> {
     }
 }
 
-/// Deletes the `old` backups, and all segments that no backup in `kept` needs. Returns the bytes of those segments.
+/// Deletes the `old` backups, and all segments that no backup in `kept` needs. Returns the bytes of the deleted segments.
 fn delete(target: &BackupDir, old: &[Manifest], kept: &[Manifest]) -> Result<u64, BackupError> {
     let dir = &target.dir;
     for manifest in old {
         let path = target.manifest(&manifest.name());
         fs::remove_file(&path).map_err(BackupError::io(&path))?;
     }
-    // After a power cut there must be no manifest without its segments.
+
+    // Make the deletion of the manifests durable first, so that a power cut leaves no manifest without its segments.
     let manifests = dir.join("manifests");
     disk::sync_dir(&manifests).map_err(BackupError::io(&manifests))?;
     configuration::prune(dir, kept)?;
+
     let needed: BTreeSet<PathBuf> = kept
         .iter()
         .flat_map(|manifest| &manifest.parts)

@@ -1,8 +1,8 @@
-//! Blobs: the data of messages, in chunks that are compressed, and optionally encrypted, independently.
+//! Blobs: the data of messages, split into chunks. Each chunk is compressed, and optionally encrypted, on its own.
 //!
-//! Full chunks are written as they come, without a sync. The last one, for most messages the only one, is
-//! part of the command that refers to the blob, and the sync of that command covers all chunks. Chunks that
-//! no command refers to are deleted.
+//! Full chunks are written as they arrive, without a sync. The last chunk, which for most messages is the only chunk, is part
+//! of the command that refers to the blob, and the sync of that command covers all chunks. Chunks that no command refers to are
+//! deleted.
 
 mod base64_runs;
 mod bucket;
@@ -38,21 +38,21 @@ pub(crate) use self::{
 pub use crate::record::blob::BlobRef;
 use crate::{engine::StoreError, record::trail::Headline};
 
-/// A complete blob, for the command that refers to it.
+/// A blob that has been written completely, ready to go into the command that refers to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedBlob {
-    /// The reference.
+    /// The reference to the blob that records will store.
     pub blob: BlobRef,
-    /// The last chunk in its stored form.
+    /// The blob's last chunk in its stored form. It is written together with the command.
     pub last_chunk: Bytes,
-    /// From the first chunk, for the history of the message.
+    /// The header fields for the message's delivery history, taken from the first chunk.
     pub headline: Headline,
 }
 
 /// Why a blob cannot be written or read.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlobError {
-    /// Too many chunks and commands are waiting.
+    /// Too many chunks and commands are waiting for the committer, or the store cannot write at the moment.
     #[error("the store is overloaded, its disk is full, or its cluster or database is unavailable")]
     Overloaded,
     /// The disk is nearly full.
@@ -61,38 +61,38 @@ pub enum BlobError {
     /// The store has failed or was closed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The chunk is in a bucket, which does not return it now.
+    /// The chunk is in the S3 bucket, which cannot return it at the moment.
     #[error(transparent)]
     Bucket(#[from] BucketError),
-    /// The key is not available now.
+    /// The encryption key is not available at the moment.
     #[error(transparent)]
     Encryption(#[from] EncryptionError),
-    /// A chunk does not exist.
+    /// A chunk of the blob does not exist in the store.
     #[error("chunk {chunk} of blob {id} is missing")]
     Missing {
-        /// The blob.
+        /// The id of the blob that lacks a chunk.
         id: BlobId,
-        /// The number of the chunk.
+        /// The number of the missing chunk within the blob, from 0.
         chunk: u32,
     },
-    /// A chunk is damaged.
+    /// A chunk of the blob fails its checksum or cannot be decoded.
     #[error("chunk {chunk} of blob {id} is damaged: {why}")]
     Damaged {
-        /// The blob.
+        /// The id of the blob with the damaged chunk.
         id: BlobId,
-        /// The number of the chunk.
+        /// The number of the damaged chunk within the blob, from 0.
         chunk: u32,
-        /// The damage.
+        /// A description of the damage.
         why: &'static str,
     },
     /// The message is larger than the caller allows.
     #[error("blob {id} has {octets} octets, more than {limit}")]
     TooLarge {
-        /// The blob.
+        /// The id of the blob that is too large.
         id: BlobId,
-        /// Its size.
+        /// The size of the blob, in bytes.
         octets: u64,
-        /// The limit.
+        /// The largest size that the caller allows, in bytes.
         limit: u64,
     },
 }

@@ -1,15 +1,15 @@
 //! The committer: the thread that applies all commands, one after another.
 //!
-//! It takes the tasks that wait, applies each command to what the commands before it left, writes everything
-//! as one batch with one sync, and only then publishes the changes and answers. A panic in it is a bug: the
-//! store has then failed, and the process must end.
+//! The committer takes the waiting tasks from its queue, applies each command to the state that the commands before it left,
+//! writes everything as one batch with one sync, and only then publishes the changes and answers. A panic in the committer is a
+//! bug: the store has then failed, and the process must end.
 //!
-//! A command whose caller has stopped waiting is not applied: an SMTP client that was told to try again would
-//! otherwise send its message twice. So tasks are taken from the queue only when the engine can take a batch,
-//! however long its compaction lasts.
+//! A command whose caller has stopped waiting is not applied: an SMTP client that was told to try again would otherwise send
+//! its message twice. So tasks are taken from the queue only when the engine can take a batch, however long a compaction keeps
+//! the engine busy.
 //!
-//! A batch for which the disk has no room, or the database is unavailable, changes nothing. Its commands are refused,
-//! and the committer goes on.
+//! If the disk is full or the database is unavailable, a batch changes nothing. Its commands are refused, and the committer
+//! goes on.
 
 mod encryption;
 pub(crate) mod remote;
@@ -37,35 +37,37 @@ use crate::{
     shared::Core,
 };
 
-/// How long commands wait for the engine; then they are refused until it can take a batch again. An SMTP
-/// client waits ten minutes after the end of its message (RFC 5321 §4.5.3.2.6).
+/// How long commands wait for the engine to accept writes. After that, commands are refused until the engine can take a batch
+/// again. An SMTP client waits ten minutes for the reply to its message (RFC 5321 §4.5.3.2.6).
 const MAX_WAIT: Duration = Duration::from_secs(4 * 60);
 
 /// The state of the committer thread.
 pub(crate) struct Committer {
     pub(crate) core: Arc<Core>,
+    /// The sequence number of the last command that was written.
     pub(crate) sequence: u64,
     /// Whether the engine could take the last batch in time.
     pub(crate) has_room: bool,
-    /// Deletions of chunks that the engine could not take.
+    /// Deletions of chunks that could not be written yet. They are added to the next batch.
     pub(crate) deferred: Writes,
 }
 
-/// What is written next.
+/// The writes of a group of commands, collected in memory until they are written atomically.
 pub(crate) struct Batch<'c> {
     core: &'c Core,
-    /// An error if the store is locked.
+    /// Encrypts records; `None` if the store is not encrypted. An error if the store is locked because its master key is
+    /// missing.
     pub(crate) sealer: Result<Option<&'c Sealer>, StoreError>,
     writes: Writes,
     pub(crate) changes: Vec<Committed>,
     pub(crate) commands: u64,
-    /// The number of its last command.
+    /// The sequence number of the last command in the batch.
     pub(crate) sequence: u64,
-    /// Octets of the writes, including those that later ones have replaced.
+    /// The size of the writes in bytes, including writes that a later write to the same key has replaced.
     pub(crate) octets: usize,
-    /// The first failed read of a remote engine.
+    /// The first error from reading a remote engine. It makes the whole batch fail.
     outage: OnceLock<StoreError>,
-    /// Is read instead of the engine.
+    /// If set, stored values are read from this function instead of from the engine.
     pub(crate) source: Option<&'c StoredValues<'c>>,
 }
 
@@ -74,8 +76,8 @@ impl Committer {
     pub(crate) fn run(mut self) {
         let guard = PanicGuard(Arc::clone(&self.core));
         while self.core.queue.wait() {
-            if let Err(why) = self.commit_next() {
-                self.core.poison(why.to_string());
+            if let Err(error) = self.commit_next() {
+                self.core.poison(error.to_string());
                 break;
             }
         }
@@ -83,6 +85,7 @@ impl Committer {
         drop(guard);
     }
 
+    /// Commits one batch: takes the waiting tasks, applies them in memory, writes the result, and answers the callers.
     fn commit_next(&mut self) -> Result<(), StoreError> {
         self.wait_for_room()?;
         let tasks = self.core.queue.take();
@@ -94,6 +97,8 @@ impl Committer {
         let mut batch = Batch::new(&self.core, self.sequence);
         batch.writes = self.deferred.clone();
         batch.reserve(tasks.len());
+        // With a remote engine, fetch the records that the commands will read in a few round trips, instead of one for each
+        // key.
         if let Some(remote) = self.core.engine.remote() {
             let tasks = tasks.iter().map(|queued| &queued.task);
             remote::load_for(&self.core, tasks, &|key| remote.cached(key), &|keys| {
@@ -119,21 +124,30 @@ impl Committer {
         self.sequence = sequence;
         self.deferred = Writes::default();
 
-        // The node that takes over a database may find the batch there, so its callers must not report a refusal.
+        // If a write to a remote database fails, the node that takes over may still find the batch there. So callers learn that
+        // the outcome is unknown, and do not report a refusal.
         let failure = match self.core.engine.remote() {
             Some(_) => ProposeError::Unknown,
             None => ProposeError::Poisoned,
         };
         for (Queued { reply, .. }, answer) in performed {
-            drop(reply.send(written.as_ref().map_err(|_| failure.clone()).and(answer)));
+            let answer = if written.is_ok() {
+                answer
+            } else {
+                Err(failure.clone())
+            };
+            // Sending fails if the caller has stopped waiting.
+            drop(reply.send(answer));
         }
         written
     }
 
-    /// Answers tasks without a write. Questions still get their answer, and deletions of chunks are kept for later.
+    /// Answers tasks without writing anything. Commands are refused, queries still get their answer, and deletions of chunks
+    /// are kept for a later batch.
     fn refuse(&mut self, tasks: Vec<Queued>) {
         let mut batch = Batch::new(&self.core, self.sequence);
         batch.writes = std::mem::take(&mut self.deferred);
+
         for Queued { task, reply, .. } in tasks {
             let answer = match task {
                 Task::Propose(_) | Task::Write(_) | Task::Encrypt(_) => Err(ProposeError::Overloaded),
@@ -141,12 +155,16 @@ impl Committer {
             };
             drop(reply.send(answer));
         }
+
         self.deferred = batch.writes;
     }
 
+    /// Waits until the engine can take a batch, and updates `has_room`. After one timeout, later calls only check without
+    /// waiting.
     fn wait_for_room(&mut self) -> Result<(), StoreError> {
         let limit = if self.has_room { MAX_WAIT } else { Duration::ZERO };
         let had_room = std::mem::replace(&mut self.has_room, self.core.engine.wait_for_room(limit)?);
+
         match (had_room, self.has_room) {
             (true, false) => {
                 tracing::error!("a compaction takes too long: commands are refused until it ends")
@@ -173,17 +191,17 @@ impl<'c> Batch<'c> {
         }
     }
 
-    /// Allocates for the writes of so many tasks.
+    /// Reserves memory for the usual number of writes of `tasks` tasks.
     pub(crate) fn reserve(&mut self, tasks: usize) {
         self.writes.reserve(tasks * USUAL_WRITES);
     }
 
-    /// Adds the writes of a task to the batch, and returns the answer to give once they are written.
+    /// Adds the writes of a task to the batch, and returns the answer to give once the batch is written.
     pub(crate) fn perform(&mut self, task: &Task) -> Reply {
-        if let Err(why) = &self.sealer
+        if let Err(error) = &self.sealer
             && matches!(task, Task::Propose(_) | Task::Write(_) | Task::Encrypt(_))
         {
-            return Err(Rejected::from(why.clone()).into());
+            return Err(Rejected::from(error.clone()).into());
         }
 
         match task {
@@ -197,7 +215,7 @@ impl<'c> Batch<'c> {
                 Ok(found) => Ok(found.map(|_| Outcome::Done)),
                 Err(_) => Err(ProposeError::Unknown),
             },
-            Task::Outcome(id) => self.outcome(*id).map_err(|_| ProposeError::Unknown),
+            Task::Outcome(id) => self.read_outcome(*id).map_err(|_| ProposeError::Unknown),
             Task::Write(chunks) => {
                 let mut chunks: Writes = chunks
                     .iter()
@@ -208,8 +226,8 @@ impl<'c> Batch<'c> {
                 Ok(None)
             }
             Task::Discard { upload, chunks } => {
-                // Without its mark the blob was accepted, or discarded already. An unreadable one is left
-                // to the next start.
+                // If the upload marker is gone, the blob was accepted or has been discarded already. If the marker is
+                // unreadable, the cleanup is left to the next start.
                 if let Ok(Some(_)) = self.read(upload) {
                     let keys = chunks.iter().chain([upload]);
                     self.extend(keys.map(|key| (key.clone(), None)));
@@ -219,31 +237,38 @@ impl<'c> Batch<'c> {
         }
     }
 
+    /// Applies a command, and adds its writes and its notifications to the batch. A rejected command adds no notification.
     fn propose(&mut self, proposal: &Proposal) -> Result<Outcome, ProposeError> {
+        // Some commands store their outcome, so that a retry with the same id gets the same answer and is not applied twice.
         let keeps_result = proposal.command.keeps_result();
         if keeps_result {
-            let known = self.outcome(proposal.id).map_err(Rejected::from)?;
+            let known = self.read_outcome(proposal.id).map_err(Rejected::from)?;
             if let Some(outcome) = known {
                 self.core.statistics().repeated += 1;
                 return Ok(outcome);
             }
         }
+
         let applied = proposal.apply(&|key| Ok(self.read(key)?));
         let Applied {
             mut writes,
             outcome,
             changes,
         } = applied.inspect_err(|_| self.core.statistics().rejected += 1)?;
+
+        // A remote database limits the length of keys.
         if self.core.engine.remote().is_some() {
             let longest = writes.keys().map(|key| key.bytes.len()).max();
             bounded("a name", longest.unwrap_or(0), MAX_KEY_BYTES)?;
         }
+
         self.encrypt_chunks(&mut writes)?;
         if keeps_result {
             let result = record::encode(&outcome).map_err(Rejected::from)?;
             self.writes.insert(key::once::result(proposal.id), Some(result));
         }
         self.extend(writes);
+
         self.commands += 1;
         self.sequence += 1;
         if !changes.is_empty() {
@@ -255,7 +280,7 @@ impl<'c> Batch<'c> {
         Ok(outcome)
     }
 
-    /// The value of a key after the commands of the group so far.
+    /// Reads the value of a key as the commands of this batch have left it so far.
     fn read(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         if let Some(value) = self.writes.get(key) {
             return Ok(value.clone());
@@ -269,8 +294,8 @@ impl<'c> Batch<'c> {
         }
     }
 
-    /// The outcome that is kept for a command.
-    fn outcome(&self, id: CommandId) -> Result<Option<Outcome>, StoreError> {
+    /// Reads the stored outcome of the command with this id, if that command was applied before.
+    fn read_outcome(&self, id: CommandId) -> Result<Option<Outcome>, StoreError> {
         let value = self.read(&key::once::result(id))?;
         let outcome = value.map(|value| record::decode(&value)).transpose();
         outcome.map_err(|error| StoreError::Unreadable(format!("command {id}: {error}")))
@@ -283,7 +308,8 @@ impl<'c> Batch<'c> {
         }
     }
 
-    /// The writes in their stored form, with the number of the last command.
+    /// Takes the writes out of the batch in their stored form: encrypted if necessary, and with the sequence number of the last
+    /// command.
     pub(crate) fn take_writes(&mut self) -> Vec<Write> {
         let sequence = (self.commands > 0).then(|| sequence::write(self.sequence));
         let mut writes: Vec<_> = self.writes.drain().chain(sequence).collect();
@@ -293,30 +319,36 @@ impl<'c> Batch<'c> {
         writes
     }
 
-    /// Writes the batch and publishes its changes, so that callers find them in the feed when they are answered.
+    /// Writes the batch and then publishes its changes, so that callers find their changes in the feed by the time they are
+    /// answered.
     fn write(mut self) -> Result<(), StoreError> {
-        if let Some(why) = self.outage.take() {
-            return Err(why);
+        if let Some(error) = self.outage.take() {
+            return Err(error);
         }
 
         if !self.writes.is_empty() {
-            let (writes, sync, start) = (self.take_writes(), self.commands > 0, Instant::now());
+            let writes = self.take_writes();
+            // A batch without commands has only chunks of uploads or their deletions. The sync of a later command covers them.
+            let sync = self.commands > 0;
+            let start = Instant::now();
             let octets = writes.iter().map(|(key, value)| octets_of((key, value))).sum();
+
             self.core.write(Group { writes, sync })?;
             self.core.count_write(self.commands, octets, start, self.sequence);
             if sync {
                 self.core.with_mark(|mark| mark.write(self.sequence));
             }
         }
+
         if !self.changes.is_empty() {
-            // Fails if nobody has subscribed.
+            // Sending fails only if the feed has no subscriber.
             drop(self.core.feed.send(Arc::new(self.changes)));
         }
         Ok(())
     }
 }
 
-/// Declares the store failed if the committer panics.
+/// Marks the store as failed if the committer thread panics.
 struct PanicGuard(Arc<Core>);
 
 impl Drop for PanicGuard {

@@ -1,4 +1,4 @@
-//! Files that must survive a power cut.
+//! File operations whose result must survive a power cut.
 
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
@@ -15,7 +15,8 @@ pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// A file that gets its name when it is complete and durable. Dropped before, it is removed.
+/// A file that is written under a temporary name, and renamed when it is complete and durable. If the value is dropped before
+/// [`Self::finish`], the temporary file is removed.
 pub struct NewFile {
     file: File,
     path: PathBuf,
@@ -23,7 +24,7 @@ pub struct NewFile {
 }
 
 impl NewFile {
-    /// Creates a file with these permissions, which will replace the one at `path`.
+    /// Creates the temporary file with the permissions `mode`. When finished, it will replace the file at `path`.
     pub fn create(path: &Path, mode: u32) -> io::Result<Self> {
         let mut unfinished = path.as_os_str().to_owned();
         unfinished.push(".new");
@@ -37,7 +38,7 @@ impl NewFile {
         })
     }
 
-    /// Makes the file durable and gives it its name.
+    /// Syncs the file, renames it to its final path, and syncs the directory.
     pub fn finish(self) -> io::Result<()> {
         self.file.sync_all()?;
         fs::rename(&self.unfinished, &self.path)?;
@@ -61,14 +62,14 @@ impl Drop for NewFile {
     }
 }
 
-/// Writes a file durably; after a crash it has the old content or the new.
+/// Writes a file atomically and durably: after a crash it has either the old content or the new.
 pub fn write_file(path: &Path, mode: u32, octets: &[u8]) -> io::Result<()> {
     let mut file = NewFile::create(path, mode)?;
     file.write_all(octets)?;
     file.finish()
 }
 
-/// The number in a file that has one line: a title and a number.
+/// Reads the number from a file whose only line is `title` followed by a number.
 pub(crate) fn read_number(path: &Path, title: &str) -> io::Result<u32> {
     let text = fs::read_to_string(path)?;
     let number = text.strip_prefix(title).and_then(|rest| rest.trim().parse().ok());
@@ -80,7 +81,7 @@ pub(crate) fn read_number(path: &Path, title: &str) -> io::Result<u32> {
     })
 }
 
-/// Makes the names in a directory durable.
+/// Syncs a directory, which makes the creation, renaming and deletion of its entries durable.
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     let dir = if dir.as_os_str().is_empty() {
         Path::new(".")
@@ -104,20 +105,21 @@ pub fn remove_dir_all(dir: &Path) -> io::Result<()> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed,
     };
-    // Also if it is gone: the process that deleted it may have been killed before its sync.
+    // Sync the parent even if the directory was gone already: the process that deleted it may have been killed before its sync.
     removed.and_then(|()| dir.parent().map_or(Ok(()), sync_dir))
 }
 
-/// A lock on a file (flock(2)). It ends when this is dropped, even if a child process has inherited the file.
+/// A lock on a file (flock(2)). The lock is released when this value is dropped, even if a child process has inherited the
+/// file.
 #[derive(Debug)]
 pub(crate) struct Lock(File);
 
 impl Lock {
-    /// Locks a file; gives it back if another process has locked it.
+    /// Locks a file without waiting. On failure, such as when another process holds the lock, the error gives the file back.
     pub(crate) fn try_take(file: File) -> Result<Self, (File, TryLockError)> {
         match file.try_lock() {
             Ok(()) => Ok(Self(file)),
-            Err(why) => Err((file, why)),
+            Err(error) => Err((file, error)),
         }
     }
 
@@ -128,42 +130,42 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Closing the file would end the lock only with the last copy of the descriptor.
+        // Unlock explicitly: closing the file would release the lock only when the last copy of the descriptor is closed.
         drop(self.0.unlock());
     }
 }
 
-/// Octets that are compared at once.
+/// How many bytes of a file are compared with the disk at a time.
 const BLOCK: usize = 256 << 10;
-/// Direct I/O needs offsets, lengths and memory that are multiples of the file system's block, which is at
-/// most this large.
+/// Direct I/O needs offsets, lengths and buffers that are aligned to the file system's block size, which is at most this many
+/// bytes.
 const ALIGN: usize = 64 << 10;
 
-/// Makes what readers of a file see durable, whatever happened to earlier syncs. The file may be replaced by a copy, so
-/// open it afterwards.
+/// Makes the content that readers of a file see durable, even if an earlier sync has failed. The file may be replaced by a
+/// copy, so open it only after this call.
 ///
-/// When a sync fails, Linux gives up the pages that it could not write, but readers see them as long as they
-/// are cached. After a reboot they are gone, and everything appended after them is lost. Writing them again
-/// through the cache is not enough on ext4. Direct I/O drops the cached pages, and leaves the file unreadable if the
-/// device still fails. A copy can be tried any number of times.
+/// When a sync fails, Linux gives up on the pages that it could not write, but readers see those pages as long as they are
+/// cached. After a reboot the pages are gone, and everything appended after them is lost. Writing them again through the cache
+/// is not enough on ext4. Rewriting them with direct I/O drops the cached pages, and leaves the file unreadable if the device
+/// still fails. Making a copy, by contrast, can be tried any number of times.
 pub fn make_durable(path: &Path) -> io::Result<()> {
     let Err(why) = check_durable(path) else {
-        // It may be the copy of a process that was killed before it had synced the name.
+        // The file may be a copy made by a process that was killed before it had synced the directory.
         return path.parent().map_or(Ok(()), sync_dir);
     };
     let mut cached = File::open(path)?;
     tracing::warn!(path = %path.display(), %why, "data of an earlier process is not on the disk: writing it again");
 
-    // Not from `File` to `File`, where the kernel may share the blocks instead of writing them.
+    // Copying from `File` to `File` would let the kernel share the blocks instead of writing them, which `NewFile` prevents.
     let mut copy = NewFile::create(path, cached.metadata()?.mode())?;
     io::copy(&mut cached, &mut copy)?;
 
-    // A loop device confirms a write of which only the beginning had room.
+    // Verify the copy too: a loop device confirms a write even if only its beginning had room.
     check_durable(&copy.unfinished)?;
     copy.finish()
 }
 
-/// Syncs a file, and fails if the disk has something else than readers see.
+/// Syncs a file, and fails if the content on the disk differs from the content that readers see in the page cache.
 pub(crate) fn check_durable(path: &Path) -> io::Result<()> {
     let cached = File::open(path)?;
     cached.sync_all()?;
@@ -184,11 +186,12 @@ pub(crate) fn check_durable(path: &Path) -> io::Result<()> {
 
 fn compare(cached: &File, stored: &File) -> io::Result<()> {
     let length = cached.metadata()?.len();
-    // The allocator of an idle server keeps these pages, so a small file gets small buffers.
+    // A small file gets small buffers, because the allocator of an idle server would keep the pages of large buffers.
     let block = (length.clamp(1, BLOCK as u64) as usize).next_multiple_of(ALIGN);
     let mut memory = vec![0; ALIGN + 2 * block];
     let aligned = memory.as_ptr().align_offset(ALIGN);
     let (cache, disk) = memory.split_at_mut(aligned).1.split_at_mut(block);
+
     let disk = disk.split_at_mut(block).0;
 
     for at in (0..length).step_by(block) {

@@ -1,4 +1,4 @@
-//! What the store needs of a key-value engine.
+//! The interface that the store needs from a key-value engine.
 
 pub mod fjall;
 pub mod memory;
@@ -18,17 +18,17 @@ use crate::{
 /// A key and its new value; `None` deletes the key.
 pub type Write = (Key, Option<Bytes>);
 
-/// What is written together.
+/// A group of writes that the engine commits atomically.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
     /// The writes, at most one for each key.
     pub writes: Vec<Write>,
-    /// Whether the group, and all before it, must be durable when [`Engine::write`] returns.
+    /// Whether this group, and all earlier groups, must be durable when [`Engine::write`] returns.
     pub sync: bool,
 }
 
 impl Group {
-    /// A group of these writes.
+    /// Makes a group of `writes`. With `sync`, writing the group also makes it durable.
     #[must_use]
     pub const fn new(writes: Vec<Write>, sync: bool) -> Self {
         Self { writes, sync }
@@ -43,45 +43,47 @@ pub trait Engine: Send + Sync + 'static {
     /// Writes a group atomically.
     ///
     /// # Errors
-    /// [`StoreError::Full`] and [`StoreError::Unavailable`]: nothing was written. [`StoreError::Poisoned`]: the process must end.
+    /// After [`StoreError::Full`] or [`StoreError::Unavailable`], nothing was written. After [`StoreError::Poisoned`], the
+    /// process must end.
     fn write(&self, group: Group) -> Result<(), StoreError>;
 
-    /// A snapshot, which later writes do not change. That of a remote engine begins with its first read.
+    /// Takes a snapshot, which later writes do not change. A remote engine takes the snapshot only at its first read.
     fn snapshot(&self) -> Box<dyn Snapshot>;
 
-    /// Itself, if it is on another server.
+    /// Returns the engine as a [`RemoteEngine`] if its data is on another server.
     fn remote(&self) -> Option<&dyn RemoteEngine> {
         None
     }
 
-    /// Waits at most `limit` until the engine can take another batch; says whether it can. The committer asks
-    /// before it takes commands from its queue, because until then their callers can withdraw them.
+    /// Waits at most `limit` until the engine can take another batch, and returns whether it can. The committer calls this
+    /// before it takes commands from its queue, because callers can withdraw commands that are still queued.
     ///
     /// # Errors
-    /// [`StoreError::Poisoned`]
+    /// Returns [`StoreError::Poisoned`] if the engine has failed.
     fn wait_for_room(&self, _limit: Duration) -> Result<bool, StoreError> {
         Ok(true)
     }
 
-    /// Starts to write unsynced groups to the disk, so that the next sync is short. Promises nothing; may block.
+    /// Starts to write unsynced groups to the disk, so that the next sync is short. Gives no guarantee of durability, and may
+    /// block.
     fn start_writeback(&self) {}
 
-    /// Space on disk by keyspace.
+    /// The disk space that the engine uses, for each keyspace.
     fn disk_use(&self) -> DiskUse {
         DiskUse::default()
     }
 
-    /// Compactions that the engine started by itself.
+    /// The number and duration of the compactions that the engine started by itself.
     fn compactions(&self) -> Compactions {
         Compactions::default()
     }
 
-    /// Compacts all keyspaces, so that deleted data leaves the disk. Blocks for long; reads and writes go on.
-    /// `room` says how many octets may be written before any are freed; `watch` is called before each step
-    /// and may stop the work.
+    /// Compacts all keyspaces, so that deleted data leaves the disk. Blocks for a long time, while reads and writes go on.
+    /// `room` returns how many bytes may be written before any are freed. `watch` is called before each step and may stop the
+    /// compaction.
     ///
     /// # Errors
-    /// [`StoreError::Uncompacted`], for example for lack of free space; nothing is lost.
+    /// Returns [`StoreError::Uncompacted`], for example for lack of free space. No data is lost.
     fn reclaim(
         &self,
         _room: &dyn Fn() -> u64,
@@ -95,19 +97,19 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
-    /// Writes a keyspace again without its deleted records, if it takes at most `room` bytes. Blocks.
+    /// Rewrites a keyspace without its deleted records, provided that this needs at most `room` bytes. Blocks.
     ///
     /// # Errors
-    /// [`StoreError::Uncompacted`]; nothing is lost.
+    /// Returns [`StoreError::Uncompacted`] if the compaction fails. No data is lost.
     fn compact(&self, _space: Keyspace, _room: u64) -> Result<(), StoreError> {
         Ok(())
     }
 
-    /// Removes every value from the files that was replaced or deleted before this call. Unlike [`Self::reclaim`] it waits for
-    /// snapshots that still read them, and leaves none because it is small. Blocks for long.
+    /// Erases from the files every value that was replaced or deleted before this call. Unlike [`Self::reclaim`], this waits
+    /// for snapshots that still read such values, and does not skip small amounts of garbage. Blocks for a long time.
     ///
     /// # Errors
-    /// [`StoreError::Uncompacted`], also if `watch` has stopped it; nothing is lost.
+    /// Returns [`StoreError::Uncompacted`] if the work fails or `watch` stops it. No data is lost.
     fn scrub(&self, _room: &dyn Fn() -> u64, _watch: &dyn Fn() -> ControlFlow<()>) -> Result<(), StoreError> {
         Ok(())
     }
@@ -119,39 +121,40 @@ pub trait Engine: Send + Sync + 'static {
     }
 }
 
-/// What a range has, in key order. It must not be read on after an error.
+/// An iterator over a range of keys, in key order. It must not be advanced after it has returned an error.
 pub type Scan<'s, T> = Box<dyn DoubleEndedIterator<Item = Result<T, StoreError>> + 's>;
 
-/// The octets of a key, and its value.
+/// One entry of a scan: the bytes of a key, and its value.
 pub type Row = (Bytes, Bytes);
 
-/// Reads of one moment. The start of a range is always before its end.
+/// A consistent view of the engine at one moment. Callers pass only ranges whose start is before their end.
 pub trait Snapshot: Send + 'static {
-    /// The value of a key.
+    /// The value of a key in this snapshot; `None` if the key does not exist.
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError>;
 
     /// The keys in a range with their values.
     fn rows(&self, range: &KeyRange) -> Scan<'_, Row>;
 
-    /// Whether a key exists; a large value is not read for this.
+    /// Whether a key exists. An engine can answer this without reading a large value.
     fn has(&self, key: &Key) -> Result<bool, StoreError> {
         Ok(self.get(key)?.is_some())
     }
 
-    /// The keys in a range; large values are not read for this.
+    /// The keys in a range. An engine can list them without reading large values.
     fn keys(&self, range: &KeyRange) -> Scan<'_, Bytes> {
         Box::new(self.rows(range).map(|row| Ok(row?.0)))
     }
 
-    /// The file range of a value that is stored apart from its key, without reading it.
+    /// Finds the file and the offsets of a large value that is stored apart from its key, without reading the value.
     fn locate(&self, _key: &Key) -> Option<FileRange> {
         None
     }
 
-    /// Announces reads of these keys, which a remote engine fetches in one round trip. Those reads report a failure.
+    /// Announces that `keys` will be read, so that a remote engine can fetch them in one round trip. If the fetch fails, the
+    /// later reads report the failure.
     fn preload(&self, _keys: &mut dyn Iterator<Item = Key>) {}
 
-    /// Fails if any of its reads has ended with [`StoreError::Unavailable`].
+    /// Fails if any read of this snapshot has ended with [`StoreError::Unavailable`].
     fn check_available(&self) -> Result<(), StoreError> {
         Ok(())
     }
@@ -159,7 +162,7 @@ pub trait Snapshot: Send + 'static {
     /// Makes reads over all tenants leave out the shards that are down, instead of failing.
     fn skip_unavailable(&mut self) {}
 
-    /// Whether [`Self::skip_unavailable`] leaves a shard out.
+    /// Whether a shard that is down is left out of this snapshot, because of [`Self::skip_unavailable`].
     fn is_partial(&self) -> bool {
         false
     }
@@ -168,43 +171,43 @@ pub trait Snapshot: Send + 'static {
 /// Compactions that an engine started by itself since it was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Compactions {
-    /// How many.
+    /// The number of compactions.
     pub made: u64,
-    /// How long they took together.
+    /// The total duration of the compactions.
     pub time: Duration,
 }
 
-/// Space on disk.
+/// The disk space that an engine uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DiskUse {
-    /// By keyspace.
+    /// The disk space used by each keyspace.
     pub spaces: Vec<SpaceUse>,
-    /// Octets of journals.
+    /// The total size of the journal files, in bytes.
     pub journals: u64,
 }
 
 impl DiskUse {
-    /// Octets in total.
+    /// The total size of all keyspaces and journals, in bytes.
     #[must_use]
     pub fn octets(&self) -> u64 {
         self.spaces.iter().map(|space| space.octets).sum::<u64>() + self.journals
     }
 
-    /// Octets of deleted data, as far as they are known.
+    /// The bytes of deleted data that are still on disk, as far as the engine knows of them.
     #[must_use]
     pub fn garbage(&self) -> u64 {
         self.spaces.iter().map(|space| space.garbage).sum()
     }
 }
 
-/// Space on disk of a keyspace.
+/// The disk space that one keyspace uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpaceUse {
-    /// The keyspace.
+    /// The keyspace that was measured.
     pub space: Keyspace,
-    /// Octets of its files.
+    /// The total size of the keyspace's files, in bytes.
     pub octets: u64,
-    /// Octets of values in them that were found to be deleted by the last compaction.
+    /// The bytes of values in the keyspace's files that the last compaction found to be deleted.
     pub garbage: u64,
 }
 
@@ -212,7 +215,7 @@ pub struct SpaceUse {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// A write or a sync failed: what is durable is not known, and the process must end.
+    /// A write or a sync failed. It is unknown which data is durable, so the process must end.
     #[error("the store has failed: {0}")]
     Poisoned(String),
     /// Deleted data could not be removed from the disk.
@@ -224,7 +227,8 @@ pub enum StoreError {
     /// The disk has no room. Nothing was written, and a later write may succeed.
     #[error("the disk is full")]
     Full,
-    /// The server of a remote engine is down, or refuses. Nothing was written or is damaged, and a later attempt may succeed.
+    /// The database server of a remote engine is down, or refuses requests. Nothing was written or damaged, and a retry may
+    /// succeed.
     #[error("the database is unavailable: {0}")]
     Unavailable(String),
 }

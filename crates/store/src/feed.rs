@@ -11,43 +11,43 @@ use serde::{Deserialize, Serialize};
 
 use crate::apply::Change;
 
-/// How many groups a subscriber may be behind before it has missed changes.
+/// How many groups of commands a subscriber may fall behind before it misses changes.
 pub const MAX_FEED: usize = 1024;
 
 /// A subscription to the change feed.
 #[derive(Debug)]
 pub struct Changes(pub(crate) broadcast::Receiver<Arc<Vec<Committed>>>);
 
-/// The next changes.
+/// The next item that a subscriber gets from the change feed.
 #[derive(Clone, Debug)]
 pub enum Feed {
-    /// The commands with changes that were committed together.
+    /// The changes of a group of commands that were committed together. Commands without changes are left out.
     Committed(Arc<Vec<Committed>>),
-    /// The subscriber was too slow and has missed this many groups: it must read its state again.
+    /// The subscriber has missed this many groups of commands, for example because it was too slow. It must reload its state.
     Lagged(u64),
 }
 
-/// The changes of one command.
+/// The changes that one committed command has made.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Committed {
-    /// The number of the command, from 1.
+    /// The sequence number of the command, counted from 1.
     pub sequence: u64,
-    /// Its changes.
+    /// The command's changes, such as new messages or changed flags.
     pub changes: Vec<Change>,
 }
 
 impl Feed {
-    /// An empty group stands for changes that this node cannot decode.
+    /// Wraps a group from the channel. An empty group stands for changes that this node has missed or cannot decode.
     fn of(group: Arc<Vec<Committed>>) -> Self {
-        match group.is_empty() {
-            true => Self::Lagged(1),
-            false => Self::Committed(group),
+        if group.is_empty() {
+            return Self::Lagged(1);
         }
+        Self::Committed(group)
     }
 }
 
 impl Changes {
-    /// Waits for the next changes; `None` when the store was closed. Cancel safe.
+    /// Waits for the next changes; `None` when the store was closed. Safe to cancel.
     pub async fn next(&mut self) -> Option<Feed> {
         match self.0.recv().await {
             Ok(group) => Some(Feed::of(group)),
@@ -56,7 +56,8 @@ impl Changes {
         }
     }
 
-    /// The next changes that are committed already. Those of a command are, once it was answered.
+    /// Returns the next changes without waiting, if there are any. Once a command has been answered, its changes are available
+    /// here.
     pub fn ready(&mut self) -> Option<Feed> {
         match self.0.try_recv() {
             Ok(group) => Some(Feed::of(group)),

@@ -1,18 +1,19 @@
-//! Texts of the program in errors that travel between the nodes of a cluster.
+//! Deserialises the `&'static str` texts in errors that travel between the nodes of a cluster.
 
 use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use serde::{Deserialize as _, Deserializer};
 
-/// A string literal. Under this name serde does not try to borrow it from its input.
+/// A string literal. With this alias instead of `&str`, serde does not try to borrow the text from its input.
 pub(crate) type Literal = &'static str;
 
-/// Far more literals than all versions of the store have together.
+/// The most texts that are interned, which bounds the leaked memory. All versions of the store together have far fewer
+/// literals.
 const MAX_LITERALS: usize = 4096;
 const MAX_OCTETS: usize = 512;
 
-/// Reads a literal. Each different one is allocated once, and stays for the life of the process.
+/// Deserialises a literal by interning it: each distinct text is allocated once, and stays for the life of the process.
 pub(crate) fn intern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Literal, D::Error> {
     static KNOWN: Mutex<BTreeSet<Literal>> = Mutex::new(BTreeSet::new());
     let text = String::deserialize(deserializer)?;

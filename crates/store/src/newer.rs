@@ -1,10 +1,11 @@
-//! Reads the store that a restore replaces, to learn which credentials have ended since the backup.
+//! Reads the store that a restore replaces (the "newer" store), to learn which credentials were revoked since the backup.
 //!
-//! That store may be damaged, and may be the evidence of a break-in, so it is never written to: the files of a data directory are
-//! read as [salvage](crate::salvage) reads them, and only the records about access are kept, in memory.
+//! The newer store may be damaged, and may be the evidence of a break-in, so it is never written to. The files of a data
+//! directory are read as [salvage](crate::salvage) reads them, and only the records about access are kept, in memory.
 //!
-//! A record that is missing there counts as ended. So a store is refused unless it has grown out of the backup's state: the store
-//! of another server, or one that went back to an earlier backup, would seem to have deleted accounts that it never had.
+//! A record that is missing in the newer store counts as revoked. So a store is refused unless it descends from the backup's
+//! state: the store of another server, or a store that was restored from an earlier backup, would seem to have deleted accounts
+//! that it never had.
 
 use std::{
     cell::RefCell,
@@ -46,7 +47,7 @@ use crate::{
     view::View,
 };
 
-/// The tables that [`NewerRecords::view`] has.
+/// The tables about access that are loaded into [`NewerRecords::view`].
 const TABLES: &[&dyn AnyTable] = &[
     &ACCESS_EPOCHS,
     &ACCOUNT_ERASURES,
@@ -70,49 +71,49 @@ const TABLES: &[&dyn AnyTable] = &[
     &WRAPPED_KEYS,
 ];
 
-/// Why a store cannot tell what has ended since a backup.
+/// Why a store cannot be used to learn which credentials were revoked since a backup.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NewerStoreError {
     /// The directory or database is empty.
     #[error("it has no store")]
     Missing,
-    /// The data directory is that of a store in a database.
+    /// The data directory belongs to a store whose records are in a database.
     #[error("its records are in PostgreSQL")]
     InDatabase,
-    /// Its records would have to be converted.
+    /// The store has an old format, so its records would have to be converted first.
     #[error("it has the format of an earlier version")]
     OldFormat,
-    /// Records about accounts or credentials may be lost.
+    /// The store is damaged, so records about accounts or credentials may be lost.
     #[error("it is damaged ({0})")]
     Damaged(String),
-    /// Its identity differs from that in the backup.
+    /// The store's identity differs from the identity in the backup.
     #[error("it is the store of another server than the backup")]
     OtherServer,
-    /// It has fewer commands than the backup.
+    /// The store has fewer commands than the backup.
     #[error("it is older than the backup: it has {found} changes, and the backup has {backup}")]
     Older {
-        /// The sequence of the store.
+        /// The sequence number of the store's newest command.
         found: u64,
-        /// The sequence of the backup.
+        /// The sequence number of the backup's newest command.
         backup: u64,
     },
-    /// It never had the state of the backup.
+    /// The store never had the state of the backup, for example because it was restored from an earlier backup.
     #[error("it does not continue the backup: its audit log lacks the backup's last entry")]
     OtherHistory,
-    /// Its directory cannot be used.
+    /// The store's data directory cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// Its records cannot be read, as without the master key.
+    /// The store's records cannot be read, for example because the master key is missing.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
-/// A store that may be newer than a backup. No record of it has been read yet.
+/// A store that may be newer than a backup. None of its records has been read yet.
 pub struct NewerStore(Source);
 
 enum Source {
-    /// The lock keeps a server from changing the files.
+    /// A local store. The lock keeps a server from changing its files.
     Directory {
         dir: PathBuf,
         _lock: Option<Lock>,
@@ -120,20 +121,21 @@ enum Source {
     Database(Box<dyn Snapshot>),
 }
 
-/// The records about access of a store that continues a backup.
+/// The records about access, read from a store that descends from a backup.
 #[non_exhaustive]
 pub struct NewerRecords {
-    /// Has tenants, accounts, profiles, credentials, devices, legal holds, collections, and the files that were asked for.
+    /// A view with the tenants, accounts, profiles, credentials, devices, legal holds and collections, and the files that were
+    /// asked for.
     pub view: View,
     /// Describes each part of the store that could not be read, although accounts and credentials could.
     pub gaps: Vec<String>,
 }
 
 impl NewerStore {
-    /// The store in a data directory. Blocks.
+    /// Locks the store in a data directory for reading. Blocks.
     ///
     /// # Errors
-    /// If the directory has no store that this version reads as it is, or a server has the store open.
+    /// Fails if the directory has no store that this version reads without a conversion, or if a server has the store open.
     pub fn in_directory(dir: &Path) -> Result<Self, NewerStoreError> {
         let layout = Layout::of(dir);
         if layout.is_remote() {
@@ -155,17 +157,17 @@ impl NewerStore {
         }))
     }
 
-    /// The store of which a database has given this snapshot.
+    /// Wraps a snapshot of a store whose records are in a database.
     #[must_use]
     pub fn in_database(snapshot: Box<dyn Snapshot>) -> Self {
         Self(Source::Database(snapshot))
     }
 
-    /// Reads the records about access, and those of `files`. `restored` is the unchanged store of a backup with the sequence
-    /// `backup`; its keys also open the newer store. Blocks.
+    /// Reads the records about access, and the records of the items in `files`. `restored` is the unchanged store from the
+    /// backup, and `backup` is its sequence number. The keys of `restored` also decrypt the newer store. Blocks.
     ///
     /// # Errors
-    /// If the records cannot be read, or the store does not continue the backup.
+    /// Fails if the records cannot be read, or if the store does not descend from the backup.
     pub fn read(
         self,
         restored: &Store,
@@ -178,8 +180,8 @@ impl NewerStore {
             Source::Database(snapshot) => snapshot,
         };
 
-        // The root key never changes, so that of the backup works also after a change of the master key. A store that was
-        // encrypted only after the backup has to unwrap its own.
+        // The root key never changes, so the backup's root key works even after a change of the master key. If the store was
+        // encrypted only after the backup, its own root key has to be unwrapped.
         let keyring = &restored.core().keyring;
         let keyring = if keyring.is_unlocked() {
             Arc::clone(keyring)
@@ -248,7 +250,8 @@ fn read_directory(
         }
         gaps.push(first);
     }
-    // The journals have no damage, so all that can be skipped is an unfinished write at their end, which was never answered.
+    // The journals were checked for damage above. So only an unfinished write at their end can be skipped, and that was never
+    // acknowledged.
     files::read_journals(&layout.store, &mut keep, &|_| {})?;
 
     let newest = sequence::decode(engine.get(&sequence::key())?)?;
@@ -259,14 +262,14 @@ fn read_directory(
     Ok(engine.snapshot())
 }
 
-/// Fails unless `newer` once had the state of `restored`, whose sequence is `backup`.
+/// Fails unless `newer` once had the state of `restored`, whose sequence number is `backup`.
 fn require_continuation(newer: &View, restored: &View, backup: u64) -> Result<(), NewerStoreError> {
     let found = sequence::decode(newer.get(&sequence::key())?)?;
     if found == 0 || newer.has(&restoring_key())? {
         return Err(NewerStoreError::Missing);
     }
 
-    // A store gets this random record at its first start, and keeps it for ever.
+    // The key for decoys identifies a store: a store gets this random record at its first start, and never changes it.
     let identity = restored.get(&decoy_key())?;
     if identity.is_some() && newer.get(&decoy_key())? != identity {
         return Err(NewerStoreError::OtherServer);
@@ -275,11 +278,12 @@ fn require_continuation(newer: &View, restored: &View, backup: u64) -> Result<()
         return Err(NewerStoreError::Older { found, backup });
     }
 
-    // After a restore, a store uses the same sequences again for other changes, but never the same ids in its audit log.
+    // After a restore, a store reuses sequence numbers for other changes, but it never reuses the ids in its audit log. So look
+    // for the backup's last audit entry in the newer store.
     let audit_log = AUDIT.of_tenant(SYSTEM_TENANT);
     let is_continued = match restored.first_key(audit_log.clone())? {
         Some(last_entry) if newer.has(&last_entry)? => true,
-        // The entry has expired if the log has no older one either. The keys of older entries are greater.
+        // The entry is missing. It has merely expired if the log has no older entry either. Older entries have greater keys.
         Some(last_entry) => {
             let older = newer.first_key(audit_log.starting(last_entry.bytes))?;
             identity.is_some() && older.is_none()
@@ -292,7 +296,8 @@ fn require_continuation(newer: &View, restored: &View, backup: u64) -> Result<()
     Ok(())
 }
 
-/// Most reads take a damaged record for a missing one, which here would end a credential that was valid.
+/// Fails if any record about access is damaged. Most reads treat a damaged record as missing, which here would revoke a valid
+/// credential.
 fn require_intact_records(newer: &View) -> Result<(), NewerStoreError> {
     for table in TABLES {
         for row in table.rows(newer)? {

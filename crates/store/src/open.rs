@@ -1,4 +1,4 @@
-//! Opening a data directory: lock, format, free space, journals, engine, unfinished uploads.
+//! Opens a data directory: takes its lock, checks its format, its free space and its journals, and opens the engine.
 
 mod accepted_loss;
 mod claims;
@@ -38,37 +38,37 @@ const FORMAT_TITLE: &str = "angarium store format ";
 pub struct OpenReport {
     /// The data directory was empty, and a store was created.
     pub created: bool,
-    /// The number of the newest command.
+    /// The sequence number of the newest command in the store.
     pub sequence: u64,
     /// How long opening took.
     pub took: Duration,
-    /// Octets of an unfinished write that were removed from the journal. Its commands were never answered.
+    /// The bytes of an unfinished write that were removed from the journal. The commands in them were never acknowledged.
     pub torn_octets: u64,
-    /// Uploads that were never accepted and were removed.
+    /// The number of unfinished uploads whose chunks were deleted, because no command had accepted them.
     pub swept_uploads: u64,
-    /// The loss of durable commands that the administrator accepted.
+    /// Describes the loss of durable commands, if there was one and the administrator accepted it.
     pub accepted_loss: Option<String>,
 }
 
-/// Why a store is not opened.
+/// The reason why a store cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The operating system refused.
+    /// The operating system returned an error for a file or directory.
     #[error("cannot open {path}")]
     Io {
-        /// The file or directory.
+        /// The file or directory that could not be opened.
         path: PathBuf,
-        /// The reason.
+        /// The error of the operating system.
         source: io::Error,
     },
-    /// The store has another format.
+    /// The store is in a format that this version cannot read.
     #[error("{path}: this version reads store format {known}, not {found}: run the version that wrote it")]
     Format {
-        /// The file.
+        /// The file that holds the store's format number.
         path: PathBuf,
-        /// The format of the store.
+        /// The format number that the store has.
         found: u32,
-        /// The format of this version.
+        /// The format number that this version writes.
         known: u32,
     },
     /// There is not enough free space to convert the store to the current format. Nothing was changed.
@@ -76,11 +76,11 @@ pub enum OpenError {
         "{path}: converting the store to the current format needs {needed} free octets, and may use {free}"
     )]
     Full {
-        /// The data directory.
+        /// The data directory of the store to convert.
         path: PathBuf,
-        /// Octets that it needs.
+        /// The free bytes that the conversion needs.
         needed: u64,
-        /// Octets that it may use.
+        /// The free bytes that the conversion may use.
         free: u64,
     },
     /// The conversion to the current format has failed, for example because the disk is full.
@@ -89,31 +89,31 @@ pub enum OpenError {
          which continues the conversion"
     )]
     Unconverted {
-        /// The data directory.
+        /// The data directory of the partly converted store.
         path: PathBuf,
-        /// The reason.
+        /// The error that stopped the conversion.
         why: String,
     },
-    /// Another process has opened it.
+    /// Another process has the store open.
     #[error("{path}: another angarium process{pid} has it open", pid = .pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default())]
     InUse {
-        /// The lock file.
+        /// The lock file of the data directory.
         path: PathBuf,
-        /// The other process.
+        /// The id of the process that holds the lock, if the lock file names it.
         pid: Option<u32>,
     },
-    /// A file is damaged.
+    /// A file of the store is damaged.
     #[error(
         "{path} is damaged ({why}): restore a backup into a new data directory, or copy what can be read into one \
          with `angarium salvage`"
     )]
     Damaged {
-        /// The file or directory.
+        /// The damaged file or directory.
         path: PathBuf,
-        /// The damage.
+        /// A description of the damage.
         why: String,
     },
-    /// Durable commands are lost. Nothing was changed.
+    /// Commands that were acknowledged as durable are missing from the store. Nothing was changed.
     #[error(
         "{path} has lost data: {why}; restore a backup, copy what can be read into a new data directory \
          with `angarium salvage`, or continue without the lost data with `angarium check store --accept-truncation`"
@@ -121,7 +121,7 @@ pub enum OpenError {
     Truncated {
         /// The directory of the engine's files.
         path: PathBuf,
-        /// What is lost.
+        /// A description of the lost data.
         why: String,
     },
 }
@@ -140,18 +140,18 @@ impl OpenError {
     }
 }
 
-/// The files of a data directory.
+/// The paths of the files in a data directory.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     pub(crate) dir: PathBuf,
     pub(crate) format: PathBuf,
     pub(crate) lock: PathBuf,
     pub(crate) mark: PathBuf,
-    /// Exists while the store is converted to the current format.
+    /// A marker file that exists while the store is being converted to the current format.
     upgrade: PathBuf,
-    /// Exists while a member of a cluster replaces its store by the one in this folder.
+    /// A folder that exists while a member of a cluster replaces its store by the snapshot in this folder.
     pub(crate) snapshot: PathBuf,
-    /// The engine's files.
+    /// The folder with the engine's files.
     pub(crate) store: PathBuf,
 }
 
@@ -168,12 +168,13 @@ impl Layout {
         }
     }
 
-    /// Locks the directory, which is created if it is missing.
+    /// Locks the data directory against other processes. Creates the directory if it is missing.
     pub(crate) fn lock(&self) -> Result<Lock, OpenError> {
         disk::create_dir_all(&self.dir, 0o777).map_err(OpenError::io(&self.dir))?;
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let file = options.open(&self.lock).map_err(OpenError::io(&self.lock))?;
+
         let mut lock = match Lock::try_take(file) {
             Ok(lock) => lock,
             Err((mut file, TryLockError::WouldBlock)) => {
@@ -186,13 +187,16 @@ impl Layout {
             }
             Err((_, TryLockError::Error(error))) => return Err(OpenError::io(&self.lock)(error)),
         };
-        // Only for people: a full disk must not keep the store from opening.
-        let (file, pid) = (lock.file(), std::process::id());
+
+        // The process id is only a hint for people. Errors are ignored, because a full disk must not keep the store from
+        // opening.
+        let file = lock.file();
+        let pid = std::process::id();
         drop(file.set_len(0).and_then(|()| writeln!(file, "{pid}")));
         Ok(lock)
     }
 
-    /// The format of the store, which this version must know; `None` if there is no store.
+    /// Reads the store's format number; `None` if there is no store. Fails if this version does not know the format.
     pub(crate) fn read_format(&self) -> Result<Option<u32>, OpenError> {
         let path = self.format.clone();
         match disk::read_number(&path, FORMAT_TITLE) {
@@ -206,7 +210,8 @@ impl Layout {
                 found,
                 known: FORMAT,
             }),
-            // The file is written last when a store is created, and the mark only when a command is durable.
+            // The file `format` is written last when a store is created, and the file `mark` gets content only once a command
+            // is durable. So without `format`, a non-empty `mark` means damage, and an empty one an unfinished creation.
             Err(error) if error.kind() == ErrorKind::NotFound => match fs::metadata(&self.mark) {
                 Ok(mark) if mark.len() > 0 => Err(OpenError::damaged(&path, "the file is missing")),
                 _ => Ok(None),
@@ -233,12 +238,14 @@ impl Layout {
         disk::write_file(&self.format, 0o644, line.as_bytes()).map_err(OpenError::io(&self.format))
     }
 
-    /// Converts a store of format 3, or continues to. From the beginning on, the version that wrote the
-    /// store refuses it.
+    /// Converts a store of format 3, or continues an interrupted conversion. As soon as the conversion has begun, the version
+    /// that wrote the store refuses to open it.
     fn upgrade(&self, engine: &FjallEngine, gauge: &SpaceGauge) -> Result<(), OpenError> {
-        // A conversion that has begun must be able to end: no other version reads the store any more.
+        // Check the free space only before the conversion begins. Once begun it must be allowed to finish, because no other
+        // version reads the store any more.
         if !self.upgrade.exists() {
-            let (needed, free) = (upgrade::needed_octets(&engine.disk_use()), gauge.for_reclaiming());
+            let needed = upgrade::needed_octets(&engine.disk_use());
+            let free = gauge.for_reclaiming();
             if free < needed {
                 return Err(OpenError::Full {
                     path: self.dir.clone(),
@@ -248,6 +255,7 @@ impl Layout {
             }
             disk::write_file(&self.upgrade, 0o644, &[]).map_err(OpenError::io(&self.upgrade))?;
         }
+
         self.write_format(FORMAT)?;
         upgrade::upgrade(engine).map_err(|error| match error {
             StoreError::Poisoned(why) => OpenError::Unconverted {
@@ -256,7 +264,8 @@ impl Layout {
             },
             other => OpenError::damaged(&self.store, other),
         })?;
-        // If it is still there after a power cut, nothing is left to convert.
+        // The removal needs no sync: if the marker file is back after a power cut, the next start finds nothing left to
+        // convert.
         fs::remove_file(&self.upgrade).map_err(OpenError::io(&self.upgrade))
     }
 }
@@ -265,13 +274,13 @@ impl Layout {
 /// nothing, so another process may have the store open.
 ///
 /// # Errors
-/// When this version cannot open a store of that format, or the format cannot be read.
+/// Fails if the store's format cannot be read, or this version cannot open a store of that format.
 pub fn needs_conversion(dir: &Path) -> Result<Option<bool>, OpenError> {
     let format = Layout::of(dir).read_format()?;
     Ok(format.map(|format| newest_of(format) != Some(format)))
 }
 
-/// Makes versions without encryption refuse a data directory, which the caller has opened.
+/// Raises the format number of an open data directory, so that versions without encryption refuse to open it.
 pub fn mark_encrypted(dir: &Path) -> Result<(), OpenError> {
     let layout = Layout::of(dir);
     match disk::read_number(&layout.format, FORMAT_TITLE) {
@@ -280,7 +289,7 @@ pub fn mark_encrypted(dir: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// An open data directory.
+/// An open data directory: its engine, its sequence mark, its gauge of free space and its lock.
 pub(crate) struct Opened<E> {
     pub(crate) engine: E,
     pub(crate) mark: Mark,
@@ -289,19 +298,26 @@ pub(crate) struct Opened<E> {
     pub(crate) report: OpenReport,
 }
 
+/// Opens or creates the store in a data directory.
+///
+/// Lost commands are detected by comparing the sequence mark, which says how many commands were durable, first with the
+/// journals and then with the opened engine. The journals are repaired only after the first comparison, so that a store refused
+/// there stays unchanged for salvage.
 pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>, OpenError> {
     let start = Instant::now();
     let layout = Layout::of(dir);
     let lock = layout.lock()?;
     if layout.snapshot.exists() {
-        let why = "the installation of this snapshot was interrupted; start the server to complete it";
-        return Err(OpenError::io(&layout.snapshot)(io::Error::other(why)));
+        let reason = "the installation of this snapshot was interrupted; start the server to complete it";
+        return Err(OpenError::io(&layout.snapshot)(io::Error::other(reason)));
     }
+
     let format = layout.read_format()?;
     let created = format.is_none();
     let gauge = SpaceGauge::new(dir, options.reserve_octets, options.reserve_file_octets);
     let gauge = gauge.map_err(OpenError::io(dir))?;
     let (mut mark, promised) = Mark::open(&layout.mark).map_err(OpenError::io(&layout.mark))?;
+
     if created {
         remove_unfinished(&layout.store).map_err(OpenError::io(&layout.store))?;
     }
@@ -309,22 +325,28 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
     let journals = Journals::check(&layout.store).map_err(OpenError::io(&layout.store))?;
     let mut loss = match journals.newest {
         _ if journals.is_empty() && !created => Some("its journals (store/*.jnl) are missing".to_owned()),
-        Some(newest) if newest < promised => Some(lost(promised, newest)),
+        Some(newest) if newest < promised => Some(describe_loss(promised, newest)),
         _ => journals.damage.clone(),
     };
-    refuse(&loss, &layout, options)?;
+
+    refuse_unaccepted_loss(&loss, &layout, options)?;
     journals.repair().map_err(OpenError::io(&layout.store))?;
+
     let engine = open_engine(&layout, options)?;
     let unreadable = |error: StoreError| OpenError::damaged(&layout.store, error);
     let sequence = engine
         .get(&sequence::key())
         .and_then(sequence::decode)
         .map_err(unreadable)?;
+
     if sequence < promised {
-        loss = Some(lost(promised, sequence));
-        refuse(&loss, &layout, options)?;
+        loss = Some(describe_loss(promised, sequence));
+        refuse_unaccepted_loss(&loss, &layout, options)?;
     }
+
     journal::remove_copy(&layout.store).map_err(OpenError::io(&layout.store))?;
+
+    // Convert a store of an older format.
     if format == Some(FORMAT_3) || layout.upgrade.exists() {
         layout.upgrade(&engine, &gauge)?;
     } else if let Some(newest) = format.and_then(newest_of)
@@ -333,6 +355,8 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
         layout.write_format(newest)?;
         tracing::info!(target: "angarium::store", format = newest, "converted the store; earlier versions no longer open it");
     }
+
+    // After a loss or a restore, clients may have seen UIDs and MODSEQs that the store no longer knows. Skip past them.
     if loss.is_some() || options.backup_age.is_some() {
         advance_counters(&engine, options.backup_age.unwrap_or_default()).map_err(unreadable)?;
         let written = engine.write(Group::new(vec![sequence::write(sequence)], true));
@@ -342,10 +366,13 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
     if created {
         layout.write_format(FORMAT)?;
     }
+
     if is_encrypted(&|key| engine.get(key)).unwrap_or(false) {
-        // For salvaged stores, and those of other nodes. A full disk must not keep the store from opening.
+        // Salvaged stores, and stores copied from other nodes, may be encrypted without the format number saying so. The error
+        // is ignored, because a full disk must not keep the store from opening.
         drop(mark_encrypted(dir));
     }
+
     let report = OpenReport {
         created,
         sequence,
@@ -363,8 +390,8 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
     })
 }
 
-/// Removes the engine's files if a crash came before it had created its first keyspace. They hold no data, and the engine
-/// cannot open them if its file `version` is missing or torn.
+/// Removes the engine's files if a crash came before the engine had created its first keyspace. Such files hold no data, and
+/// the engine cannot open them if its file `version` is missing or torn.
 fn remove_unfinished(store: &Path) -> io::Result<()> {
     let has_keyspace = match fs::read_dir(store.join("keyspaces")) {
         Ok(mut entries) => entries.next().is_some(),
@@ -377,12 +404,16 @@ fn remove_unfinished(store: &Path) -> io::Result<()> {
     disk::remove_dir_all(store)
 }
 
-fn lost(promised: u64, left: u64) -> String {
+fn describe_loss(promised: u64, left: u64) -> String {
     let lost = promised.saturating_sub(left);
     format!("command {promised} was durable, but the newest one is {left}: {lost} are lost")
 }
 
-fn refuse(loss: &Option<String>, layout: &Layout, options: &Options) -> Result<(), OpenError> {
+fn refuse_unaccepted_loss(
+    loss: &Option<String>,
+    layout: &Layout,
+    options: &Options,
+) -> Result<(), OpenError> {
     match loss {
         Some(why) if !options.accept_truncation => Err(OpenError::Truncated {
             path: layout.store.clone(),
@@ -393,7 +424,7 @@ fn refuse(loss: &Option<String>, layout: &Layout, options: &Options) -> Result<(
 }
 
 fn open_engine(layout: &Layout, options: &Options) -> Result<FjallEngine, OpenError> {
-    // fjall panics on some damaged files.
+    // fjall panics on some damaged files, so the panic is caught and reported as damage.
     match catch_unwind(|| FjallEngine::open(&layout.store, options.cache_octets)) {
         Ok(opened) => opened.map_err(|error| engine_error(&layout.store, error)),
         Err(_) => Err(OpenError::damaged(&layout.store, "the engine cannot read it")),
@@ -407,7 +438,8 @@ fn engine_error(dir: &Path, error: fjall::Error) -> OpenError {
             pid: None,
         },
         fjall::Error::Io(error) => OpenError::io(dir)(error),
-        // Other errors of this kind mean that a table is missing or truncated.
+        // Of lsm-tree's I/O errors, only a missing permission is no damage. The others mean that a table is missing or
+        // truncated.
         fjall::Error::Storage(fjall::LsmError::Io(error)) if error.kind() == ErrorKind::PermissionDenied => {
             OpenError::io(dir)(error)
         }

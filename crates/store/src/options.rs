@@ -1,46 +1,48 @@
-//! Options of a store.
+//! The tuning options with which a store is opened.
 
 use std::time::Duration;
 
-/// Options of a store.
+/// The sizes, limits and recovery switches of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Octets of a message in one chunk, before compression: from [`MIN_CHUNK_OCTETS`] to [`MAX_CHUNK_OCTETS`].
+    /// Bytes of a message in one chunk, before compression: from [`MIN_CHUNK_OCTETS`] to [`MAX_CHUNK_OCTETS`].
     pub chunk_octets: usize,
-    /// The compression of messages.
+    /// How the chunks of new messages are compressed.
     pub compression: Compression,
-    /// Memory for data that was read from disk.
+    /// The size in bytes of the cache for data that was read from disk.
     pub cache_octets: u64,
     /// How many commands may share one sync.
     pub max_group: usize,
-    /// How many octets of commands may share one sync.
+    /// How many bytes of commands may share one sync.
     pub max_group_octets: usize,
     /// How many commands may wait for the committer; more are refused.
     pub max_queue: usize,
-    /// How many octets of commands may wait for the committer.
+    /// How many bytes of commands may wait for the committer.
     pub max_queue_octets: usize,
-    /// Free disk space that new messages must leave.
+    /// The free disk space in bytes that must remain after a new message is accepted.
     pub reserve_octets: u64,
-    /// The size of a file that is deleted when the disk is full, so that the store can be opened; 0 for none.
+    /// The size in bytes of a reserve file, which is deleted when the disk is full so that the store can be opened; 0 for no
+    /// such file.
     pub reserve_file_octets: u64,
-    /// Opens the store even if durable commands are lost.
+    /// Opens the store even if commands that were already acknowledged as durable are missing from it.
     pub accept_truncation: bool,
-    /// Set if the store was just restored from a backup. Skips the UIDs and MODSEQs that clients may have seen since that was taken.
+    /// The age of the backup from which the store was just restored, if it was. Opening then skips the IMAP UIDs and MODSEQs
+    /// that clients may have seen since the backup was taken.
     pub backup_age: Option<Duration>,
 }
 
 /// How messages are compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
-    /// Not at all.
+    /// Messages are stored uncompressed.
     None,
-    /// With zstd at this level.
+    /// Messages are compressed with zstd at the given level.
     Zstd(i32),
 }
 
-/// The smallest size of chunks.
+/// The smallest allowed size of a chunk, in bytes.
 pub const MIN_CHUNK_OCTETS: usize = 64 << 10;
-/// The largest size of chunks.
+/// The largest allowed size of a chunk, in bytes.
 pub const MAX_CHUNK_OCTETS: usize = 256 << 10;
 
 impl Default for Options {

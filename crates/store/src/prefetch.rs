@@ -1,7 +1,7 @@
-//! Has the kernel read many values into its page cache at once, so that whoever then reads one after the other does not wait for
-//! the disk each time.
+//! Prefetching: asks the kernel to read many values into its page cache at once, so that a caller who then reads them one by
+//! one does not wait for the disk each time.
 //!
-//! This is only advice. Its failures are ignored: the reads that follow report them.
+//! Prefetching is only advice. Its failures are ignored, because the reads that follow report them.
 
 use std::{
     collections::BTreeMap,
@@ -21,46 +21,46 @@ use rustix::{
 /// How many messages to prefetch at once.
 pub const MESSAGES_AT_ONCE: usize = 64;
 
-/// No more is asked for at once, because other reads wait behind it.
+/// The most bytes that are prefetched at once, because other reads have to wait behind the prefetch.
 const MAX_BYTES: u64 = 16 << 20;
 
-/// The operations that a ring holds.
+/// The number of operations that fit into the submission queue of an io_uring.
 const RING_ENTRIES: u32 = 256;
 
-/// Where a value is stored.
+/// The range in a file where a value is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileRange {
-    /// The file.
+    /// The path of the file that holds the value.
     pub path: PathBuf,
-    /// Its first byte in the file.
+    /// The offset of the range's first byte in the file.
     pub offset: u64,
-    /// Its bytes.
+    /// The length of the range, in bytes.
     pub length: u32,
 }
 
-/// How the kernel is told.
+/// How the kernel is asked to prefetch values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PrefetchMethod {
-    /// With a system call for each value.
+    /// With one `posix_fadvise` call for each value.
     #[default]
     SystemCalls,
     /// With one io_uring submission for all values.
     IoUring,
 }
 
-/// Offsets and lengths, by file.
+/// The offsets and lengths to prefetch, grouped by file.
 type Ranges = BTreeMap<PathBuf, Vec<(u64, u32)>>;
 
 impl PrefetchMethod {
-    /// io_uring, if this process can use it.
+    /// Returns [`Self::IoUring`] after checking that this process can use io_uring.
     ///
     /// # Errors
-    /// If the kernel is older than Linux 6.6, or forbids it.
+    /// Fails if the kernel is older than Linux 6.6, or forbids io_uring.
     pub fn io_uring() -> io::Result<Self> {
         new_ring().map(|_| Self::IoUring)
     }
 
-    /// `None` stands for a value that needs no read of its own.
+    /// Prefetches these file ranges. `None` stands for a value that needs no read of its own.
     pub(crate) fn prefetch(self, values: impl Iterator<Item = Option<FileRange>>) {
         let ranges = cold_ranges(values, is_cached);
         if ranges.is_empty() {
@@ -77,7 +77,8 @@ impl PrefetchMethod {
     }
 }
 
-/// If the first value needs no read, the others are taken to be in memory too. Looking them up would slow down a warm server.
+/// Collects the ranges to prefetch. If the first value is in memory, the others are assumed to be too, and nothing is returned:
+/// looking them all up would slow down a server with a warm cache.
 fn cold_ranges(
     mut values: impl Iterator<Item = Option<FileRange>>,
     is_cached: fn(&FileRange) -> bool,
@@ -115,7 +116,7 @@ fn advise(ranges: &Ranges) -> io::Result<()> {
     Ok(())
 }
 
-/// Each call has a ring of its own, which costs less than one read from the disk.
+/// Prefetches with io_uring. Each call sets up a ring of its own, which costs less than one read from the disk.
 fn advise_in_ring(ranges: &Ranges) -> io::Result<()> {
     let mut ring = new_ring()?;
     let mut files = Vec::new();
@@ -129,7 +130,7 @@ fn advise_in_ring(ranges: &Ranges) -> io::Result<()> {
         operations.extend(ranges.iter().map(advise));
     }
 
-    // The first poll queues an operation, if the ring has room.
+    // The first poll of an operation submits it, if the ring has room. Keep polling until all operations have completed.
     let mut context = Context::from_waker(Waker::noop());
     let mut result = Ok(());
     loop {

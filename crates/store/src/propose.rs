@@ -1,10 +1,10 @@
-//! The answer to a command.
+//! The answer that a caller gets after proposing a command to the store.
 
 use serde::{Deserialize, Serialize};
 
 use crate::apply::{Outcome, Rejected};
 
-/// The answer to a proposal.
+/// The answer to a proposed command: its outcome, or the reason why there is none.
 pub type Answer = Result<Outcome, ProposeError>;
 
 /// Why a command has no outcome.

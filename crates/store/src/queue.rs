@@ -1,4 +1,4 @@
-//! The committer's queue, with limits on the number of tasks and their octets.
+//! The committer's queue of tasks, with limits on their number and their total size in bytes.
 
 use std::collections::VecDeque;
 
@@ -13,38 +13,39 @@ use crate::{apply::Outcome, command::Proposal, key::Key, options::Options, propo
 /// The answer to a task: the outcome of a command, if there is one.
 pub type Reply = Result<Option<Outcome>, ProposeError>;
 
-/// Something for the committer to do.
+/// A request to the committer: a command, a query, or a write of chunks.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Task {
-    /// Applies a command.
+    /// Applies a proposed command to the store.
     Propose(Box<Proposal>),
-    /// Looks up the first step of a message's history.
+    /// Checks whether a message was accepted, by looking up the key of the first step in its delivery history.
     Recall(Key),
-    /// Looks up the kept outcome of a command.
+    /// Looks up the stored outcome of the command with this id.
     Outcome(CommandId),
-    /// Writes chunks of a blob that nothing refers to yet, without a sync.
+    /// Writes chunks of a blob that no record refers to yet, without a sync.
     Write(Vec<(Key, Bytes)>),
-    /// Deletes chunks if the mark of their upload still exists.
+    /// Deletes the chunks of an upload, if the upload's marker record still exists.
     Discard {
-        /// The key of that mark.
+        /// The key of the upload's marker record. A command that accepts the blob deletes this record.
         upload: Key,
         /// The keys of all chunks that may have been written.
         chunks: Vec<Key>,
     },
     /// Changes nothing, and is answered after all tasks before it.
     Barrier,
-    /// Writes the values of these keys again if they are still in clear. For an object, it gives the tenant a key.
+    /// Encrypts the values of these keys if they are still in plain text. For the key of an object in the S3 bucket, it only
+    /// makes sure that the tenant has an encryption key.
     Encrypt(Vec<Key>),
 }
 
-/// A task in the queue.
+/// A task in the committer's queue, with the channel for its answer.
 #[derive(Debug)]
 pub struct Queued {
-    /// What is asked for.
+    /// The work that the committer is asked to do.
     pub task: Task,
-    /// Closed if the caller has stopped waiting.
+    /// The channel for the answer. It is closed if the caller has stopped waiting.
     pub reply: oneshot::Sender<Reply>,
-    /// What it counts towards [`Options::max_queue_octets`].
+    /// The bytes that this task counts towards [`Options::max_queue_octets`].
     pub octets: usize,
 }
 
@@ -53,7 +54,8 @@ impl Task {
         matches!(self, Self::Discard { .. })
     }
 
-    /// Whether the caller has stopped waiting for the reply. Some tasks are done although nobody waits.
+    /// Whether the task should be skipped because its caller has stopped waiting. Deletions of chunks and barriers are never
+    /// skipped.
     #[must_use]
     pub fn is_withdrawn(&self, reply: &oneshot::Sender<Reply>) -> bool {
         reply.is_closed() && !matches!(self, Self::Discard { .. } | Self::Barrier)
@@ -63,8 +65,9 @@ impl Task {
 #[derive(Debug)]
 pub(crate) struct Queue {
     waiting: Mutex<Waiting>,
+    /// Wakes the committer thread when a task arrives or the queue is closed.
     filled: Condvar,
-    /// The same for a replica, which has no thread.
+    /// Wakes an async consumer when a task arrives. A replica has such a consumer instead of a committer thread.
     notify: Notify,
     closing: Notify,
 }
@@ -74,7 +77,7 @@ struct Waiting {
     limits: Options,
     tasks: VecDeque<Queued>,
     octets: usize,
-    /// Why no more tasks are taken.
+    /// Set when the queue is closed: the error with which new tasks are refused.
     closed: Option<ProposeError>,
     /// Whether tasks are refused because a remote engine is unavailable.
     is_paused: bool,
@@ -102,28 +105,31 @@ impl Queue {
         self.lock().limits = options.clone();
     }
 
-    /// Adds a task, or refuses it at once if the queue is full or closed. Tasks without octets are never
-    /// refused because the queue is full: recalls must be answered, and discarded chunks free space.
+    /// Adds a task, or refuses it at once if the queue is full or closed. A task with a size of zero is never refused because
+    /// the queue is full: queries must be answered, and deletions of chunks free space.
     pub(crate) fn push(&self, task: Task, octets: usize) -> oneshot::Receiver<Reply> {
         let (reply, receiver) = oneshot::channel();
         let mut waiting = self.lock();
+
         let is_full = octets > 0
             && (waiting.tasks.len() >= waiting.limits.max_queue
                 || waiting.octets + octets > waiting.limits.max_queue_octets);
         let is_refused = is_full || (waiting.is_paused && !task.is_discard());
-        let refusal = waiting
-            .closed
-            .clone()
-            .or(is_refused.then_some(ProposeError::Overloaded));
-        if let Some(why) = refusal {
+        let mut refusal = waiting.closed.clone();
+        if refusal.is_none() && is_refused {
+            refusal = Some(ProposeError::Overloaded);
+        }
+        if let Some(error) = refusal {
             drop(waiting);
-            drop(reply.send(Err(why)));
+            drop(reply.send(Err(error)));
             return receiver;
         }
+
         waiting.octets += octets;
         waiting.tasks.push_back(Queued { task, reply, octets });
         let must_wake = std::mem::take(&mut waiting.committer_sleeps);
         drop(waiting);
+
         if must_wake {
             self.notify.notify_one();
             self.filled.notify_one();
@@ -141,8 +147,8 @@ impl Queue {
         !waiting.tasks.is_empty()
     }
 
-    /// Waits for a task without blocking.
-    pub(crate) async fn filled(&self) {
+    /// Waits for a task asynchronously, without blocking the thread.
+    pub(crate) async fn wait_for_task(&self) {
         let is_empty = || {
             let mut waiting = self.lock();
             waiting.committer_sleeps = waiting.tasks.is_empty();
@@ -154,14 +160,14 @@ impl Queue {
     }
 
     /// Waits until there is a task, or the store is being closed.
-    pub(crate) async fn filled_or_ending(&self) {
+    pub(crate) async fn wait_for_task_or_end(&self) {
         tokio::select! {
-            () = self.filled() => {}
-            () = self.ending() => {}
+            () = self.wait_for_task() => {}
+            () = self.wait_for_end() => {}
         }
     }
 
-    async fn ending(&self) {
+    async fn wait_for_end(&self) {
         loop {
             let closed = self.closing.notified();
             if self.is_ending() {
@@ -171,11 +177,13 @@ impl Queue {
         }
     }
 
-    /// Takes the tasks that share the next sync.
+    /// Takes the next group of tasks, which will share one sync. The first task is taken even if it exceeds the group's size
+    /// limit.
     pub(crate) fn take(&self) -> Vec<Queued> {
         let mut waiting = self.lock();
         let limits = &waiting.limits;
-        let (mut count, mut octets) = (0, 0);
+        let mut count = 0;
+        let mut octets = 0;
         for task in waiting.tasks.iter().take(limits.max_group.max(1)) {
             if count > 0 && octets + task.octets > limits.max_group_octets {
                 break;
@@ -183,11 +191,12 @@ impl Queue {
             octets += task.octets;
             count += 1;
         }
+
         waiting.octets -= octets;
         waiting.tasks.drain(..count).collect()
     }
 
-    /// Refuses new tasks; those that wait are still done.
+    /// Refuses new tasks. Tasks that are already waiting are still performed.
     pub(crate) fn close(&self) {
         self.lock().closed.get_or_insert(ProposeError::Unknown);
         self.filled.notify_one();
@@ -202,25 +211,28 @@ impl Queue {
         )
     }
 
-    /// Takes tasks again, unless the store has failed.
+    /// Accepts tasks again, unless the store has failed.
     pub(crate) fn reopen(&self) {
-        self.lock().closed.take_if(|why| *why != ProposeError::Poisoned);
+        self.lock()
+            .closed
+            .take_if(|error| *error != ProposeError::Poisoned);
     }
 
-    /// Refuses all tasks, also those that wait.
-    pub(crate) fn refuse(&self, why: &ProposeError) {
+    /// Closes the queue, and answers both waiting and new tasks with `error`.
+    pub(crate) fn refuse(&self, error: &ProposeError) {
         let mut waiting = self.lock();
-        waiting.closed = Some(why.clone());
+        waiting.closed = Some(error.clone());
         waiting.octets = 0;
         let tasks = std::mem::take(&mut waiting.tasks);
         drop(waiting);
+
         self.closing.notify_waiters();
         for task in tasks {
-            drop(task.reply.send(Err(why.clone())));
+            drop(task.reply.send(Err(error.clone())));
         }
     }
 
-    /// Refuses all tasks until [`Self::resume`]. Deletions of chunks stay, because nobody would repeat them.
+    /// Refuses waiting and new tasks until [`Self::resume`]. Deletions of chunks stay queued, because nobody would retry them.
     pub(crate) fn pause(&self) {
         let mut waiting = self.lock();
         waiting.is_paused = true;
@@ -238,13 +250,13 @@ impl Queue {
         self.lock().is_paused = false;
     }
 
-    /// How many tasks and octets wait.
+    /// The number of waiting tasks, and their total size in bytes.
     pub(crate) fn depth(&self) -> (usize, usize) {
         let waiting = self.lock();
         (waiting.tasks.len(), waiting.octets)
     }
 
-    /// Nothing panics while this lock is held.
+    /// Locks the queue. No code that can panic runs while this lock is held.
     fn lock(&self) -> MutexGuard<'_, Waiting> {
         self.waiting.lock()
     }

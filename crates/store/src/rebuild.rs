@@ -1,8 +1,8 @@
-//! Makes a consistent store of records of which any may be missing.
+//! Rebuilds a consistent store from a set of records of which any may be missing.
 //!
-//! Accounts, mailboxes, messages and the spool stay. What follows from them is computed again: names,
-//! indexes, counters. A missing record that others refer to is replaced by one with what is known: an account
-//! then has no password, and a mailbox that lost its name is called `Recovered-` and its id.
+//! Accounts, mailboxes, messages and the mail queue stay. Everything derived from them is computed again: names, indexes and
+//! counters. A missing record that others refer to is replaced by a record with whatever is still known: an account then has no
+//! password, and a mailbox that lost its name is called `Recovered-` and its id.
 
 mod bucket;
 mod collections;
@@ -42,15 +42,16 @@ use crate::{
     view::View,
 };
 
-/// How far the counters of UIDs, UIDVALIDITY, MODSEQ and documents are advanced when their newest values may be
-/// lost: none of them may name another message again.
+/// How far the counters of UIDs, UIDVALIDITY, MODSEQ and document ids are advanced when their newest values may be lost, so
+/// that no value that a client has seen is given to another message.
 const ADVANCE: u32 = 1 << 20;
-/// Added for each second of the age of a backup, so that a second restore also skips what was used after the first.
+/// The extra advance for each second of a backup's age. With it, a second restore of the same backup also skips the values that
+/// were used after the first restore.
 const ADVANCE_PER_SECOND: u64 = 4;
-/// The most that is added for the age, which is wrong if the clock is.
+/// The limit for the extra advance by a backup's age, because a wrong clock can make the age huge.
 const MAX_ADVANCE_FOR_AGE: u64 = 1 << 29;
 
-/// Whether a record follows from others: [`rebuild`] computes it again.
+/// Whether a record is derived from other records, so that [`rebuild`] computes it again.
 #[must_use]
 pub fn is_derived(key: &Key) -> bool {
     TENANT_NAMES.has(key)
@@ -70,32 +71,38 @@ pub fn is_derived(key: &Key) -> bool {
         || REMOVED_ITEMS.has(key)
 }
 
-/// Makes a consistent store of an engine's records, which must be without those that are
-/// [derived](is_derived). `lost` is told what is missing.
+/// Rebuilds a consistent store from an engine's records, which must not include [derived](is_derived) records. `lost` is called
+/// with a description of each thing that is missing.
 pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreError> {
     let rebuild = Rebuild { engine, lost };
+
+    // First make sure that every remaining record has the records that it depends on.
     rebuild.remove_damaged()?;
-    rebuild.find_mailboxes()?;
-    rebuild.find_collections()?;
-    rebuild.find_accounts()?;
-    rebuild.directory()?;
-    rebuild.mailboxes()?;
-    rebuild.collections()?;
-    rebuild.spool()?;
-    rebuild.uploads()?;
-    rebuild.archives()?;
-    rebuild.expunged()?;
-    rebuild.find_messages()?;
-    rebuild.inboxes()?;
+    rebuild.recover_mailboxes()?;
+    rebuild.recover_collections()?;
+    rebuild.recover_accounts()?;
+
+    // Then compute the indexes and counters, including the references to message data.
+    rebuild.rebuild_directory()?;
+    rebuild.rebuild_mailboxes()?;
+    rebuild.rebuild_collections()?;
+    rebuild.rebuild_spool()?;
+    rebuild.count_references_of_uploads()?;
+    rebuild.count_references_of_archives()?;
+    rebuild.count_references_of_expunged()?;
+
+    // Finally deal with the data that nothing refers to, and with the remaining tables.
+    rebuild.recover_orphaned_messages()?;
+    rebuild.ensure_inboxes()?;
     rebuild.remove_orphans()?;
-    rebuild.objects()?;
-    rebuild.properties()?;
-    rebuild.scripts()?;
+    rebuild.rebuild_objects()?;
+    rebuild.rebuild_properties()?;
+    rebuild.rebuild_scripts()?;
     advance_counters(engine, Duration::ZERO)
 }
 
-/// Advances the counters of UIDs, UIDVALIDITY and MODSEQ after the newest commands were lost. Clients are
-/// told that all messages that they know and that are missing have vanished.
+/// Advances the counters of UIDs, UIDVALIDITY and MODSEQ after the newest commands were lost. Clients are then told that every
+/// message which they know, but which is missing now, has vanished.
 pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Result<(), StoreError> {
     let for_age = backup_age.as_secs().saturating_mul(ADVANCE_PER_SECOND);
     let advance = ADVANCE + for_age.min(MAX_ADVANCE_FOR_AGE) as u32;
@@ -119,7 +126,7 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
         writer.put(mailbox::account_state(tenant, id), &state)?;
     }
 
-    // Mailboxes take the new MODSEQ of their account.
+    // Flush the accounts first, because each mailbox takes the new MODSEQ of its account.
     writer.flush()?;
     for row in STATES.all(&view)? {
         let (tenant, id, row) = row?;
@@ -148,7 +155,7 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
     writer.flush()
 }
 
-/// Writes small records in groups, because a remote engine commits and syncs each group.
+/// Collects small records and writes them in groups, because a remote engine commits and syncs each group.
 struct GroupWriter<'e> {
     engine: &'e dyn Engine,
     writes: Vec<Write>,
@@ -221,7 +228,7 @@ impl Rebuild<'_> {
         self.engine.write(Group::new(vec![(key, None)], false))
     }
 
-    /// Removes the records of a table whose id has no record in another one.
+    /// Removes each record of `table` whose id has no record in the table `owners`.
     fn remove_without(&self, table: &TableId, owners: &TableId) -> Result<(), StoreError> {
         for key in table.keys(&self.view())? {
             let key = key?;
@@ -232,23 +239,29 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// Counts the references of uploads, and forgets those without data.
-    fn uploads(&self) -> Result<(), StoreError> {
+    /// Counts the references from JMAP uploads to their blobs, and drops the uploads whose data is lost.
+    fn count_references_of_uploads(&self) -> Result<(), StoreError> {
         for row in UPLOADED_BLOBS.all(&self.view())? {
-            let ((tenant, account, UploadedBlobs(all)), mut kept) = (row?, Vec::new());
+            let (tenant, account, UploadedBlobs(all)) = row?;
+            let mut kept = Vec::new();
             for (blob, octets) in all {
-                kept.extend(self.refer(tenant, blob, Some(octets))?.map(|_| (blob, octets)));
+                if self.add_blob_reference(tenant, blob, Some(octets))?.is_some() {
+                    kept.push((blob, octets));
+                }
             }
             self.put(&UPLOADED_BLOBS.named(tenant, &account), &UploadedBlobs(kept))?;
         }
         Ok(())
     }
 
-    /// Counts the references of archived messages, and forgets those without data.
-    fn archives(&self) -> Result<(), StoreError> {
+    /// Counts the references from archived messages to their blobs, and drops the messages whose data is lost.
+    fn count_references_of_archives(&self) -> Result<(), StoreError> {
         for row in ARCHIVED.all(&self.view())? {
             let (tenant, id, row) = row?;
-            if self.refer(tenant, row.blob, Some(row.octets))?.is_none() {
+            if self
+                .add_blob_reference(tenant, row.blob, Some(row.octets))?
+                .is_none()
+            {
                 (self.lost)(format!("archived message {id}"));
                 self.delete(ARCHIVED.named(tenant, &id))?;
             }
@@ -256,12 +269,12 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// The same for deleted messages that can come back.
-    fn expunged(&self) -> Result<(), StoreError> {
+    /// Counts the references from deleted but restorable messages to their blobs, and drops the messages whose data is lost.
+    fn count_references_of_expunged(&self) -> Result<(), StoreError> {
         for row in EXPUNGED.all(&self.view())? {
             let (tenant, name, row) = row?;
             let bytes = row.size.saturating_sub(row.prefix.len() as u64);
-            if self.refer(tenant, row.blob, Some(bytes))?.is_none() {
+            if self.add_blob_reference(tenant, row.blob, Some(bytes))?.is_none() {
                 self.delete(EXPUNGED.named(tenant, &name))?;
             }
         }
@@ -289,8 +302,8 @@ impl Rebuild<'_> {
     }
 }
 
-/// Names and records that are written here are well formed.
+/// Converts an error that cannot occur, because the names and records that the rebuild writes are well formed.
 #[expect(clippy::needless_pass_by_value, reason = "it is given to map_err")]
-fn impossible(why: impl ToString) -> StoreError {
-    StoreError::Unreadable(why.to_string())
+fn impossible(error: impl ToString) -> StoreError {
+    StoreError::Unreadable(error.to_string())
 }

@@ -1,11 +1,13 @@
-//! The store of a member of a cluster. It has no committer thread: the replicated log calls the same steps one by one.
+//! The store of a member of a cluster. Such a store has no committer thread: the replicated log calls the committer's steps one
+//! by one.
 //!
-//! Each node [takes](Replica::take) the tasks that wait. The leader [evaluates](Evaluation) those of all nodes, which gives
-//! writes and answers. When a majority has these, each node [writes](Replica::write) them and
-//! [answers](PendingTasks::answer) its own callers. Only the leader runs commands, so versions of them may differ.
+//! Each node [takes](Replica::take) its waiting tasks. The leader [evaluates](Evaluation) the tasks of all nodes, which gives
+//! writes and answers. When a majority of the nodes has stored these in its log, each node [applies the writes](Replica::write)
+//! and [answers](PendingTasks::answer) its own callers. Only the leader runs commands, so nodes may have different versions of
+//! a command's code.
 //!
-//! Answers and changes are encoded apart from the writes. A node that cannot decode them, because the leader has a newer version,
-//! still applies the entry; otherwise it would stop there at every start.
+//! Answers and changes are encoded apart from the writes. A node that cannot decode them, because the leader has a newer
+//! version, still applies the log entry; otherwise the node would stop at that entry at every start.
 
 use std::{
     collections::VecDeque,
@@ -33,20 +35,21 @@ use crate::{
     shared::Core,
 };
 
-/// No further task is sent to the leader, or evaluated for the same entry, after this many octets.
+/// Once a request to the leader, or a log entry, has reached this many bytes, no further task is added to it.
 const ENOUGH_OCTETS: usize = 4 << 20;
-/// Tasks that the leader takes from one request. The others are sent again.
+/// The most tasks that the leader takes from one request. The sender sends the remaining tasks again.
 const MAX_FORWARDED: usize = 4096;
-/// Deletions of chunks that are kept while there is no leader. Further ones are left to the next start.
+/// The most deletions of chunks that are kept while there is no leader. Further deletions are left to the cleanup at the next
+/// start.
 const MAX_DEFERRED: usize = 4096;
-/// How often a write is tried on a full disk.
+/// The delay between two attempts to write on a full disk.
 const FULL_DISK_PAUSE: Duration = Duration::from_millis(200);
 
-/// Begins a sealed list of changes. A clear one begins with its length, and is never empty.
+/// The first byte of an encrypted list of changes. A plain list begins with its length instead, which is never 0.
 const SEALED_CHANGES: u8 = 0;
 const CHANGES_CONTEXT: &[u8] = b"changes";
 
-/// The key under which the log notes its position with each write that is not synced.
+/// The key under which the replicated log stores its position, together with each unsynced write.
 #[must_use]
 pub fn applied_key() -> Key {
     Key {
@@ -55,19 +58,19 @@ pub fn applied_key() -> Key {
     }
 }
 
-/// What the replicated log may do with a store.
+/// The interface through which a cluster's replicated log drives a store.
 #[derive(Clone, Debug)]
 pub struct Replica(pub(crate) Arc<Core>);
 
-/// Tasks of one node, in their order.
+/// The tasks of one node, in the order in which they were queued.
 #[derive(Debug)]
 pub struct TaskList(Vec<Arc<Task>>);
 
-/// The answers to the first tasks of a list.
+/// The answers to the first tasks of a [`TaskList`]. Tasks that did not fit into the log entry have no answer yet.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct TaskAnswers {
     count: usize,
-    /// A list of [`Reply`].
+    /// An encoded list of [`Reply`] values.
     replies: Bytes,
 }
 
@@ -75,38 +78,40 @@ pub struct TaskAnswers {
 #[derive(Debug, Default)]
 pub struct PendingTasks(VecDeque<(Arc<Task>, oneshot::Sender<Reply>)>);
 
-/// What tasks change: the same octets on every node.
+/// The writes and changes of a group of tasks, as the leader has evaluated them. Every node applies the same bytes.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct EvaluatedGroup {
     writes: Vec<Write>,
-    /// Lists of [`Committed`].
+    /// Encoded lists of [`Committed`] values, for the change feed.
     changes: Vec<Bytes>,
     commands: u64,
     sequence: u64,
 }
 
-/// A group while the leader evaluates it. The group before it must have been written, or never be.
+/// A group of tasks that the leader is evaluating. The previous group must have been written already, or be abandoned for good.
 pub struct Evaluation<'r>(Batch<'r>);
 
 impl Replica {
-    /// Lets tasks into the queue. Until then they are refused.
+    /// Opens the queue for tasks. Until this call, a replica refuses all tasks.
     pub fn open_queue(&self) {
         self.0.queue.reopen();
     }
 
-    /// Refuses the tasks that wait, and all further ones.
+    /// Closes the queue: both waiting and new tasks are refused.
     pub fn close_queue(&self) {
         self.0.queue.refuse(&ProposeError::Unknown);
     }
 
-    /// Waits for tasks, and adds them to `pending`. Cancel safe.
+    /// Waits for tasks, and adds them to `pending`. Safe to cancel.
     pub async fn take(&self, pending: &mut PendingTasks) {
-        self.0.queue.filled().await;
+        self.0.queue.wait_for_task().await;
         let tasks = self.0.queue.take().into_iter();
-        pending.0.extend(tasks.map(|it| (Arc::new(it.task), it.reply)));
+        pending
+            .0
+            .extend(tasks.map(|queued| (Arc::new(queued.task), queued.reply)));
     }
 
-    /// Decodes the tasks of another node. Its commands get the time of this one.
+    /// Decodes the tasks that another node has sent. Their commands get `now`, this node's time, as their timestamp.
     pub fn decode(&self, mut octets: &[u8], now: Timestamp) -> postcard_1::Result<TaskList> {
         let mut tasks = Vec::new();
         while !octets.is_empty() && tasks.len() < MAX_FORWARDED {
@@ -123,20 +128,23 @@ impl Replica {
         Ok(TaskList(tasks))
     }
 
-    /// Begins the next group. Blocks.
+    /// Begins the evaluation of the next group of tasks. Blocks.
     pub fn evaluate(&self) -> Result<Evaluation<'_>, StoreError> {
         let sequence = sequence::decode(self.0.engine.get(&sequence::key())?)?;
         Ok(Evaluation(Batch::new(&self.0, sequence)))
     }
 
-    /// Writes a committed group and the record at [`applied_key`] without a sync, and publishes its changes. Blocks.
+    /// Writes a committed group without a sync, and publishes its changes. `applied` is the log's position, a write to
+    /// [`applied_key`]. Blocks.
     pub fn write(&self, mut group: EvaluatedGroup, applied: Write) -> Result<(), StoreError> {
-        // Groups that were appended to each other may have the same keys.
+        // Groups that were appended to each other may write the same key twice. Keep only the last write to each key.
         if !group.writes.is_sorted_by(|(one, _), (other, _)| one < other) {
             group.writes = Writes::from_iter(group.writes).into_iter().collect();
         }
         group.writes.push(applied);
-        let (core, start) = (&self.0, Instant::now());
+
+        let core = &self.0;
+        let start = Instant::now();
         let octets: usize = group
             .writes
             .iter()
@@ -145,17 +153,18 @@ impl Replica {
         if group.writes.iter().any(|(key, _)| WEBHOOKS.has(key)) {
             core.has_webhooks.store(true, SeqCst);
         }
+
         self.write_when_there_is_room(&Group::new(group.writes, false))?;
         core.count_write(group.commands, octets, start, group.sequence);
         publish(core, &group.changes)
     }
 
-    /// See [`Engine::start_writeback`](crate::engine::Engine::start_writeback).
+    /// Starts to write unsynced groups to the disk; see [`Engine::start_writeback`](crate::engine::Engine::start_writeback).
     pub fn start_writeback(&self) {
         self.0.engine.start_writeback();
     }
 
-    /// Writes records of this node, and makes them and all before them durable. Blocks.
+    /// Writes records that belong to this node only, and makes them and all earlier writes durable. Blocks.
     pub fn sync(&self, writes: Vec<Write>) -> Result<(), StoreError> {
         let sequence = self.0.statistics().sequence;
         self.write_when_there_is_room(&Group::new(writes, true))?;
@@ -163,23 +172,24 @@ impl Replica {
         Ok(())
     }
 
-    /// What the cluster has committed cannot be refused, so a full disk is waited out unless the node is stopping.
+    /// Writes a group, and retries while the disk is full, unless the node is stopping. A write that the cluster has committed
+    /// cannot be refused.
     fn write_when_there_is_room(&self, group: &Group) -> Result<(), StoreError> {
         loop {
             match self.0.write(group.clone()) {
                 Err(StoreError::Full) if !self.0.queue.is_ending() => std::thread::sleep(FULL_DISK_PAUSE),
-                written => return written.inspect_err(|why| self.0.poison(why.to_string())),
+                written => return written.inspect_err(|error| self.0.poison(error.to_string())),
             }
         }
     }
 
-    /// Whether this node has streams of events.
+    /// Whether a client of this node is subscribed to a stream of events.
     #[must_use]
     pub fn has_subscribers(&self) -> bool {
         self.0.has_subscribers()
     }
 
-    /// Says whether other nodes have streams of events.
+    /// Records whether a client of any other node is subscribed to a stream of events.
     pub fn set_remote_subscribers(&self, has_any: bool) {
         self.0.has_remote_subscribers.store(has_any, SeqCst);
     }
@@ -207,14 +217,14 @@ impl TaskAnswers {
         }
     }
 
-    /// Replaces the answers, because their writes are not made.
+    /// Replaces all answers by [`ProposeError::Overloaded`], for a group whose writes will not be made.
     pub fn refuse(&mut self) {
         *self = Self::new(&vec![Err(ProposeError::Overloaded); self.count]);
     }
 }
 
 impl PendingTasks {
-    /// Whether all are answered.
+    /// Whether no task is waiting for its answer.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -226,7 +236,7 @@ impl PendingTasks {
         TaskList(self.0.iter().map(|(task, _)| Arc::clone(task)).collect())
     }
 
-    /// Answers the first tasks of the last list.
+    /// Sends `answers` to the callers of the first tasks that [`Self::list`] last returned.
     pub fn answer(&mut self, answers: TaskAnswers) {
         let replies: Vec<Reply> = postcard::from_bytes(&answers.replies).unwrap_or_default();
         let mut replies = replies.into_iter();
@@ -235,19 +245,19 @@ impl PendingTasks {
         }
     }
 
-    /// Answers with an error. Deletions of chunks stay, because nobody would repeat them.
-    pub fn fail(&mut self, why: &ProposeError) {
+    /// Answers all pending tasks with an error. Deletions of chunks stay pending, because nobody would retry them.
+    pub fn fail(&mut self, error: &ProposeError) {
         for (task, reply) in std::mem::take(&mut self.0) {
             match *task {
                 Task::Discard { .. } if self.0.len() < MAX_DEFERRED => self.0.push_back((task, reply)),
-                _ => drop(reply.send(Err(why.clone()))),
+                _ => drop(reply.send(Err(error.clone()))),
             }
         }
     }
 }
 
 impl EvaluatedGroup {
-    /// Adds the group after it.
+    /// Appends the group that follows this group in the log, so that both are written together.
     pub fn append(&mut self, next: Self) {
         self.writes.extend(next.writes);
         self.changes.extend(next.changes);
@@ -257,7 +267,7 @@ impl EvaluatedGroup {
 }
 
 impl Evaluation<'_> {
-    /// Whether the group takes no more tasks.
+    /// Whether the group has reached its size limit and takes no more tasks.
     #[must_use]
     pub const fn is_full(&self) -> bool {
         self.0.octets >= ENOUGH_OCTETS
@@ -266,15 +276,23 @@ impl Evaluation<'_> {
     /// Evaluates tasks until the group is full. Blocks.
     pub fn add(&mut self, tasks: &TaskList) -> TaskAnswers {
         self.0.reserve(tasks.0.len());
-        let perform = |task: &Arc<Task>| (!self.is_full()).then(|| self.0.perform(task));
-        TaskAnswers::new(&tasks.0.iter().map_while(perform).collect::<Vec<_>>())
+
+        let mut replies = Vec::new();
+        for task in &tasks.0 {
+            if self.is_full() {
+                break;
+            }
+            replies.push(self.0.perform(task));
+        }
+        TaskAnswers::new(&replies)
     }
 
-    /// The group. Its writes are sorted, so that the same tasks always give the same octets.
+    /// Ends the evaluation and returns the group. Its writes are sorted, so that the same tasks always give the same bytes.
     #[must_use]
     pub fn finish(mut self) -> EvaluatedGroup {
         let mut writes = self.0.take_writes();
         writes.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+
         let changes = Some(&self.0.changes).filter(|changes| !changes.is_empty());
         let sealer = self.0.sealer.clone().unwrap_or_default();
         EvaluatedGroup {
@@ -289,23 +307,24 @@ impl Evaluation<'_> {
     }
 }
 
-/// Gives encoded changes to the subscribers.
+/// Decodes lists of changes, and sends them to the subscribers of the change feed.
 pub(crate) fn publish(core: &Core, lists: &[Bytes]) -> Result<(), StoreError> {
     // Without the master key this node could not read the next records, and must not serve clients any longer.
-    let sealer = core.sealer().map_err(|why| {
-        core.poison(format!("the cluster has turned encryption on, and {why}"));
-        StoreError::Poisoned(why.to_string())
+    let sealer = core.sealer().map_err(|error| {
+        core.poison(format!("the cluster has turned encryption on, and {error}"));
+        StoreError::Poisoned(error.to_string())
     })?;
 
     for changes in lists {
-        // An empty list makes subscribers read again.
+        // Changes that cannot be decoded become an empty list, which tells subscribers to reload their state.
         let changes = decode_changes(changes, sealer).unwrap_or_default();
         drop(core.feed.send(Arc::new(changes)));
     }
     Ok(())
 }
 
-/// Changes have subjects and addresses, and are stored in the log.
+/// Encodes changes for the replicated log. They are encrypted if the store is, because they contain subjects and addresses of
+/// mail.
 pub(crate) fn encode_changes(changes: &[Committed], sealer: Option<&Sealer>) -> Bytes {
     let clear = encode(changes);
     let Some(sealer) = sealer else { return clear };
@@ -333,7 +352,7 @@ mod tests {
     use super::*;
     use crate::{engine::memory::MemoryEngine, feed::Feed, options::Options, store::Store};
 
-    /// A list with one value of a variant that this version lacks.
+    /// An encoded list with one value, of an enum variant that this version does not know.
     const UNKNOWN: Bytes = Bytes::from_static(&[1, 1, 1, 127]);
 
     #[test]

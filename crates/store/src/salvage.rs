@@ -1,4 +1,4 @@
-//! Copies what can be read of a damaged store into a new one.
+//! Salvage: copies everything that can still be read from a damaged store into a new store.
 
 mod sealed;
 
@@ -24,21 +24,24 @@ use crate::{
     verify::{CheckSummary, verify_records},
 };
 
-/// What happens during a salvage.
+/// A report about the progress or the losses of a salvage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SalvageEvent {
-    /// How many records were read so far.
+    /// The number of records that were read so far.
     Read(u64),
-    /// What cannot be read, or is not complete.
+    /// A description of something that cannot be read, or is not complete.
     Lost(String),
 }
 
-/// Copies what can be read of a store into a new data directory. The damaged store is only read.
+/// Copies everything that can still be read from the store in `from` into the new data directory `to`. The damaged store is
+/// only read.
 ///
-/// Sealed records are only copied: [`Store::finish_salvage`](crate::store::Store::finish_salvage) does the rest, with the key.
+/// Encrypted records are only copied. [`Store::finish_salvage`](crate::store::Store::finish_salvage) repairs them later, with
+/// the key.
 ///
 /// # Errors
-/// [`BackupError`] if the store is in use or does not exist, or if the new one cannot be written; then start again.
+/// Fails if the damaged store is in use or does not exist, or if the new store cannot be written. The salvage can then be
+/// started again.
 pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<CheckSummary, BackupError> {
     let layout = Layout::of(from);
     let lock = File::open(&layout.lock).ok().map(Lock::try_take).transpose();
@@ -49,6 +52,7 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
     if let Err(error @ OpenError::Format { .. }) = layout.read_format() {
         return Err(error.into());
     }
+
     let lost = |what| report(SalvageEvent::Lost(what));
     let mut store = NewStore::begin(to)?;
     let mut read = 0;
@@ -64,7 +68,8 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
         }
     };
 
-    // No record refers to legal holds, so only the place of the damage tells whether some may be lost.
+    // No record refers to legal holds, so a lost hold leaves no trace. Only the place of the damage tells whether holds may be
+    // lost.
     let may_lack_holds = Cell::new(!has_intact_journals(&layout.store));
     let unreadable = |what: String| {
         if !is_outside_directory(&layout.store, &what) {
@@ -101,7 +106,7 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
     Ok(summary)
 }
 
-/// Makes a consistent store of the copied records, and checks it.
+/// Rebuilds a consistent store from the copied records, and verifies the result.
 fn repair(
     engine: &dyn Engine,
     may_lack_holds: bool,
@@ -118,12 +123,15 @@ fn repair(
     Ok(summary.expect_or_default("nothing stops the check"))
 }
 
-/// Reading the journals does not notice a damaged key, because it ignores the checksums of batches.
+/// Whether the journals pass their checksums. Salvage itself ignores the checksums of batches, and so would not notice a
+/// damaged key.
 fn has_intact_journals(store: &Path) -> bool {
-    Journals::check(store).is_ok_and(|it| !it.is_empty() && it.damage.is_none() && it.torn_octets() == 0)
+    Journals::check(store).is_ok_and(|journals| {
+        !journals.is_empty() && journals.damage.is_none() && journals.torn_octets() == 0
+    })
 }
 
-/// Whether the report of a loss names the files of another keyspace than the directory, which has the legal holds.
+/// Whether the description of a loss names the files of a keyspace other than `Directory`, which holds the legal holds.
 fn is_outside_directory(store: &Path, loss: &str) -> bool {
     Keyspace::ALL.into_iter().zip(1..).any(|(space, number)| {
         let files = store.join(format!("keyspaces/{number}"));

@@ -1,11 +1,13 @@
-//! Sealing: the encryption of records. Chunks have their own, in [`blob`](crate::blob).
+//! Sealing: the encryption of records. Chunks of messages are encrypted separately, in [`blob`](crate::blob).
 //!
-//! A value is sealed when it leaves a batch of commands, and opened when a command or a [`View`] reads it. So commands and queries
-//! see only clear records, while the engine, the replicated log, backups and copies for other nodes have only sealed ones.
+//! A value is sealed (encrypted) when it leaves a batch of commands, and opened (decrypted) when a command or a [`View`] reads
+//! it. So commands and queries see only plain-text records, while the engine, the replicated log, backups and copies for other
+//! nodes have only sealed records.
 //!
-//! Each value says whether it is sealed, so a store can have both kinds while [`OldData`] is encrypted. A sealed record is
-//! `0x81 · id of the key (4) · output of the [Sealer] · CRC-32 (4)`. Its checksum is that of any record, so damage is found without a
-//! key. A record whose key is missing is [unreadable](StoreError::Unreadable), never damaged or absent.
+//! Each value says whether it is sealed, so a store can have both kinds while [`OldData`] is being encrypted. A sealed record
+//! is `0x81 · id of the key (4) · output of the [Sealer] · CRC-32 (4)`. Its checksum is computed like that of any record, so
+//! damage is found without a key. A record whose key is missing is [unreadable](StoreError::Unreadable), never damaged or
+//! absent.
 
 pub mod key_file;
 mod old_data;
@@ -41,26 +43,28 @@ use crate::{
     view::View,
 };
 
-/// In place of the version of a record.
+/// The first byte of an encrypted record. A plain-text record has its version number there.
 const SEALED_RECORD: u8 = 0x81;
 
-/// The free space for [`Store::scrub`], which fills a journal.
+/// The free bytes that [`Store::scrub`] needs, because it fills a journal with dummy values.
 const SCRUB_BYTES: u64 = 192 << 20;
 
-/// In the folder of the engine, so that it vanishes when a node replaces its store.
+/// The marker file that says that [`Store::scrub`] has finished. It is in the engine's folder, so that it vanishes when a node
+/// replaces its store.
 const SCRUBBED: &str = "store/scrubbed";
 
-/// Whether the records of a key's table are sealed. Those of a new table are.
+/// Whether the records of a key's table are encrypted. Only the tables listed here stay in plain text, so a new table is
+/// encrypted by default.
 fn is_secret(key: &Key) -> bool {
     let clear = [
-        // They open the others.
+        // These records are needed to decrypt all other records.
         *ENCRYPTION_MARKS,
         *WRAPPED_KEYS,
-        // A restore advances them without a key.
+        // A restore must advance these counters without having the encryption key.
         *ACCOUNT_STATES,
         *STATES,
         *COLLECTION_STATES,
-        // Only numbers, and read or written in large amounts.
+        // These records contain only numbers, and are read or written in large amounts.
         *TENANT_STATES,
         *MESSAGES,
         *CHANGED,
@@ -75,12 +79,13 @@ fn is_secret(key: &Key) -> bool {
     }
 }
 
-/// Whether a stored value is an intact sealed record.
+/// Whether a stored value is an encrypted record with a correct checksum.
 pub(crate) fn is_sealed_record(stored: &[u8]) -> bool {
     stored.first() == Some(&SEALED_RECORD) && record::has_checksum(stored)
 }
 
-/// Whether a stored value has yet to be encrypted. A damaged one is left alone, or it would replace the intact ones of other nodes.
+/// Whether a stored value is in plain text but should be encrypted. A damaged value is left alone, because rewriting it would
+/// replace the intact copies on other nodes.
 pub(crate) fn is_exposed(key: &Key, stored: &[u8]) -> bool {
     if CHUNKS.has(key) {
         return chunk::is_clear(stored);
@@ -88,30 +93,30 @@ pub(crate) fn is_exposed(key: &Key, stored: &[u8]) -> bool {
     is_secret(key) && stored.first() != Some(&SEALED_RECORD) && record::has_checksum(stored)
 }
 
-pub(crate) fn unreadable(why: EncryptionError) -> StoreError {
-    match why {
+pub(crate) fn unreadable(error: EncryptionError) -> StoreError {
+    match error {
         EncryptionError::Store(error) => error,
-        why => StoreError::Unreadable(why.to_string()),
+        other => StoreError::Unreadable(other.to_string()),
     }
 }
 
-/// A record cannot be moved to another key.
-fn context(space: Keyspace, key: &[u8]) -> Vec<u8> {
+/// The additional authenticated data for a record's encryption. It keeps the record from being moved to another key.
+fn authenticated_data(space: Keyspace, key: &[u8]) -> Vec<u8> {
     [space.name().as_bytes(), b":", key].concat()
 }
 
-/// Seals the records among these writes.
+/// Encrypts the values of those writes that belong to encrypted tables.
 pub(crate) fn seal_records(sealer: &Sealer, writes: &mut [Write]) {
     for (key, value) in writes {
         let Some(value) = value.as_mut().filter(|_| is_secret(key)) else {
             continue;
         };
 
-        // No spare capacity: the memtable keeps this allocation, and counts only its length.
+        // Allocate no spare capacity: the memtable keeps this allocation, but counts only its length.
         let mut stored = Vec::with_capacity(1 + sealer.id.len() + value.len() + Sealer::ADDED_BYTES + 4);
         stored.push(SEALED_RECORD);
         stored.extend_from_slice(&sealer.id);
-        sealer.seal(&context(key.space, &key.bytes), value, &mut stored);
+        sealer.seal(&authenticated_data(key.space, &key.bytes), value, &mut stored);
 
         let checksum = crc32fast::hash(&stored);
         stored.extend_from_slice(&checksum.to_be_bytes());
@@ -120,7 +125,7 @@ pub(crate) fn seal_records(sealer: &Sealer, writes: &mut [Write]) {
 }
 
 impl Keyring {
-    /// The clear form of a stored value. A damaged one is returned as it is, and reported when it is decoded.
+    /// Decrypts a stored value if it is encrypted. A damaged value is returned unchanged, and is reported when it is decoded.
     pub(crate) fn unseal(
         &self,
         records: KeyRecords<'_>,
@@ -140,14 +145,15 @@ impl Keyring {
             ));
         };
 
-        // The key is right, so a failure means that the record was changed or moved.
-        let clear = sealer.open(&context(space, key), sealed);
+        // The encryption key is right, so a failure means that the record was altered or moved.
+        let clear = sealer.open(&authenticated_data(space, key), sealed);
         Ok(clear.map_or(stored, Bytes::from))
     }
 }
 
 impl Core {
-    /// A store whose mark cannot be read must stay as usable as its damage allows, so its format decides then.
+    /// Whether the store encrypts its records. If the marker record is unreadable, the format number decides, so that a damaged
+    /// store stays as usable as possible.
     fn is_sealed(&self) -> bool {
         match self.key_record(&sealed_mark()) {
             Ok(mark) => mark.is_some(),
@@ -159,7 +165,7 @@ impl Core {
         }
     }
 
-    /// `None` unless the store seals its records.
+    /// The sealer that encrypts records; `None` if the store does not encrypt its records.
     pub(crate) fn sealer(&self) -> Result<Option<&Sealer>, EncryptionError> {
         if !self.is_sealed() {
             return Ok(None);
@@ -167,7 +173,7 @@ impl Core {
         self.keyring.sealer(&|key| self.key_record(key)).map(Some)
     }
 
-    /// The newest value of a key, in clear.
+    /// Reads the newest value of a key, decrypted if necessary.
     pub(crate) fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         self.unseal(key, self.engine.get(key)?)
     }
@@ -180,7 +186,7 @@ impl Core {
         stored.map(unseal).transpose()
     }
 
-    /// Writes a group, and the files that depend on the keys in it.
+    /// Writes a group. If the group changes encryption keys or markers, also updates the files `format` and `root-key`.
     pub(crate) fn write_with_keys(&self, mut group: Group) -> Result<(), StoreError> {
         let is_of_keys = |(key, _): &Write| ENCRYPTION_MARKS.has(key) || WRAPPED_KEYS.has(key);
         if !group.writes.iter().any(is_of_keys) {
@@ -190,7 +196,7 @@ impl Core {
         let mark = sealed_mark();
         if group.writes.iter().any(|(key, _)| *key == mark) {
             self.raise_format()?;
-            // Otherwise a power cut could leave a replica with sealed records, but without the keys for them.
+            // Force a sync. Otherwise a power cut could leave a replica with encrypted records, but without the keys for them.
             group.sync = true;
         }
         self.keyring.write(&*self.engine, group)?;
@@ -204,13 +210,14 @@ impl Core {
         };
         Layout::of(dir)
             .write_format(SEALED_FORMAT)
-            .map_err(|why| match why {
+            .map_err(|error| match error {
                 OpenError::Io { source, .. } if disk::is_full(&source) => StoreError::Full,
-                why => StoreError::Poisoned(why.to_string()),
+                other => StoreError::Poisoned(other.to_string()),
             })
     }
 
-    /// A full disk must not stop the store, which has the keys itself.
+    /// Updates the file `root-key`, and only logs a failure. A full disk must not stop the store, whose own records have the
+    /// keys too.
     pub(crate) fn update_key_file(&self) {
         if let Err(why) = key_file::update(self) {
             tracing::error!(%why, "cannot update the file root-key; the next start tries again");
@@ -219,22 +226,24 @@ impl Core {
 }
 
 impl View {
-    /// Whether new records are sealed.
+    /// Whether the store encrypts new records.
     pub fn is_sealed(&self) -> Result<bool, StoreError> {
         self.has(&sealed_mark())
     }
 
-    /// Whether records are sealed, and all data from before has been encrypted.
+    /// Whether the store encrypts its records, and has finished encrypting all data from before encryption was turned on.
     pub fn is_all_encrypted(&self) -> Result<bool, StoreError> {
         self.has(&complete_mark())
     }
 }
 
 impl Store {
-    /// What seals the records of this store, and files beside it; `None` unless it seals them.
+    /// The sealer that encrypts the records of this store, and files beside it; `None` if the store does not encrypt its
+    /// records.
     ///
     /// # Errors
-    /// If the store is locked. It must not be served then. After one success this never fails for lack of the master key.
+    /// Fails if the store is locked because its master key is missing or wrong. The store must not serve clients then. After
+    /// one success, this function never fails for lack of the master key.
     pub fn sealer(&self) -> Result<Option<&Sealer>, EncryptionError> {
         self.core().sealer()
     }
@@ -254,10 +263,10 @@ impl Store {
             .is_none_or(|dir| dir.join(SCRUBBED).exists())
     }
 
-    /// Removes the clear copies of [`OldData`] from the engine's files. Blocks for long; `watch` may stop the work.
+    /// Erases the plain-text copies of [`OldData`] from the engine's files. Blocks for a long time; `watch` may stop the work.
     ///
     /// # Errors
-    /// For example for lack of free space. Nothing is lost, and it can be repeated.
+    /// Fails, for example, for lack of free space. No data is lost, and the call can be repeated.
     pub fn scrub(&self, watch: &dyn Fn() -> ControlFlow<()>) -> Result<(), StoreError> {
         let core = self.core();
         let (Some(dir), Some(gauge)) = (&core.keyring.dir, &core.gauge) else {
@@ -270,6 +279,6 @@ impl Store {
         let _compacting = core.compacting.lock();
         core.engine.scrub(&|| gauge.for_reclaiming(), watch)?;
         disk::write_file(&dir.join(SCRUBBED), 0o600, &[])
-            .map_err(|why| StoreError::Uncompacted(why.to_string()))
+            .map_err(|error| StoreError::Uncompacted(error.to_string()))
     }
 }

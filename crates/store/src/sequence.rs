@@ -1,10 +1,11 @@
-//! The number of the newest command: as a record, written with every group, and in the file `mark`.
+//! The sequence number of the newest command. It is stored twice: as a record that is written with every group, and in the file
+//! `mark` (the "sequence mark").
 //!
-//! The engine takes damage at the end of its journal for an unfinished write, and drops it. A recovered
-//! record below the number in the file shows that durable commands were lost. The file is written after each
-//! synced group but synced only now and then: after a power cut it may be behind, never ahead.
+//! The engine mistakes damage at the end of its journal for an unfinished write, and drops the damaged part. If the recovered
+//! record is lower than the number in the file, durable commands were lost. The file is written after each synced group, but is
+//! itself synced only now and then: after a power cut it may be behind the record, but never ahead.
 //!
-//! It holds no mail. So a failure to write it stops nothing, and a file that cannot be read is replaced.
+//! The file holds no mail. So a failure to write it stops nothing, and a file that cannot be read is replaced.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -25,9 +26,9 @@ use crate::{
     record::{self, Record},
 };
 
-/// The octets of the record's key.
+/// The key of the record that holds the sequence number.
 pub(crate) const KEY: &[u8] = b"sequence";
-/// The octets of a key that a replica writes with each group. It syncs these groups later, many at once.
+/// The key of a record that a replica writes with each group. A replica syncs its groups later, many at once.
 pub(crate) const APPLIED_KEY: &[u8] = b"applied";
 
 #[derive(Serialize, Deserialize)]
@@ -46,32 +47,33 @@ pub(crate) fn write(sequence: u64) -> Write {
     (key(), Some(value))
 }
 
-/// The number in a record; 0 without one.
+/// Decodes the sequence number from its record. A missing record means 0.
 pub(crate) fn decode(value: Option<Bytes>) -> Result<u64, StoreError> {
     let sequence = value.map(|value| record::decode(&value)).transpose();
     let sequence = sequence.map_err(|error| StoreError::Unreadable(error.to_string()))?;
     Ok(sequence.map_or(0, |Sequence(sequence)| sequence))
 }
 
-/// Octets of a slot: magic, sequence, checksum.
+/// The size in bytes of a slot in the file `mark`: magic (8), sequence number (8) and checksum (4).
 const SLOT_OCTETS: usize = 20;
-/// The two slots are in different blocks, so that a torn write leaves one intact.
+/// The file has two slots, which are written in turn. They lie in different disk blocks, so that a torn write leaves one slot
+/// intact.
 const SLOT_OFFSETS: [u64; 2] = [0, 4096];
 const MAGIC: [u8; 8] = *b"angmark1";
-/// How long a written number may wait for its sync.
+/// The file is synced at a write if its last sync is longer ago than this.
 const SYNC_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The open file `mark`.
+/// The open file `mark`, which holds the sequence number of the newest durable command.
 #[derive(Debug)]
 pub(crate) struct Mark {
     file: File,
-    slot: bool,
+    second_slot_is_next: bool,
     synced: Instant,
     is_failing: bool,
 }
 
 impl Mark {
-    /// Opens or creates the file, and reads the number in it: 0 if it is new.
+    /// Opens or creates the file, and reads the sequence number in it, which is 0 in a new file. A damaged file is replaced.
     pub(crate) fn open(path: &Path) -> io::Result<(Self, u64)> {
         match Self::open_intact(path) {
             Err(error) if error.kind() != io::ErrorKind::PermissionDenied => {
@@ -98,24 +100,25 @@ impl Mark {
         let file = options.open(path)?;
         disk::check_durable(path)?;
         let [first, second] = SLOT_OFFSETS.map(|offset| read_slot(&file, offset));
-        let (first, second) = (first?, second?);
+        let first = first?;
+        let second = second?;
         let mark = Self {
             file,
-            slot: first >= second,
+            second_slot_is_next: first >= second,
             synced: Instant::now(),
             is_failing: false,
         };
         Ok((mark, first.max(second).unwrap_or(0)))
     }
 
-    /// Reads the number without changing the file.
+    /// Reads the sequence number from the file at `path`, without changing the file.
     pub(crate) fn read(path: &Path) -> io::Result<u64> {
         let file = File::open(path)?;
         let [first, second] = SLOT_OFFSETS.map(|offset| read_slot(&file, offset));
         Ok(first?.max(second?).unwrap_or(0))
     }
 
-    /// Makes a change, and logs the first of a series of failures.
+    /// Runs `change` on the mark. A failure is only logged, and only if it is the first of consecutive failures.
     pub(crate) fn update(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) {
         let changed = change(self);
         if let Err(error) = &changed
@@ -126,12 +129,12 @@ impl Mark {
         self.is_failing = changed.is_err();
     }
 
-    /// Says that this command, and all before it, are durable.
+    /// Records that the command numbered `sequence`, and all commands before it, are durable.
     pub(crate) fn write(&mut self, sequence: u64) -> io::Result<()> {
         let [first, second] = SLOT_OFFSETS;
-        let offset = if self.slot { second } else { first };
+        let offset = if self.second_slot_is_next { second } else { first };
         self.file.write_all_at(&encode(sequence), offset)?;
-        self.slot = !self.slot;
+        self.second_slot_is_next = !self.second_slot_is_next;
         if self.synced.elapsed() < SYNC_INTERVAL {
             return Ok(());
         }
@@ -143,7 +146,7 @@ impl Mark {
         self.file.sync_data()
     }
 
-    /// Sets a number that may be lower, after the administrator accepted a loss.
+    /// Sets both slots to a sequence number that may be lower than before, after the administrator has accepted a loss.
     pub(crate) fn reset(&mut self, sequence: u64) -> io::Result<()> {
         for offset in SLOT_OFFSETS {
             self.file.write_all_at(&encode(sequence), offset)?;
@@ -162,7 +165,7 @@ fn encode(sequence: u64) -> [u8; SLOT_OCTETS] {
     slot
 }
 
-/// The sequence in a slot; `None` if it is empty or torn.
+/// Reads the sequence number in the slot at `offset`; `None` if the slot is empty or torn.
 fn read_slot(file: &File, offset: u64) -> io::Result<Option<u64>> {
     let mut slot = [0; SLOT_OCTETS];
     match file.read_exact_at(&mut slot, offset) {

@@ -1,8 +1,9 @@
-//! What the store offers to the committers of shards, which run outside of it and on any node.
+//! The store's interface for the committers of shards, which run outside the store and on any node.
 //!
-//! Such a store has no committer thread, and its engine only reads. A node [takes](ShardLink::take) the tasks that wait, and sends
-//! each to the owner of a shard. That [evaluates](ShardLink::evaluate) it and commits its writes. Then every node
-//! [publishes](ShardLink::publish) the changes. All values here are in their stored form, which may be sealed.
+//! A sharded store has no committer thread, and its engine only reads. A node [takes](ShardLink::take) its waiting tasks, and
+//! sends each task to the node that owns the shard. The owner [evaluates](ShardLink::evaluate) the task and commits its writes.
+//! Then every node [publishes](ShardLink::publish) the changes. All values in this module are in their stored form, which may
+//! be encrypted.
 
 mod keys;
 mod mark;
@@ -38,31 +39,31 @@ use crate::{
     view::View,
 };
 
-/// Reads the newest value of a key.
+/// A function that reads the newest stored value of a key.
 pub type StoredValues<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, StoreError> + Sync + 'r;
 
-/// The same if that is known without a round trip.
+/// A function that looks a key up in a cache: `None` if the key is not cached, and `Some(None)` if it is known not to exist.
 pub type CachedValues<'r> = dyn Fn(&Key) -> Option<Option<Bytes>> + 'r;
 
-/// What the committers of shards may do with a store. It does not keep the store from being closed.
+/// The interface through which the committers of shards drive a store. Holding it does not keep the store from being closed.
 #[derive(Clone, Debug)]
 pub struct ShardLink(pub(crate) Arc<Core>);
 
-/// What a task does.
+/// The result of evaluating a task: its answer, its writes and its changes.
 #[derive(Debug)]
 pub struct TaskEffect {
-    /// To be given once the writes are committed.
+    /// The answer to give to the caller once the writes are committed.
     pub reply: Reply,
-    /// At most one for each key.
+    /// The writes to commit, at most one for each key.
     pub writes: Vec<Write>,
-    /// For the change feed.
+    /// The changes to publish on the change feed after the commit.
     pub changes: Vec<Change>,
-    /// Whether the sequence counts it.
+    /// Whether the task counts as a command, and so raises the shard's sequence number.
     pub is_command: bool,
 }
 
 impl Task {
-    /// The tenant of most of its records; `None` if the task does not tell.
+    /// The tenant that most of the task's records belong to; `None` if the task does not show one.
     #[must_use]
     pub fn tenant(&self) -> Option<TenantId> {
         match self {
@@ -74,7 +75,8 @@ impl Task {
         }
     }
 
-    /// Completes a task that another node has sent: the encoded records of a message are not sent.
+    /// Completes a task that another node has sent. The encoded records of a message are not sent, so they are encoded again
+    /// here.
     pub fn complete(&mut self) {
         if let Self::Propose(proposal) = self {
             proposal.command.encode(proposal.at);
@@ -83,13 +85,13 @@ impl Task {
 }
 
 impl ShardLink {
-    /// Waits for tasks. There are none once the store is closed. Cancel safe.
+    /// Waits for the next group of tasks. Returns an empty list once the store is closed. Safe to cancel.
     pub async fn take(&self) -> Vec<Queued> {
-        self.0.queue.filled_or_ending().await;
+        self.0.queue.wait_for_task_or_end().await;
         self.0.queue.take()
     }
 
-    /// Has `load` fill a cache with what these tasks will read, in few calls.
+    /// Fills a cache with the records that `tasks` will read, using as few calls of `load` as possible.
     pub fn load_for<'t>(
         &self,
         tasks: impl Iterator<Item = &'t Task>,
@@ -99,7 +101,7 @@ impl ShardLink {
         remote::load_for(&self.0, tasks, cached, load);
     }
 
-    /// Says what a task does to these values. It changes nothing.
+    /// Computes the effect of a task on the records that `values` returns, without changing the store.
     #[must_use]
     pub fn evaluate(&self, task: &Task, values: &StoredValues<'_>) -> TaskEffect {
         let mut batch = Batch::new(&self.0, 0);
@@ -112,18 +114,23 @@ impl ShardLink {
         TaskEffect {
             reply,
             writes,
-            changes: batch.changes.pop().map(|it| it.changes).unwrap_or_default(),
+            changes: batch
+                .changes
+                .pop()
+                .map(|committed| committed.changes)
+                .unwrap_or_default(),
             is_command: batch.commands > 0,
         }
     }
 
-    /// Encodes changes for [`Self::publish`], sealed if the store is.
+    /// Encodes changes for [`Self::publish`]. They are encrypted if the store encrypts its records.
     pub fn encode_changes(&self, changes: &[Committed]) -> Result<Bytes, StoreError> {
         let sealer = self.0.sealer().map_err(unreadable)?;
         Ok(replica::encode_changes(changes, sealer))
     }
 
-    /// Tells this node of a commit: those of its writes that [are announced](is_announced), and its changes.
+    /// Tells this node about a commit in a shard. `announced` has the commit's writes that [every node must
+    /// know](is_announced), and `changes` has its encoded changes.
     pub fn publish(&self, announced: &[Write], changes: &[Bytes]) -> Result<(), StoreError> {
         if announced.is_empty() && changes.is_empty() {
             return Ok(());
@@ -132,6 +139,7 @@ impl ShardLink {
         if announced.iter().any(|(key, _)| WEBHOOKS.has(key)) {
             self.0.has_webhooks.store(true, SeqCst);
         }
+
         let keys = Vec::from_iter(announced.iter().filter(|(key, _)| is_key_record(key)).cloned());
         if !keys.is_empty() {
             self.0.keyring.update(keys);
@@ -140,12 +148,14 @@ impl ShardLink {
         replica::publish(&self.0, changes)
     }
 
-    /// Reads again what [`Self::publish`] keeps up to date, after commits that this node has missed. Blocks.
+    /// Reloads the state that [`Self::publish`] keeps up to date (encryption keys and webhooks), after this node has missed
+    /// commits. Blocks.
     pub fn reload(&self) -> Result<(), StoreError> {
         self.reload_from(|| self.0.engine.snapshot())
     }
 
-    /// Like [`Self::reload`], with a snapshot that may leave shards out. What is known of their tenants stays. Blocks.
+    /// Reloads like [`Self::reload`], but from a snapshot that may leave out shards. The cached state of those shards' tenants
+    /// is kept. Blocks.
     pub fn reload_from(&self, take_snapshot: impl FnOnce() -> Box<dyn Snapshot>) -> Result<(), StoreError> {
         let keys_before = self.0.keyring.copied();
         let view = View::from(take_snapshot());
@@ -157,7 +167,7 @@ impl ShardLink {
         Ok(())
     }
 
-    /// Tells the subscribers of the change feed to read again.
+    /// Tells the subscribers of the change feed that they have missed changes, and must reload their state.
     pub fn publish_gap(&self) {
         drop(self.0.feed.send(Arc::default()));
     }
@@ -169,24 +179,24 @@ impl ShardLink {
         statistics.count_write(commands, bytes, start.elapsed(), sequence);
     }
 
-    /// Notes the number of committed commands of all shards together.
+    /// Updates the store's sequence number, which is the number of committed commands of all shards together.
     pub fn set_sequence(&self, sequence: u64) {
         let mut statistics = self.0.statistics();
         statistics.sequence = statistics.sequence.max(sequence);
     }
 
-    /// Writes that number to the data directory, so that the next start notices if commands are lost. Blocks.
+    /// Writes the store's sequence number to the data directory, so that the next start notices if commands were lost. Blocks.
     pub fn save_sequence(&self) {
         let sequence = self.0.statistics().sequence;
         self.0.with_mark(|mark| mark.write(sequence));
     }
 
-    /// Ends the store, and with it the process.
-    pub fn poison(&self, why: String) {
-        self.0.poison(why);
+    /// Marks the store as failed, which ends the process.
+    pub fn poison(&self, reason: String) {
+        self.0.poison(reason);
     }
 
-    /// The same store as a replicated log sees it.
+    /// The [`replica::Replica`] interface of the same store.
     #[must_use]
     pub fn replica(&self) -> replica::Replica {
         replica::Replica(Arc::clone(&self.0))

@@ -1,4 +1,4 @@
-//! What the handles of a store share with its committer.
+//! The state that the handles of a store share with its committer.
 
 use std::{
     io,
@@ -34,17 +34,17 @@ pub(crate) struct Core {
     pub(crate) bucket: OnceLock<Arc<dyn Bucket>>,
     pub(crate) held: HeldChunks,
     pub(crate) keyring: Arc<Keyring>,
-    /// Absent for a store in memory.
+    /// Measures the free disk space. `None` for a store without a data directory.
     pub(crate) gauge: Option<Arc<SpaceGauge>>,
-    /// Absent for a store in memory.
+    /// The file with the sequence number of the newest durable command. `None` for a store without a data directory.
     pub(crate) mark: Option<Mutex<Mark>>,
-    /// Whether all who read the store know its newest format, so that chunks may be written in it.
+    /// Whether all nodes that read the store know the newest format, so that chunks may be written in that format.
     pub(crate) has_newest_format: AtomicBool,
-    /// Whether there has been a webhook since the start.
+    /// Whether any webhook has existed since the process started.
     pub(crate) has_webhooks: AtomicBool,
-    /// Each further reference is a subscriber of events.
+    /// Counts the subscribers of events: each further clone of this `Arc` is one subscriber.
     pub(crate) event_subscribers: Arc<()>,
-    /// Whether other nodes of a cluster have such subscribers.
+    /// Whether other nodes of a cluster have subscribers of events.
     pub(crate) has_remote_subscribers: AtomicBool,
     /// Whether the last write was refused for lack of space.
     pub(crate) is_full: AtomicBool,
@@ -52,7 +52,8 @@ pub(crate) struct Core {
     pub(crate) compacting: Mutex<()>,
     /// Why the store has failed, if it has.
     pub(crate) failure: watch::Sender<Option<String>>,
-    /// Last, because the directory stays locked until the engine has closed its files.
+    /// The lock of the data directory. This field is dropped last, so that the directory stays locked until the engine has
+    /// closed its files.
     pub(crate) _lock: Option<Lock>,
 }
 
@@ -74,7 +75,7 @@ impl Core {
         written
     }
 
-    /// The mark of encryption or a wrapped key, from memory.
+    /// Reads an encryption record, such as the marker that encryption is on or a wrapped key, from the keyring's cache.
     pub(crate) fn key_record(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         self.keyring.current(key, &|key| self.engine.get(key))
     }
@@ -95,7 +96,7 @@ impl Core {
         }
     }
 
-    /// Writes or syncs the sequence mark, if there is one.
+    /// Writes or syncs the sequence mark with `change`, if the store has a data directory.
     pub(crate) fn with_mark(&self, change: impl FnOnce(&mut Mark) -> io::Result<()>) {
         if let Some(mark) = &self.mark {
             mark.lock().update(change);
@@ -103,11 +104,11 @@ impl Core {
     }
 
     /// Refuses all further work after a write has failed.
-    pub(crate) fn poison(&self, why: String) {
-        StoreLink::to(self).poison(why);
+    pub(crate) fn poison(&self, reason: String) {
+        StoreLink::to(self).poison(reason);
     }
 
-    /// Deletes the first chunks of a blob, unless a command refers to it.
+    /// Queues the deletion of the first `chunks` chunks of a blob. The chunks stay if an applied command refers to the blob.
     pub(crate) fn discard(&self, tenant: TenantId, id: BlobId, chunks: u32) {
         if chunks > 0 && !self.held.release(tenant, id) {
             let upload = blob::upload(tenant, id);

@@ -1,4 +1,5 @@
-//! Free disk space: whether there is enough for new messages, and the reserve file.
+//! Free disk space: whether there is enough for new messages, and the reserve file, which is deleted to make room on a full
+//! disk.
 
 use std::{
     fs::{self, File},
@@ -17,23 +18,23 @@ use rustix::fs::{FallocateFlags, fallocate, statvfs};
 /// Whether there is enough free space for new messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Space {
-    /// There is.
+    /// The disk has enough free space for new messages.
     Enough,
-    /// There is not; messages can still be read and deleted.
+    /// The disk has too little free space for new messages. Messages can still be read and deleted.
     Low,
 }
 
-/// Free space is checked after this time.
+/// The free space is measured again when the last measurement is this old.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Free space is checked after this many written octets.
+/// The free space is measured again after this many bytes have been written.
 const CHECK_OCTETS: u64 = 16 << 20;
-/// Each octet of a message is written to a journal and later to a value file, before the journal is deleted.
+/// Each byte of a message takes space twice: it is written to a journal, and to a value file before the journal is deleted.
 const WRITES: u64 = 2;
-/// The part of the file system that is kept free for compactions, which write new tables before they delete old ones.
+/// 1/`COMPACTION_PART` of the file system is kept free for compactions, which write new tables before they delete old tables.
 const COMPACTION_PART: u64 = 64;
-/// The most that is kept free for compactions: the engine merges levels of 256 MiB.
+/// The most bytes that are kept free for compactions. The engine merges levels of 256 MiB.
 const MAX_COMPACTION_OCTETS: u64 = 512 << 20;
-/// The journal's headroom is this part of the size of the reserve file, within these bounds.
+/// The space that is preallocated for the journal is 1/`HEADROOM_PART` of the reserve file's size, within the two bounds below.
 const HEADROOM_PART: u64 = 4;
 const MIN_HEADROOM_BYTES: u64 = 256 << 10;
 const MAX_HEADROOM_BYTES: u64 = 64 << 20;
@@ -47,18 +48,18 @@ pub(crate) struct SpaceGauge {
     file_octets: AtomicU64,
     compaction_octets: u64,
     file: PathBuf,
-    /// Free octets at the last check.
+    /// The free bytes at the last measurement.
     free: AtomicU64,
-    /// Octets that will be written for messages that are being received.
+    /// The bytes that are reserved for messages that are still being received.
     reserved: AtomicU64,
-    /// Octets that were written since the last check.
+    /// The bytes that were written since the last measurement.
     written: AtomicU64,
     checked: Mutex<Instant>,
     was_low: AtomicBool,
 }
 
 impl SpaceGauge {
-    /// Checks for the first time, and deletes the reserve file if the disk is full.
+    /// Measures the free space for the first time, and deletes the reserve file if the disk is full.
     pub(crate) fn new(dir: &Path, reserve_octets: u64, file_octets: u64) -> io::Result<Self> {
         let data = dir.to_owned();
         let probe = move || {
@@ -69,11 +70,11 @@ impl SpaceGauge {
         let octets = stat.f_blocks.saturating_mul(stat.f_frsize);
         Ok(Self {
             compaction_octets: (octets / COMPACTION_PART).min(MAX_COMPACTION_OCTETS),
-            ..Self::probing(Box::new(probe), dir, reserve_octets, file_octets)?
+            ..Self::with_probe(Box::new(probe), dir, reserve_octets, file_octets)?
         })
     }
 
-    fn probing(probe: Probe, dir: &Path, reserve_octets: u64, file_octets: u64) -> io::Result<Self> {
+    fn with_probe(probe: Probe, dir: &Path, reserve_octets: u64, file_octets: u64) -> io::Result<Self> {
         let free = probe()?;
         let gauge = Self {
             probe,
@@ -91,24 +92,25 @@ impl SpaceGauge {
         Ok(gauge)
     }
 
-    /// Whether there is enough space for a new message of this size.
+    /// Whether there is enough space for a new message of `octets` bytes.
     pub(crate) fn space(&self, octets: u64) -> Space {
         let needed = octets.saturating_mul(WRITES);
-        match self.leaves(self.reserve_octets.load(Relaxed).saturating_add(needed)) {
-            true => Space::Enough,
-            false => Space::Low,
+        if self.would_leave_free(self.reserve_octets.load(Relaxed).saturating_add(needed)) {
+            Space::Enough
+        } else {
+            Space::Low
         }
     }
 
-    /// How many octets a compaction that frees space may write first: it may use three quarters of the reserve.
+    /// How many bytes a compaction may write before it frees any. It may use all free space except a quarter of the reserve.
     pub(crate) fn for_reclaiming(&self) -> u64 {
         self.check(self.checked.lock());
         let kept = self.reserve_octets.load(Relaxed) / 4 + self.reserved.load(Relaxed);
         self.free().saturating_sub(kept)
     }
 
-    /// Whether this much stays free when all messages that are being received are written.
-    fn leaves(&self, octets: u64) -> bool {
+    /// Whether `octets` bytes stay free when all messages that are being received have been written.
+    fn would_leave_free(&self, octets: u64) -> bool {
         if let Some(checked) = self.checked.try_lock()
             && checked.elapsed() >= CHECK_INTERVAL
         {
@@ -141,23 +143,23 @@ impl SpaceGauge {
         }
     }
 
-    /// Checks now, and returns the free bytes.
+    /// Measures the free space now, and returns it in bytes.
     pub(crate) fn measure(&self) -> u64 {
         self.check(self.checked.lock());
         self.free()
     }
 
-    /// Whether a check has found less than the reserve since the last call.
+    /// Whether any measurement since the last call has found less free space than the reserve.
     pub(crate) fn was_low(&self) -> bool {
         self.was_low.swap(false, Relaxed)
     }
 
-    /// How much space is allocated ahead of the journal's end.
+    /// How many bytes are preallocated behind the end of the journal.
     pub(crate) fn headroom_bytes(&self) -> u64 {
         (self.file_octets.load(Relaxed) / HEADROOM_PART).clamp(MIN_HEADROOM_BYTES, MAX_HEADROOM_BYTES)
     }
 
-    /// Free octets at the last check.
+    /// The free bytes at the last measurement.
     pub(crate) fn free(&self) -> u64 {
         self.free.load(Relaxed)
     }
@@ -176,7 +178,8 @@ impl SpaceGauge {
         }
     }
 
-    /// Deletes the file when less than its size is free. Creates it when twice the reserve stays free.
+    /// Deletes the reserve file when less than its size is free. Creates it when twice the sum of the reserve and the file's
+    /// size is free.
     fn update_reserve_file(&self, free: u64) {
         let file_octets = self.file_octets.load(Relaxed);
         if file_octets == 0 {
@@ -210,23 +213,23 @@ impl std::fmt::Debug for SpaceGauge {
 
 fn allocate(file: &File, octets: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::empty(), 0, octets) {
-        // Some file systems cannot preallocate; then there is no reserve file.
+        // Some file systems cannot preallocate. The reserve file then stays empty.
         Err(rustix::io::Errno::OPNOTSUPP) => Ok(()),
         other => other.map_err(io::Error::from),
     }
 }
 
-/// Space that is reserved for a message while it is received. The rest of it is released when this is dropped.
+/// Disk space that is reserved for a message while it is received. The unused rest is released when this value is dropped.
 ///
-/// A new message must leave the whole reserve free. Later half of the reserve is enough, because others may have filled
-/// the disk.
+/// A new message must leave the whole reserve free. Once a message has begun, half of the reserve is enough, because others may
+/// have filled the disk in the meantime.
 #[derive(Debug)]
 pub(crate) struct Reservation {
-    /// `None` for a store in memory.
+    /// The gauge of the store's disk; `None` for a store without a data directory.
     gauge: Option<Arc<SpaceGauge>>,
-    /// Octets of the message for which there is space.
+    /// The size of the message, in bytes, for which space has been reserved.
     message: u64,
-    /// Octets that will still be written.
+    /// The reserved bytes that have not been written yet.
     reserved: u64,
 }
 
@@ -239,17 +242,18 @@ impl Reservation {
         }
     }
 
-    /// Reserves space for a message of this size, if there is enough.
+    /// Grows the reservation to fit a message of `octets` bytes, if there is enough space.
     pub(crate) fn reserve(&mut self, octets: u64) -> Space {
         let more = octets.saturating_sub(self.message).saturating_mul(WRITES);
         let Some(gauge) = self.gauge.as_ref().filter(|_| more > 0) else {
             return Space::Enough;
         };
+
         let free = gauge.reserve_octets.load(Relaxed);
         let free = if self.message == 0 { free } else { free / 2 };
-        // Added before the check, so that two messages cannot get the same space.
+        // Reserve before checking, so that two messages cannot get the same space.
         gauge.reserved.fetch_add(more, Relaxed);
-        if gauge.leaves(free) {
+        if gauge.would_leave_free(free) {
             self.message = octets;
             self.reserved += more;
             return Space::Enough;
@@ -258,14 +262,14 @@ impl Reservation {
         Space::Low
     }
 
-    /// Whether the reserved space is still free.
-    pub(crate) fn holds(&self) -> bool {
-        let holds = |gauge: &Arc<SpaceGauge>| gauge.leaves(gauge.reserve_octets.load(Relaxed) / 2);
+    /// Whether the reserved space is still free, although other programs may have filled the disk.
+    pub(crate) fn is_still_free(&self) -> bool {
+        let holds = |gauge: &Arc<SpaceGauge>| gauge.would_leave_free(gauge.reserve_octets.load(Relaxed) / 2);
         self.gauge.as_ref().is_none_or(holds)
     }
 
-    /// Releases space for octets that are in the journal.
-    pub(crate) fn written(&mut self, octets: u64) {
+    /// Releases the reservation for `octets` bytes that have been written to the journal.
+    pub(crate) fn release(&mut self, octets: u64) {
         let octets = octets.min(self.reserved);
         self.reserved -= octets;
         if let Some(gauge) = &self.gauge {
@@ -276,7 +280,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.written(self.reserved);
+        self.release(self.reserved);
     }
 }
 
@@ -289,12 +293,12 @@ mod tests {
     const RESERVE: u64 = 1000;
     const FILE: u64 = 100;
 
-    /// A gauge for a disk whose free space the test sets.
+    /// Makes a gauge for a simulated disk, and the variable through which the test sets its free space.
     fn gauge(dir: &Path, free: u64) -> (SpaceGauge, Arc<AtomicU64>) {
         let disk = Arc::new(AtomicU64::new(free));
         let probed = Arc::clone(&disk);
         let probe = Box::new(move || Ok(probed.load(SeqCst)));
-        (SpaceGauge::probing(probe, dir, RESERVE, FILE).unwrap(), disk)
+        (SpaceGauge::with_probe(probe, dir, RESERVE, FILE).unwrap(), disk)
     }
 
     fn check_again(gauge: &SpaceGauge) {
@@ -328,21 +332,21 @@ mod tests {
         assert_eq!(second.reserve(1001), Space::Low);
         assert_eq!(second.reserve(1000), Space::Enough);
         assert_eq!((gauge.space(0), gauge.space(1)), (Space::Enough, Space::Low));
-        // It is larger than declared, and may use half of the reserve.
+        // The first message is larger than declared, and may now use half of the reserve.
         assert_eq!(first.reserve(4000 + RESERVE / 4), Space::Enough);
         assert_eq!(first.reserve(4001 + RESERVE / 4), Space::Low);
         drop(second);
-        // This part is in the journal, and will be written to a value file, too.
-        first.written(3000);
+        // 3,000 bytes are in the journal now, but still have to be written to a value file.
+        first.release(3000);
         disk.store(RESERVE + 7000, SeqCst);
         check_again(&gauge);
         assert_eq!((gauge.space(750), gauge.space(751)), (Space::Enough, Space::Low));
-        // The disk becomes fuller.
+        // Other programs fill the disk further.
         let left = 2 * (4000 + RESERVE / 4) - 3000;
         for (free, holds) in [(RESERVE / 2 + left, true), (RESERVE / 2 + left - 1, false)] {
             disk.store(free, SeqCst);
             check_again(&gauge);
-            assert_eq!(first.holds(), holds, "{free} octets free");
+            assert_eq!(first.is_still_free(), holds, "{free} octets free");
         }
         drop(first);
         assert_eq!(gauge.reserved.load(SeqCst), 0);
@@ -373,7 +377,7 @@ mod tests {
         check(RESERVE - 1, true);
         check(FILE, true);
         check(FILE - 1, false);
-        // The space of the deleted file alone does not bring it back.
+        // The space that deleting the reserve file has freed is not enough to create the file again.
         check(2 * FILE, false);
         check(2 * (RESERVE + FILE) - 1, false);
         check(2 * (RESERVE + FILE), true);
@@ -383,7 +387,7 @@ mod tests {
     fn the_size_of_the_reserve_file_can_change() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("reserve");
-        let gauge = SpaceGauge::probing(Box::new(|| Ok(1 << 30)), dir.path(), 1 << 20, 64 << 10).unwrap();
+        let gauge = SpaceGauge::with_probe(Box::new(|| Ok(1 << 30)), dir.path(), 1 << 20, 64 << 10).unwrap();
         for (reserve, octets, space) in [
             (1 << 20, 128 << 10, Space::Enough),
             (2 << 30, 128 << 10, Space::Low),

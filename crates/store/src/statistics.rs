@@ -1,51 +1,52 @@
-//! Measurements of the store.
+//! The counters and measurements of a store, for metrics and status output.
 
 use std::time::Duration;
 
 use crate::engine::Compactions;
 
-/// Measurements since the store was opened, unless another time is given.
+/// The store's measurements. They count from the opening of the store, unless a field says otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Statistics {
-    /// The number of the newest command, counted since the store was created.
+    /// The sequence number of the newest command, counted since the store was created.
     pub sequence: u64,
-    /// Committed commands.
+    /// The number of commands that were committed.
     pub commands: u64,
-    /// Rejected commands.
+    /// The number of commands that were rejected.
     pub rejected: u64,
-    /// Repeated commands, which got the outcome of the first.
+    /// The number of retried commands, which got the stored outcome of their first attempt.
     pub repeated: u64,
-    /// Batches that were written and synced.
+    /// The number of batches that were written and synced.
     pub syncs: u64,
-    /// Batches of message data alone, which were not synced.
+    /// The number of batches that had only message data, and were therefore not synced.
     pub unsynced: u64,
-    /// Octets of keys and values.
+    /// The bytes of keys and values that were written.
     pub octets: u64,
-    /// Time for writing and syncing.
+    /// The total time spent writing and syncing batches.
     pub write_time: Duration,
-    /// The longest write, with its sync.
+    /// The longest time that writing one batch took, including its sync.
     pub longest_write: Duration,
-    /// Synced batches by their number of commands: the n-th class has those with up to 2ⁿ, the last one all larger
-    /// ones.
+    /// A histogram of synced batches by their number of commands. Bucket n counts batches with up to 2ⁿ commands, and the last
+    /// bucket also counts all larger batches.
     pub group_sizes: [u64; GROUP_SIZES],
-    /// Synced batches by their time: the n-th class has those of up to 2ⁿ microseconds, the last one all longer ones.
+    /// A histogram of synced batches by their duration. Bucket n counts batches that took up to 2ⁿ microseconds, and the last
+    /// bucket also counts all slower batches.
     pub sync_times: [u64; SYNC_TIMES],
     /// How many tasks wait for the committer now.
     pub queued: usize,
-    /// Their octets.
+    /// The total size in bytes of the tasks that wait for the committer now.
     pub queued_octets: usize,
-    /// Free octets of the file system at the last check; `None` for a store in memory.
+    /// The free bytes of the file system at the last measurement; `None` for a store without a data directory.
     pub free_octets: Option<u64>,
-    /// How often damaged records were read.
+    /// How often a read has found a damaged record.
     pub damaged_records: u64,
     /// Compactions that the engine started by itself.
     pub compactions: Compactions,
 }
 
-/// Classes of batches by their number of commands.
+/// The number of buckets in the histogram [`Statistics::group_sizes`].
 pub const GROUP_SIZES: usize = 11;
 
-/// Classes of batches by their time.
+/// The number of buckets in the histogram [`Statistics::sync_times`].
 pub const SYNC_TIMES: usize = 26;
 
 impl Statistics {

@@ -51,17 +51,25 @@ use crate::{
     view::{DamagedRecords, View},
 };
 
-/// Octets that a command counts for in the queue, besides its records and message data.
+/// The bytes that each command counts towards the queue's size limit, in addition to its records and message data.
 const COMMAND_OCTETS: usize = 1024;
 
 /// A data directory with this folder belongs to a member of a cluster.
 pub const CLUSTER_DIR: &str = "cluster";
 
-/// The store. It owns the committer thread for the whole life of the process.
+/// A handle to the store, which owns the committer thread for the whole life of the process.
 #[derive(Clone)]
 pub struct Store {
     inner: Arc<StoreParts>,
     tenant: Option<TenantId>,
+}
+
+/// The files of a store that has a data directory.
+struct StoreFiles<'a> {
+    dir: &'a Path,
+    gauge: Arc<SpaceGauge>,
+    lock: Lock,
+    mark: Mark,
 }
 
 struct StoreParts {
@@ -83,9 +91,16 @@ impl Store {
             lock,
             mut report,
         } = open::open(dir, &options)?;
+
         let gauge = Arc::new(gauge);
         let engine = RecoveringEngine::new(engine, Arc::clone(&gauge)).map_err(OpenError::io(dir))?;
-        let files = (dir, gauge, lock, mark);
+        let files = StoreFiles {
+            dir,
+            gauge,
+            lock,
+            mark,
+        };
+
         let is_replica = dir.join(CLUSTER_DIR).try_exists().map_err(OpenError::io(dir))?;
         let store = Self::start(
             Box::new(engine),
@@ -95,7 +110,9 @@ impl Store {
             is_replica,
         );
         let store = store.map_err(OpenError::io(dir))?;
-        // In a cluster they may belong to other nodes, or to entries that are not applied yet.
+
+        // Delete the chunks of unfinished uploads. Not in a cluster, where the uploads may belong to other nodes, or to log
+        // entries that are not applied yet.
         if !is_replica {
             let discarded = store.discard_uploads(|_| true);
             report.swept_uploads = discarded.map_err(|error| OpenError::damaged(dir, error))?;
@@ -103,7 +120,7 @@ impl Store {
         Ok((store, report))
     }
 
-    /// Opens the store in a remote engine. The data directory is for the node's own files. Blocks.
+    /// Opens a store whose records are in a remote engine. The data directory holds only the node's own files. Blocks.
     pub fn open_remote(
         dir: &Path,
         engine: impl RemoteEngine,
@@ -116,7 +133,8 @@ impl Store {
         Ok((store, report))
     }
 
-    /// The same for an engine with [shards](crate::shard), whose committers the caller starts.
+    /// Opens a store whose records are in a remote engine with [shards](crate::shard). The caller starts the shards'
+    /// committers. Blocks.
     pub fn open_sharded(
         dir: &Path,
         engine: impl RemoteEngine,
@@ -133,24 +151,29 @@ impl Store {
     ) -> Result<(Self, OpenReport), OpenError> {
         let opened = open::remote::open(dir, engine, &options)?;
         let report = opened.report;
-        let files = (dir, Arc::new(opened.gauge), opened.lock, opened.mark);
+        let files = StoreFiles {
+            dir,
+            gauge: Arc::new(opened.gauge),
+            lock: opened.lock,
+            mark: opened.mark,
+        };
         let engine = Box::new(opened.engine);
 
         let store = Self::start(engine, report.sequence, options, Some(files), is_replica);
         Ok((store.map_err(OpenError::io(dir))?, report))
     }
 
-    /// A store in memory.
+    /// Makes an empty store that keeps everything in memory.
     pub fn memory() -> Result<Self, StoreError> {
         Self::over(MemoryEngine::default(), Options::default())
     }
 
-    /// A store over another engine, without files of its own.
+    /// Makes a store on top of the given engine, without a data directory.
     pub fn over(engine: impl Engine, options: Options) -> Result<Self, StoreError> {
         Self::without_files(engine, options, false)
     }
 
-    /// The same for a member of a cluster.
+    /// Makes the store of a cluster member on top of the given engine, without a data directory.
     pub fn replica_over(engine: impl Engine, options: Options) -> Result<Self, StoreError> {
         Self::without_files(engine, options, true)
     }
@@ -161,18 +184,20 @@ impl Store {
         store.map_err(|error| StoreError::Unreadable(error.to_string()))
     }
 
+    /// Builds the store around an opened engine. Starts the committer thread, unless the store is a replica.
     fn start(
         engine: Box<dyn Engine>,
         sequence: u64,
         options: Options,
-        files: Option<(&Path, Arc<SpaceGauge>, Lock, Mark)>,
+        files: Option<StoreFiles<'_>>,
         is_replica: bool,
     ) -> std::io::Result<Self> {
-        let dir = files.as_ref().map(|(dir, ..)| dir.to_path_buf());
+        let dir = files.as_ref().map(|files| files.dir.to_path_buf());
         let (gauge, lock, mark) = match files {
-            Some((_, gauge, lock, mark)) => (Some(gauge), Some(lock), Some(Mutex::new(mark))),
+            Some(files) => (Some(files.gauge), Some(files.lock), Some(Mutex::new(files.mark))),
             None => (None, None, None),
         };
+
         let owners = webhook::owners(&engine.snapshot().into());
         let keyring = Arc::new(Keyring::of(&*engine, dir).map_err(std::io::Error::other)?);
         let core = Arc::new(Core {
@@ -197,6 +222,7 @@ impl Store {
             failure: watch::Sender::new(None),
             _lock: lock,
         });
+
         core.update_key_file();
         if let Some(remote) = core.engine.remote() {
             remote.attach(StoreLink::to(&core));
@@ -208,13 +234,16 @@ impl Store {
             has_room: true,
             deferred: Writes::default(),
         };
+
         let thread = std::thread::Builder::new().name("committer".to_owned());
         let committer = Mutex::new(if is_replica {
+            // A replica refuses commands until the cluster or the committers of its shards take over the queue.
             core.queue.refuse(&ProposeError::Overloaded);
             None
         } else {
             Some(thread.spawn(move || committer.run())?)
         });
+
         let inner = Arc::new(StoreParts {
             core,
             committer,
@@ -229,77 +258,78 @@ impl Store {
     /// Proposes a command. The answer comes when the command is durable or rejected, which may take minutes
     /// during a compaction.
     ///
-    /// The command is queued by this call, not by the first poll of the future. Dropping the future withdraws
-    /// it, unless it has been applied already: [`recall`](Self::recall) tells for messages.
+    /// The command is queued by this call, not by the first poll of the future. Dropping the future withdraws the command,
+    /// unless it has been applied already. For a message, [`recall`](Self::recall) tells which of the two happened.
     pub fn propose(&self, mut proposal: Proposal) -> impl Future<Output = Answer> + Send + use<> {
         if matches!(proposal.command, Command::SetWebhook(_)) {
             self.inner.core.has_webhooks.store(true, SeqCst);
         }
         proposal.has_events = self.has_events();
         let octets = COMMAND_OCTETS + proposal.command.payload_octets();
-        let reply = self.ask(Task::Propose(Box::new(proposal)), octets);
+        let reply = self.enqueue(Task::Propose(Box::new(proposal)), octets);
         async move { reply.await?.ok_or(ProposeError::Unknown) }
     }
 
-    /// Reads what a command will read, so that the committer finds it in memory and does not wait for the disk.
-    /// Blocks, and costs as much CPU time as applying the command.
+    /// Warms the cache with the records that a command will read, so that the committer does not wait for the disk. Blocks, and
+    /// costs as much CPU time as applying the command.
     ///
-    /// Call it before commands that read a record for each of many messages; before `Append` only if the
-    /// account got no mail lately, because its counters are in memory otherwise.
+    /// Call this before commands that read a record for each of many messages. Before `Append`, call it only if the account got
+    /// no mail lately, because the account's counters are in memory otherwise.
     pub fn read_ahead(&self, proposal: &Proposal) {
-        // There the committer reads for all commands of a group at once.
+        // With a remote engine, the committer itself fetches the records for all commands of a group at once.
         if self.is_remote() {
             return;
         }
-        // The result does not matter: the committer applies the command to what is newest then.
+        // The result of this dry run does not matter: the committer applies the command again, to the newest state.
         drop(proposal.apply(&|key| Ok(self.inner.core.get(key)?)));
     }
 
-    /// Whether a message was accepted, as long as its history is kept. This is answered after everything that
-    /// was proposed before.
+    /// Whether a message was accepted. The answer is known as long as the message's delivery history is kept. The query is
+    /// answered after all commands that were proposed before it.
     pub fn recall(
         &self,
         tenant: TenantId,
         message: MessageId,
     ) -> impl Future<Output = Result<bool, ProposeError>> + Send + use<> {
         let step = TrailKey::accepted(message).key(tenant);
-        let reply = self.ask(Task::Recall(step), 0);
+        let reply = self.enqueue(Task::Recall(step), 0);
         async move { Ok(reply.await?.is_some()) }
     }
 
-    /// The [kept](crate::command::Command::keeps_result) outcome of a command; `None` if it was rejected or
-    /// withdrawn. This is answered after everything that was proposed before.
+    /// The [stored](crate::command::Command::keeps_result) outcome of a command; `None` if the command was rejected or
+    /// withdrawn. The query is answered after all commands that were proposed before it.
     pub fn outcome(
         &self,
         id: CommandId,
     ) -> impl Future<Output = Result<Option<Outcome>, ProposeError>> + Send + use<> {
-        self.ask(Task::Outcome(id), 0)
+        self.enqueue(Task::Outcome(id), 0)
     }
 
-    /// Waits for everything that was proposed before. In a cluster it commits an empty entry.
+    /// Waits until all commands that were proposed before are committed. In a cluster, the barrier commits an empty log entry.
     pub fn barrier(&self) -> impl Future<Output = Result<(), ProposeError>> + Send + use<> {
-        let reply = self.ask(Task::Barrier, 0);
+        let reply = self.enqueue(Task::Barrier, 0);
         async move { reply.await.map(drop) }
     }
 
-    /// Whether it belongs to a member of a cluster.
+    /// Whether this store belongs to a member of a cluster.
     #[must_use]
     pub fn is_replica(&self) -> bool {
         self.inner.is_replica
     }
 
-    /// Tells a replica whether all other nodes read the newest format. It writes mail in the format before until they do.
+    /// Tells a replica whether all other nodes can read the newest storage format. Until they can, the replica writes mail in
+    /// the previous format.
     pub fn allow_newest_format(&self, is_allowed: bool) {
         self.inner.core.has_newest_format.store(is_allowed, SeqCst);
     }
 
-    /// Whether its records are in a database on another server.
+    /// Whether the store's records are in a database on another server.
     #[must_use]
     pub fn is_remote(&self) -> bool {
         self.inner.core.engine.remote().is_some()
     }
 
-    /// Why that database cannot be used now.
+    /// The reason why the remote database cannot be used at the moment; `None` if it is available or the store is local.
     #[must_use]
     pub fn outage(&self) -> Option<StoreError> {
         self.inner
@@ -310,37 +340,39 @@ impl Store {
             .map(StoreError::Unavailable)
     }
 
-    /// Why that database has refused the last write.
+    /// The reason why the remote database refused the last write, if it did.
     #[must_use]
     pub fn refusal(&self) -> Option<String> {
         self.inner.core.engine.remote()?.refusal()
     }
 
-    /// The shards that were taken back to before a move of a tenant. That tenant's records are missing, or exist twice.
+    /// The shards whose database was restored to a state from before a tenant was moved. The records of that tenant are then
+    /// missing, or exist twice.
     #[must_use]
     pub fn outdated_shards(&self) -> Vec<String> {
         let remote = self.inner.core.engine.remote();
         remote.map(|engine| engine.outdated_shards()).unwrap_or_default()
     }
 
-    /// The interface for the replicated log.
+    /// The interface through which a cluster's replicated log drives this store.
     #[must_use]
     pub fn replica(&self) -> Replica {
         Replica(Arc::clone(&self.inner.core))
     }
 
-    /// The interface for the committers of shards.
+    /// The interface through which the committers of shards drive this store.
     #[must_use]
     pub fn shard_link(&self) -> ShardLink {
         ShardLink(Arc::clone(&self.inner.core))
     }
 
-    /// Gives a store without a committer a thread in its place, which must end when the queue does. [`Self::close`] waits for it.
+    /// Registers a thread that does the committer's work in a store without its own committer. The thread must end when the
+    /// queue is closed, because [`Self::close`] waits for it.
     pub fn set_committer(&self, thread: JoinHandle<()>) {
         self.inner.committer.lock().get_or_insert(thread);
     }
 
-    /// Its engine, if that is remote and of this type.
+    /// The store's engine, if that is a remote engine of type `E`.
     #[must_use]
     pub fn remote_engine<E: RemoteEngine>(&self) -> Option<&E> {
         let engine: &dyn Any = self.inner.core.engine.remote()?;
@@ -351,12 +383,12 @@ impl Store {
         &self.inner.core
     }
 
-    fn ask(&self, task: Task, octets: usize) -> impl Future<Output = Reply> + Send + use<> {
+    fn enqueue(&self, task: Task, octets: usize) -> impl Future<Output = Reply> + Send + use<> {
         let reply = self.inner.core.queue.push(task, octets);
         async move { reply.await.unwrap_or(Err(ProposeError::Unknown)) }
     }
 
-    /// A view of what is committed now.
+    /// Takes a snapshot of all data that is committed at this moment.
     #[must_use]
     pub fn snapshot(&self) -> View {
         let core = &self.inner.core;
@@ -371,12 +403,12 @@ impl Store {
         view
     }
 
-    /// Sets how later views [prefetch](crate::prefetch).
+    /// Sets the [prefetch](crate::prefetch) method for snapshots that are taken from now on.
     pub fn set_prefetch_method(&self, method: PrefetchMethod) {
         *self.inner.prefetch_method.write() = method;
     }
 
-    /// A handle whose snapshots have no records of other tenants; with `None` they have all.
+    /// Returns a handle whose snapshots hide the records of all other tenants. With `None`, snapshots show every tenant.
     #[must_use]
     pub fn of_tenant(&self, tenant: Option<TenantId>) -> Self {
         let inner = Arc::clone(&self.inner);
@@ -389,14 +421,15 @@ impl Store {
         self.tenant
     }
 
-    /// Begins to write a blob.
+    /// Begins to write a blob, such as the text of a message, in chunks.
     #[must_use]
     pub fn blob_writer(&self, tenant: TenantId, id: BlobId) -> BlobWriter {
         BlobWriter::new(Arc::clone(&self.inner.core), &self.options(), tenant, id)
     }
 
-    /// Begins to write a blob that may go straight to the bucket. End it with [`BlobWriter::seal_pending`] and
-    /// [`Self::store_direct_blob`]. Until its command is applied, only [`Self::blob_chunk`] reads it.
+    /// Begins to write a blob that may go straight to the S3 bucket. Finish the blob with [`BlobWriter::seal_pending`] and
+    /// [`Self::store_direct_blob`]. Until the command that refers to the blob is applied, only [`Self::blob_chunk`] can read
+    /// it.
     #[must_use]
     pub fn direct_blob_writer(&self, tenant: TenantId, id: BlobId) -> BlobWriter {
         let mut writer = self.blob_writer(tenant, id);
@@ -404,7 +437,7 @@ impl Store {
         writer
     }
 
-    /// Reads a blob.
+    /// Returns a reader for the chunks of a blob.
     #[must_use]
     pub fn blob_reader(&self, tenant: TenantId, blob: &BlobRef) -> BlobReader {
         BlobReader::new(Arc::clone(&self.inner.core), tenant, blob.clone())
@@ -423,12 +456,12 @@ impl Store {
         core.chunk(tenant, id, number)
     }
 
-    /// Reads a chunk that was looked up before. Blocks.
+    /// Reads a chunk whose location was looked up before. Blocks.
     pub fn read_chunk(&self, chunk: LocatedChunk) -> Result<bytes::Bytes, BlobError> {
         self.inner.core.read_chunk(chunk.address, chunk.location)
     }
 
-    /// Sets the bucket from which chunks are read that were moved there. Only the first call has an effect.
+    /// Sets the S3 bucket from which offloaded chunks are read. Only the first call has an effect.
     pub fn set_bucket(&self, bucket: Arc<dyn Bucket>) {
         self.inner.core.bucket.get_or_init(|| bucket);
     }
@@ -438,35 +471,36 @@ impl Store {
         self.inner.core.keyring.master.get_or_init(|| source);
     }
 
-    /// Where the master key comes from, if that is set.
+    /// The source of the master key, if [`Self::set_master_key`] has been called.
     #[must_use]
     pub fn master_key(&self) -> Option<MasterKeySource> {
         self.inner.core.keyring.master.get().cloned()
     }
 
-    /// Checks that the master key of the moment opens this store, unless that is not encrypted. Blocks.
+    /// Checks that the current master key can decrypt this store. Succeeds if the store is not encrypted. Blocks.
     pub fn check_master_key(&self) -> Result<(), EncryptionError> {
         let view = self.snapshot();
-        match view.is_encrypted()? {
-            true => view.keyring.check(&|key| view.get(key)),
-            false => Ok(()),
+        if !view.is_encrypted()? {
+            return Ok(());
         }
+        view.keyring.check(&|key| view.get(key))
     }
 
-    /// The bucket, if one is set.
+    /// The S3 bucket for message data, if [`Self::set_bucket`] has been called.
     #[must_use]
     pub fn bucket(&self) -> Option<&dyn Bucket> {
         self.inner.core.bucket.get().map(|bucket| &**bucket)
     }
 
-    /// Deletes the chunks of a blob whose command was rejected. Does nothing if a command refers to it.
+    /// Deletes the chunks of a blob whose command was rejected. Does nothing if an applied command refers to the blob.
     pub fn discard_blob(&self, tenant: TenantId, blob: &BlobRef) {
         self.inner
             .core
             .discard(tenant, blob.id, blob.chunks.saturating_sub(1));
     }
 
-    /// Has the chunks of uploads deleted whose process ended before a command accepted them. Returns their number. Blocks.
+    /// Queues the deletion of abandoned uploads: blobs whose process ended before a command accepted them. Returns the number
+    /// of such uploads. Blocks.
     pub fn discard_uploads(&self, is_abandoned: impl Fn(BlobId) -> bool) -> Result<u64, StoreError> {
         let view = self.snapshot();
         let mut discarded = 0;
@@ -478,31 +512,33 @@ impl Store {
             {
                 let chunks = view.keys(CHUNKS.sibling(&upload).into_range());
                 let chunks = chunks.collect::<Result<_, _>>()?;
-                drop(self.ask(Task::Discard { upload, chunks }, 0));
+                drop(self.enqueue(Task::Discard { upload, chunks }, 0));
                 discarded += 1;
             }
         }
         Ok(discarded)
     }
 
-    /// The changes that are committed from now on.
+    /// Subscribes to the changes that are committed from now on.
     #[must_use]
     pub fn changes(&self) -> Changes {
         Changes(self.inner.core.feed.subscribe())
     }
 
-    /// Makes the commands that are proposed from now on publish their events on the change feed, until the result is dropped.
+    /// Makes commands that are proposed from now on publish their events on the change feed, until the returned guard is
+    /// dropped.
     #[must_use]
     pub fn want_events(&self) -> Arc<()> {
         let subscriber = Arc::clone(&self.inner.core.event_subscribers);
         if self.is_replica() && Arc::strong_count(&subscriber) == 2 {
-            // Any entry tells the other nodes.
+            // This is the node's first subscriber. Every log entry tells the other nodes that events are wanted, so commit an
+            // empty one.
             drop(self.barrier());
         }
         subscriber
     }
 
-    /// Whether anybody may want events.
+    /// Whether a webhook or a subscriber, on this node or another, may want the events of commands.
     #[must_use]
     pub fn has_events(&self) -> bool {
         self.inner.core.has_events()
@@ -513,23 +549,23 @@ impl Store {
         let mut failures = self.inner.core.failure.subscribe();
         async move {
             if let Ok(failure) = failures.wait_for(Option::is_some).await
-                && let Some(why) = failure.clone()
+                && let Some(reason) = failure.clone()
             {
-                return why;
+                return reason;
             }
             // The store was closed without a failure.
             std::future::pending().await
         }
     }
 
-    /// Whether there is enough free space for a new message of this size.
+    /// Whether the disk has enough free space for a new message of `octets` bytes.
     #[must_use]
     pub fn space(&self, octets: u64) -> Space {
         let gauge = self.inner.core.gauge.as_ref();
         gauge.map_or(Space::Enough, |gauge| gauge.space(octets))
     }
 
-    /// Counters and measurements.
+    /// The store's current counters and measurements, for metrics and status output.
     #[must_use]
     pub fn statistics(&self) -> Statistics {
         let core = &self.inner.core;
@@ -544,17 +580,17 @@ impl Store {
         }
     }
 
-    /// Space on disk by keyspace.
+    /// The disk space that the store uses, for each keyspace.
     #[must_use]
     pub fn disk_use(&self) -> DiskUse {
         self.inner.core.engine.disk_use()
     }
 
-    /// Removes deleted data from the disk. Blocks for long; other work goes on until the memtables are full.
-    /// `watch` is called before each step and may stop the work.
+    /// Compacts the store, so that deleted data leaves the disk. Blocks for a long time; other work goes on until the memtables
+    /// are full. `watch` is called before each step and may stop the compaction.
     ///
     /// # Errors
-    /// [`StoreError::Uncompacted`], for example for lack of free space; nothing is lost.
+    /// Returns [`StoreError::Uncompacted`], for example for lack of free space. No data is lost.
     pub fn reclaim(
         &self,
         mut watch: impl FnMut(Keyspace) -> ControlFlow<()>,
@@ -564,16 +600,17 @@ impl Store {
         core.engine.reclaim(&|| self.room_for_compaction(), &mut watch)
     }
 
-    /// Whether the spool is mostly the tombstones of delivered mail, which each search for due mail has to read.
+    /// Whether the mail queue's keyspace consists mostly of the tombstones of delivered mail, which each search for due mail
+    /// has to read.
     #[must_use]
     pub fn should_compact_spool(&self) -> bool {
         self.inner.core.engine.has_many_tombstones(Keyspace::Spool)
     }
 
-    /// Removes those tombstones. Blocks.
+    /// Removes the tombstones of delivered mail from the mail queue's keyspace. Blocks.
     ///
     /// # Errors
-    /// [`StoreError::Uncompacted`], for example for lack of free space; nothing is lost.
+    /// Returns [`StoreError::Uncompacted`], for example for lack of free space. No data is lost.
     pub fn compact_spool(&self) -> Result<(), StoreError> {
         let core = &self.inner.core;
         let _compacting = core.compacting.lock();
@@ -590,13 +627,13 @@ impl Store {
         self.inner.core.engine.flush()
     }
 
-    /// The current options.
+    /// A copy of the options that the store currently uses.
     #[must_use]
     pub fn options(&self) -> Options {
         self.inner.options.read().clone()
     }
 
-    /// Changes the options, except the size of the cache.
+    /// Changes the options of the running store. The size of the cache stays as it was when the store was opened.
     pub fn configure(&self, options: &Options) {
         let core = &self.inner.core;
         let mut current = self.inner.options.write();
@@ -611,15 +648,15 @@ impl Store {
         }
     }
 
-    /// Refuses new commands, finishes those that wait, and stops the committer. Blocks. The files are closed
-    /// when the last clone, view, reader and writer of the store is dropped.
+    /// Refuses new commands, finishes the commands that are waiting, and stops the committer. Blocks. The files are closed when
+    /// the last clone, view, reader and writer of the store is dropped.
     ///
     /// # Errors
-    /// [`StoreError::Poisoned`] if a write has failed.
+    /// Returns [`StoreError::Poisoned`] if a write has failed.
     pub fn close(&self) -> Result<(), StoreError> {
         self.inner.stop();
         let failure = self.inner.core.failure.borrow().clone();
-        failure.map_or(Ok(()), |why| Err(StoreError::Poisoned(why)))
+        failure.map_or(Ok(()), |reason| Err(StoreError::Poisoned(reason)))
     }
 }
 
@@ -633,7 +670,7 @@ impl StoreParts {
     fn stop(&self) {
         self.core.queue.close();
         let committer = self.committer.lock().take();
-        // A panic was reported when it happened.
+        // The result of the join is ignored, because a panic of the committer was reported when it happened.
         drop(committer.map(JoinHandle::join));
     }
 }

@@ -1,7 +1,7 @@
-//! Converts the records of a store of the previous format, 3.
+//! Converts the records of a store from format 3 to the current format.
 //!
-//! Only this module knows them. It runs before anything else reads the store, in batches that leave each record
-//! either old or new. After a crash it runs again, and converts what is still old.
+//! Only this module knows the old records. The conversion runs before anything else reads the store, in batches that leave each
+//! record either old or new. After a crash it runs again, and converts the records that are still old.
 
 mod format3;
 
@@ -31,14 +31,14 @@ use crate::{
     view::View,
 };
 
-/// Records converted in one batch.
+/// How many records are converted in one batch.
 const PAGE: usize = 1000;
-/// After so many records the log tells how far the conversion is.
+/// The progress of the conversion is logged after every this many records.
 const REPORT_EVERY: u64 = 100_000;
-/// Octets written for each octet of the old records: to a journal, to a table, and when tables are merged.
+/// The bytes written for each byte of old records: once to a journal, once to a table, and once when tables are merged.
 const WRITES: u64 = 3;
 
-/// Octets of free space that a conversion needs.
+/// The free bytes that the conversion of a store needs.
 pub(crate) fn needed_octets(used: &DiskUse) -> u64 {
     let converted = [
         Keyspace::Directory,
@@ -50,19 +50,20 @@ pub(crate) fn needed_octets(used: &DiskUse) -> u64 {
     spaces.map(|used| used.octets * WRITES).sum()
 }
 
-/// Converts all old records. New ones stay as they are, and so do damaged ones.
+/// Converts all records of format 3. Records in the current format, and damaged records, stay unchanged.
 pub fn upgrade(engine: &dyn Engine) -> Result<(), StoreError> {
     let mut upgrade = Upgrade { engine, converted: 0 };
-    upgrade.table(&ACCOUNT_STATES, |_, old: OldAccountState| old.converted())?;
-    upgrade.table(&MAILBOXES, |_, old: OldMailbox| old.converted())?;
-    upgrade.table(&STATES, |_, old: OldMailboxState| old.converted())?;
-    upgrade.messages()?;
-    upgrade.table(&spool::MESSAGES, |id, old: OldSpoolMessage| old.converted(id))?;
-    upgrade.table(&DOMAINS, |_, old: OldDomain| old.converted())?;
-    upgrade.table(&spool::RECIPIENTS, |_, old: OldSpoolRecipient| old.converted())?;
-    upgrade.table(&STEPS, |_, old: OldTrailStep| old.converted())?;
+    upgrade.convert_table(&ACCOUNT_STATES, |_, old: OldAccountState| old.into_current())?;
+    upgrade.convert_table(&MAILBOXES, |_, old: OldMailbox| old.into_current())?;
+    upgrade.convert_table(&STATES, |_, old: OldMailboxState| old.into_current())?;
+    upgrade.convert_messages()?;
+    upgrade.convert_table(&spool::MESSAGES, |id, old: OldSpoolMessage| old.into_current(id))?;
+    upgrade.convert_table(&DOMAINS, |_, old: OldDomain| old.into_current())?;
+    upgrade.convert_table(&spool::RECIPIENTS, |_, old: OldSpoolRecipient| old.into_current())?;
+    upgrade.convert_table(&STEPS, |_, old: OldTrailStep| old.into_current())?;
     upgrade.delete_appended()?;
-    // Makes everything durable.
+
+    // Rewrite the sequence number with a sync, which makes all earlier batches durable too.
     let sequence = engine.get(&sequence::key())?;
     engine.write(Group::new(vec![(sequence::key(), sequence)], true))?;
     tracing::info!(target: "angarium::store", records = upgrade.converted, "the store has the current format");
@@ -85,7 +86,7 @@ impl Upgrade<'_> {
     }
 
     /// Converts the records of a table one by one.
-    fn table<I: KeyPart, O: Record, R: Record>(
+    fn convert_table<I: KeyPart, O: Record, R: Record>(
         &mut self,
         table: &Table<I, R>,
         convert: impl Fn(I, O) -> R,
@@ -93,7 +94,7 @@ impl Upgrade<'_> {
         for prefix in table.prefixes(&self.view(), None)? {
             let view = self.view();
             let rows = &mut view.rows(KeyRange::prefix(table.space, prefix));
-            self.convert(table, rows, |_, rows| {
+            self.convert_rows(table, rows, |_, rows| {
                 let rows = rows.into_iter();
                 rows.map(|(key, id, old)| write(key, &convert(id, old))).collect()
             })?;
@@ -102,7 +103,7 @@ impl Upgrade<'_> {
     }
 
     /// Converts the old records among these rows, page by page.
-    fn convert<I: KeyPart, O: Record, R>(
+    fn convert_rows<I: KeyPart, O: Record, R>(
         &mut self,
         table: &Table<I, R>,
         rows: &mut dyn Iterator<Item = Result<Row, StoreError>>,
@@ -129,9 +130,10 @@ impl Upgrade<'_> {
         }
     }
 
-    fn messages(&mut self) -> Result<(), StoreError> {
+    fn convert_messages(&mut self) -> Result<(), StoreError> {
         let view = self.view();
-        // If one record of a mailbox is damaged, another one tells its owner.
+        // Collect the mailboxes from three tables, so that a mailbox and its owner are found even if one of its records is
+        // damaged.
         let mut mailboxes = BTreeSet::new();
         for row in STATES.all(&view)? {
             let (tenant, id, state) = row?;
@@ -145,33 +147,38 @@ impl Upgrade<'_> {
             let (tenant, id, rest) = row?;
             mailboxes.insert(MailboxKey::new(tenant, rest.owner, id));
         }
+
         for keys in mailboxes {
             let view = self.view();
             let rows = &mut view.rows(keys.all(&MESSAGES));
-            self.convert(&MESSAGES, rows, |upgrade, rows| upgrade.in_mailbox(&keys, rows))?;
+            self.convert_rows(&MESSAGES, rows, |upgrade, rows| {
+                upgrade.convert_mailbox_page(&keys, rows)
+            })?;
         }
         Ok(())
     }
 
-    /// Converts messages of one mailbox, and counts them in the same batch.
-    fn in_mailbox(
+    /// Converts a page of one mailbox's messages. The returned writes also update the counters, so both go into the same batch.
+    fn convert_mailbox_page(
         &self,
         keys: &MailboxKey,
         rows: Vec<(Key, (MailboxId, Uid), OldMailboxMessage)>,
     ) -> Result<Vec<Write>, StoreError> {
         let account_key = account_state(keys.tenant, keys.account);
-        // Both are gone if the mailbox was deleted, and absent here if they are damaged.
+        // The counters of mailbox and account may be missing: because they were deleted, or because they are damaged.
         let mut state: Option<MailboxState> = self.get(&keys.state())?;
         let mut account: Option<AccountState> = self.get(&account_key)?;
         let mut keywords: Keywords = self.get(&keys.keywords())?.unwrap_or_default();
         let is_deleted = state.is_none() && self.engine.get(&keys.mailbox())?.is_none();
+
         let mut writes = Vec::with_capacity(2 * rows.len() + 3);
         for (key, (_, uid), old) in rows {
             let flags = Flags::new(old.flags.system, old.flags.keywords);
-            // There was no limit. What exceeds it is lost.
+            // Format 3 had no limit on a mailbox's keywords. Keywords beyond today's limit are lost.
             if keywords.all().len() + flags.keywords().len() <= MAX_MAILBOX_KEYWORDS {
                 keywords.add(&flags);
             }
+
             let mut document = DocumentId::new(uid.get());
             if let Some(account) = &mut account {
                 document = account.next_document;
@@ -180,6 +187,7 @@ impl Upgrade<'_> {
             if let Some(state) = &mut state {
                 state.deleted += u32::from(flags.system.deleted());
             }
+
             let message = MailboxMessage {
                 message: old.message,
                 other_blob: old.blob.other_than(old.message),
@@ -200,6 +208,7 @@ impl Upgrade<'_> {
             writes.push(write(key, &message)?);
             writes.push(write(keys.summary(uid), &summary)?);
         }
+
         if let Some(state) = state {
             writes.push(write(keys.state(), &state)?);
         }
@@ -212,7 +221,8 @@ impl Upgrade<'_> {
         Ok(writes)
     }
 
-    /// Deletes the records by which repeated deliveries were recognised; the history of the messages does that now.
+    /// Deletes the records by which format 3 recognised repeated deliveries. The delivery history of the messages does that
+    /// now.
     fn delete_appended(&self) -> Result<(), StoreError> {
         let view = self.view();
         let mut keys = OLD_APPENDED.keys(&view)?.peekable();
@@ -226,6 +236,6 @@ impl Upgrade<'_> {
 }
 
 fn write<R: Record>(key: Key, row: &R) -> Result<Write, StoreError> {
-    let octets = record::encode(row).map_err(|why| StoreError::Unreadable(why.to_string()))?;
+    let octets = record::encode(row).map_err(|error| StoreError::Unreadable(error.to_string()))?;
     Ok((key, Some(octets)))
 }

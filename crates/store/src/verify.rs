@@ -1,9 +1,9 @@
-//! Checks a store without changing it.
+//! Checks the consistency of a store without changing it.
 //!
-//! Each record is read once and decoded. Counters and indexes are compared with the records that they follow
-//! from by sums: each record adds the hash of the key that must exist, or whose counter it increases, and
-//! that key subtracts what is stored there. Every sum must be 0 in the end. This needs no memory, but says
-//! only which kind of counter or index is wrong.
+//! Each record is read once and decoded. Counters and indexes are compared with the records that they are derived from by means
+//! of checksums: each record adds the hash of the key that must exist, or whose counter it increases, and the record at that
+//! key subtracts the hash again, as often as its stored counter says. Every sum must be 0 in the end. This needs almost no
+//! memory, but tells only which kind of counter or index is wrong.
 
 mod bucket;
 mod collections;
@@ -37,19 +37,19 @@ pub use self::{
     data::{MessageStep, verify_blob, verify_messages},
 };
 
-/// What an administrator can do when the engine cannot read its files.
+/// The advice that an administrator gets when the engine cannot read its files.
 pub const UNREADABLE: &str =
     "restore a backup, or stop the server and copy what can be read into a new store with `angarium salvage`";
 
-/// After so many records the caller can pause or stop a check.
+/// The caller's callback can pause or stop a check after every this many records.
 const PAGE: u64 = 1024;
 
-/// A problem of a store.
+/// One problem that a check has found in a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The record, if the problem is in one.
+    /// The key of the affected record, if the problem lies in a single record.
     pub key: Option<Key>,
-    /// The problem.
+    /// A description of the problem, for the administrator.
     pub problem: String,
     /// Whether the record cannot be decoded.
     pub is_damaged: bool,
@@ -64,20 +64,20 @@ impl std::fmt::Display for Finding {
     }
 }
 
-/// How much was checked.
+/// How much a check has covered, and how many problems it has found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CheckSummary {
-    /// Records.
+    /// The number of records that were checked.
     pub records: u64,
-    /// Messages.
+    /// The number of blobs of message data in the store.
     pub messages: u64,
-    /// Messages that cannot be decrypted now.
+    /// The number of messages that cannot be decrypted at the moment.
     pub locked: u64,
-    /// Problems.
+    /// The number of problems that were found.
     pub findings: u64,
 }
 
-/// Checks all records, and the local data of all messages.
+/// Checks all records, and the data of all messages that is stored locally. `found` is called for each problem.
 pub fn verify(view: &View, mut found: impl FnMut(Finding)) -> Result<CheckSummary, StoreError> {
     let proceed = &mut |_: &CheckSummary| ControlFlow::Continue(());
     let mut summary = verify_records(view, &mut found, proceed)?.expect_or_default("nothing stops the check");
@@ -89,7 +89,8 @@ pub fn verify(view: &View, mut found: impl FnMut(Finding)) -> Result<CheckSummar
     Ok(summary)
 }
 
-/// Checks all records. `watch` is called at intervals and may stop the check; then this returns `None`.
+/// Checks all records, and calls `found` for each problem. `watch` is called at intervals and may stop the check, which then
+/// returns `None`.
 pub fn verify_records(
     view: &View,
     found: &mut dyn FnMut(Finding),
@@ -123,7 +124,7 @@ impl From<StoreError> for Stop {
     }
 }
 
-/// Checks a key and its value.
+/// A function that checks one row. Its inner error reports a damaged record, and its outer error ends the check.
 type RowCheck<'f, C> = dyn Fn(&mut C, &Key, &[u8]) -> Result<Result<(), Damaged>, Stop> + 'f;
 
 struct StoreCheck<'c> {
@@ -131,55 +132,63 @@ struct StoreCheck<'c> {
     found: &'c mut dyn FnMut(Finding),
     watch: &'c mut dyn FnMut(&CheckSummary) -> ControlFlow<()>,
     summary: CheckSummary,
-    /// The tables that were checked.
+    /// The tables that have been checked so far.
     tables: BTreeSet<TableId>,
+    /// For each kind of counter or index, a sum of hashes that must be 0 at the end of the check.
     sums: BTreeMap<&'static str, u128>,
-    /// The mailbox of the last message or expunged message.
+    /// A cache of the mailbox that the last checked message or expunged message belongs to.
     mailbox: Option<Owner>,
 }
 
 impl StoreCheck<'_> {
     fn run(&mut self) -> Result<(), Stop> {
-        self.directory()?;
-        self.spool()?;
-        self.mailboxes()?;
-        self.properties()?;
-        self.each(&mailbox::MESSAGES, Self::message)?;
-        self.message_indexes()?;
-        self.collections()?;
-        self.each(&crate::key::jmap::UPLOADED_BLOBS, |check, _, tenant, _, row| {
-            row.0.iter().for_each(|(blob, _)| check.refer(tenant, *blob));
+        self.check_directory()?;
+        self.check_spool()?;
+        self.check_mailboxes()?;
+        self.check_properties()?;
+        self.check_table(&mailbox::MESSAGES, Self::check_message)?;
+        self.check_message_indexes()?;
+        self.check_collections()?;
+
+        // Count the remaining references to message data, before the blobs are compared with them.
+        self.check_table(&crate::key::jmap::UPLOADED_BLOBS, |check, _, tenant, _, row| {
+            row.0
+                .iter()
+                .for_each(|(blob, _)| check.count_reference(tenant, *blob));
             Ok(())
         })?;
-        self.each(&crate::key::retention::ARCHIVED, |check, _, tenant, _, row| {
-            check.refer(tenant, row.blob);
+        self.check_table(&crate::key::retention::ARCHIVED, |check, _, tenant, _, row| {
+            check.count_reference(tenant, row.blob);
             Ok(())
         })?;
-        self.each(&crate::key::expunged::EXPUNGED, |check, _, tenant, _, row| {
-            check.refer(tenant, row.blob);
+        self.check_table(&crate::key::expunged::EXPUNGED, |check, _, tenant, _, row| {
+            check.count_reference(tenant, row.blob);
             Ok(())
         })?;
-        self.blobs()?;
-        self.objects()?;
-        self.each(&AUDIT, |check, key, _, id, entry| {
+
+        self.check_blobs()?;
+        self.check_objects()?;
+        self.check_table(&AUDIT, |check, key, _, id, entry| {
             check.expect(key, entry.id == id.0, "the entry has another id");
             Ok(())
         })?;
-        // The records of the other tables depend on nothing.
+
+        // The remaining tables have no counters or indexes, so it is enough that their records can be decoded.
         for table in all_tables() {
             if !self.tables.contains(&**table) {
-                self.each_row(table, &|_, key, value| Ok(table.check(&key.bytes, value)))?;
+                self.check_rows(table, &|_, key, value| Ok(table.check(&key.bytes, value)))?;
             }
         }
+
         for (what, sum) in std::mem::take(&mut self.sums) {
             if sum != 0 {
                 self.report(None, format!("{what} do not match the other records"), false);
             }
         }
-        self.unknown_records()
+        self.check_unknown_records()
     }
 
-    fn unknown_records(&mut self) -> Result<(), Stop> {
+    fn check_unknown_records(&mut self) -> Result<(), Stop> {
         for space in Keyspace::with_tables() {
             let mut from = Some(Vec::new());
             while let Some(start) = from
@@ -194,19 +203,19 @@ impl StoreCheck<'_> {
         Ok(())
     }
 
-    /// Checks every record of a table.
-    fn each<I: KeyPart, R: Record>(
+    /// Decodes every record of a table and passes it to `check`. Damaged records are reported instead.
+    fn check_table<I: KeyPart, R: Record>(
         &mut self,
         table: &Table<I, R>,
         check: impl Fn(&mut Self, &Key, TenantId, I, R) -> Result<(), Stop>,
     ) -> Result<(), Stop> {
-        self.each_row(table, &|this, key, value| match table.decode(&key.bytes, value) {
+        self.check_rows(table, &|this, key, value| match table.decode(&key.bytes, value) {
             Ok((tenant, id, record)) => check(this, key, tenant, id, record).map(Ok),
             Err(damaged) => Ok(Err(damaged)),
         })
     }
 
-    fn each_row(&mut self, table: &TableId, check: &RowCheck<'_, Self>) -> Result<(), Stop> {
+    fn check_rows(&mut self, table: &TableId, check: &RowCheck<'_, Self>) -> Result<(), Stop> {
         self.tables.insert(*table);
         for row in table.rows(self.view)? {
             let (key, value) = row?;
@@ -215,25 +224,26 @@ impl StoreCheck<'_> {
             }
             self.count_record()?;
         }
-        self.pause()
+        self.report_progress()
     }
 
     fn count_record(&mut self) -> Result<(), Stop> {
         self.summary.records += 1;
         if self.summary.records.is_multiple_of(PAGE) {
-            self.pause()?;
+            self.report_progress()?;
         }
         Ok(())
     }
 
-    fn pause(&mut self) -> Result<(), Stop> {
+    fn report_progress(&mut self) -> Result<(), Stop> {
         match (self.watch)(&self.summary) {
             ControlFlow::Continue(()) => Ok(()),
             ControlFlow::Break(()) => Err(Stop::Requested),
         }
     }
 
-    /// Adds the hash of a key and of what it must refer to, this many times.
+    /// Adds the hash of `key` and `content` to the sum named `what`, multiplied by `times`. The other side of the relation
+    /// subtracts it.
     fn add(&mut self, what: &'static str, key: &Key, content: &impl serde::Serialize, times: i128) {
         let mut octets = key.bytes.clone();
         postcard::to_extend(content, &mut octets).expect_or_default("fields of records can be encoded");
@@ -243,13 +253,14 @@ impl StoreCheck<'_> {
         *sum = sum.wrapping_add(hash.wrapping_mul(times as u128));
     }
 
-    /// Counts a record for a key that must exist or must count it; -1 for that key itself.
+    /// Adds the hash of `key` to the sum named `what`: `times` is 1 for a record that needs the key or is counted there, and -1
+    /// for the record at the key itself.
     fn count(&mut self, what: &'static str, key: &Key, times: i128) {
         self.add(what, key, &(), times);
     }
 
-    /// Subtracts the number that is stored at a key.
-    fn counter(&mut self, what: &'static str, key: &Key, stored: impl Into<i128>) {
+    /// Subtracts the counter that is stored at `key` from the sum named `what`.
+    fn subtract_stored(&mut self, what: &'static str, key: &Key, stored: impl Into<i128>) {
         self.count(what, key, -stored.into());
     }
 

@@ -1,4 +1,4 @@
-//! Snapshot reads, and the damaged records that they find.
+//! Reads from a snapshot of the store, and the count of damaged records that such reads find.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,18 +20,20 @@ use crate::{
     prefetch::{FileRange, PrefetchMethod},
 };
 
-/// What was committed at one moment. Drop it soon: the engine keeps deleted data for it.
+/// A snapshot of everything that was committed at one moment. Drop a view soon, because the engine keeps deleted data while it
+/// exists.
 ///
-/// The view of a tenant has no keys of other tenants. It shows those of the system tenant to reads that ask for nothing else.
+/// A view that is limited to a tenant hides the keys of other tenants. It shows the keys of the system tenant only to reads
+/// that ask for nothing but such keys.
 pub struct View {
     snapshot: Box<dyn Snapshot>,
     damaged: Arc<DamagedRecords>,
     pub(crate) keyring: Arc<Keyring>,
     tenant: Option<TenantId>,
     pub(crate) prefetch_method: PrefetchMethod,
-    /// For prefetching.
+    /// The S3 bucket, for prefetching messages that were moved there.
     pub(crate) bucket: Option<Arc<dyn Bucket>>,
-    /// The partitions of the due index, for the tenants whose queues were read in this view.
+    /// A cache of the partitions of the index of due mail, for each tenant whose queue was read in this view.
     pub(crate) due_partitions: Mutex<BTreeMap<TenantId, Vec<Partition>>>,
 }
 
@@ -53,7 +55,7 @@ impl View {
         }
     }
 
-    /// The value of a key.
+    /// The value of a key, decrypted if necessary; `None` if the key does not exist or belongs to a hidden tenant.
     pub fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         self.stored(key)?
             .map(|stored| self.unseal(key.space, &key.bytes, stored))
@@ -64,20 +66,20 @@ impl View {
         self.keyring.unseal(&|key| self.stored(key), space, key, stored)
     }
 
-    /// The value of a key as the engine has it, sealed or not.
+    /// The value of a key as the engine stores it, which may be encrypted.
     pub(crate) fn stored(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        if !self.shows(key) {
+        if !self.is_visible(key) {
             return Ok(None);
         }
         self.snapshot.get(key)
     }
 
-    /// Whether a key exists; a large value is not read for this.
+    /// Whether a key exists. This does not read a large value.
     pub fn has(&self, key: &Key) -> Result<bool, StoreError> {
-        Ok(self.shows(key) && self.snapshot.has(key)?)
+        Ok(self.is_visible(key) && self.snapshot.has(key)?)
     }
 
-    /// The keys in a range with their values.
+    /// Iterates over the keys in a range with their values, which are decrypted if necessary.
     pub fn rows(&self, range: KeyRange) -> Scan<'_, Row> {
         let space = range.space;
         Box::new(self.stored_rows(range).map(move |row| {
@@ -87,43 +89,44 @@ impl View {
         }))
     }
 
-    /// The same with the values as the engine has them, sealed or not.
+    /// Iterates over the keys in a range with their values as the engine stores them, which may be encrypted.
     pub fn stored_rows(&self, range: KeyRange) -> Scan<'_, Row> {
-        match self.visible(range) {
+        match self.visible_part(range) {
             Some(range) => self.snapshot.rows(&range),
             None => Box::new(iter::empty()),
         }
     }
 
-    /// The keys in a range; large values are not read for this.
+    /// Iterates over the keys in a range, without reading large values.
     pub fn keys(&self, range: KeyRange) -> Scan<'_, Key> {
-        let Some(range) = self.visible(range) else {
+        let Some(range) = self.visible_part(range) else {
             return Box::new(iter::empty());
         };
         let keys = self.snapshot.keys(&range);
         Box::new(keys.map(move |bytes| Ok(Key::new(range.space, &*bytes?))))
     }
 
-    /// Announces reads of these keys. Only a remote engine looks at them, and fetches all in one round trip.
+    /// Announces that `keys` will be read. A remote engine fetches them all in one round trip; other engines ignore the call.
     pub(crate) fn preload(&self, keys: impl IntoIterator<Item = Key>) {
         self.snapshot.preload(&mut keys.into_iter());
     }
 
-    /// Makes reads over all tenants leave out the shards that are down, instead of failing. The change feed has a gap when such a
-    /// shard returns. Never use this view to conclude that a record does not exist.
+    /// Makes reads over all tenants leave out the shards that are down, instead of failing. The change feed reports a gap when
+    /// such a shard returns. Never use this view to conclude that a record does not exist.
     #[must_use]
     pub fn skip_unavailable(mut self) -> Self {
         self.snapshot.skip_unavailable();
         self
     }
 
-    /// Whether [`Self::skip_unavailable`] leaves a shard out.
+    /// Whether a shard that is down is left out of this view, because of [`Self::skip_unavailable`].
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.snapshot.is_partial()
     }
 
-    /// Fails if a read has found the database unavailable. Readers that skip damaged records must ask before they keep a result.
+    /// Fails if any read of this view has found the database unavailable. Code that skips damaged records must call this before
+    /// it keeps a result, or it would mistake an outage for missing records.
     pub fn check_available(&self) -> Result<(), StoreError> {
         self.snapshot.check_available()
     }
@@ -134,48 +137,53 @@ impl View {
     }
 
     pub(crate) fn locate(&self, key: &Key) -> Option<FileRange> {
-        self.snapshot.locate(key).filter(|_| self.shows(key))
+        self.snapshot.locate(key).filter(|_| self.is_visible(key))
     }
 
     pub(crate) fn first_key(&self, range: KeyRange) -> Result<Option<Key>, StoreError> {
         self.keys(range).next().transpose()
     }
 
-    fn shows(&self, key: &Key) -> bool {
+    fn is_visible(&self, key: &Key) -> bool {
         self.tenant.is_none() || [self.tenant, Some(SYSTEM_TENANT)].contains(&tenant_of(&key.bytes))
     }
 
-    /// The part of a range that may be read, if there is one.
-    fn visible(&self, mut range: KeyRange) -> Option<KeyRange> {
-        // The keys of the system tenant come before all others.
+    /// The part of a range that this view's tenant may read; `None` if that part is empty.
+    fn visible_part(&self, mut range: KeyRange) -> Option<KeyRange> {
+        // The keys of the system tenant sort before all others, so a range that ends among them contains no other tenant's
+        // keys.
         let is_of_system = range.end().and_then(tenant_of) == Some(SYSTEM_TENANT);
         if let Some(tenant) = self.tenant.filter(|_| !is_of_system) {
             range = range.within(&tenant.get().to_be_bytes());
         }
-        (!range.is_empty()).then_some(range)
+        if range.is_empty() {
+            return None;
+        }
+        Some(range)
     }
 
-    /// The tenant to which it is limited.
+    /// The tenant to which this view is limited; `None` if it shows all tenants.
     #[must_use]
     pub const fn tenant(&self) -> Option<TenantId> {
         self.tenant
     }
 
-    /// Whether new chunks are encrypted.
+    /// Whether the store encrypts the chunks of new messages.
     pub fn is_encrypted(&self) -> Result<bool, StoreError> {
         is_encrypted(&|key| self.get(key))
     }
 
-    /// Checks that chunks can be read and written now. Once that is so, it stays so even if the master key is gone.
+    /// Checks that the key for reading and writing chunks is available. Once this check has passed, it keeps passing even if
+    /// the master key is gone.
     pub fn check_unlocked(&self) -> Result<(), EncryptionError> {
         let records = |key: &Key| self.keyring.current(key, &|key| self.get(key));
-        match self.keyring.is_unlocked() || !is_encrypted(&records)? {
-            true => Ok(()),
-            false => self.keyring.root(&records).map(drop),
+        if self.keyring.is_unlocked() || !is_encrypted(&records)? {
+            return Ok(());
         }
+        self.keyring.root(&records).map(drop)
     }
 
-    /// The octets of a chunk, from its stored form.
+    /// Decrypts and decompresses a chunk from its stored form.
     pub fn open_chunk(
         &self,
         tenant: TenantId,
@@ -187,7 +195,7 @@ impl View {
             .open(&|key| self.get(key), (tenant, id, number), stored)
     }
 
-    /// Counts and logs a damaged record that a list leaves out.
+    /// Counts and logs a damaged record that a query has skipped.
     pub(crate) fn report(&self, damaged: &Damaged) {
         self.damaged.report(damaged);
     }
@@ -199,7 +207,7 @@ impl From<Box<dyn Snapshot>> for View {
     }
 }
 
-/// Damaged records are logged once each, up to this number; after that they are only counted.
+/// The most damaged records that are logged, once each. Further damaged records are only counted.
 const MAX_LOGGED: usize = 256;
 
 /// Counts how often a damaged record was found.

@@ -1,4 +1,4 @@
-//! The configuration of the server, beside its backups.
+//! The configuration of the server, saved beside each backup.
 //!
 //! Each backup has the folder `configuration/<name of the backup>`, with files that people can read and copy. The folder is
 //! written before the manifest, so a kill leaves no backup without its folder. Older versions ignore these folders.
@@ -11,10 +11,10 @@ use crate::disk;
 const FOLDER: &str = "configuration";
 const FILE: &str = "angarium.toml";
 const SAVED_SETTINGS: &str = "settings.toml";
-/// The file with the checksums. Without a checksum, a configuration file that is cut short could pass as valid.
+/// The name of the file with the checksums. Without a checksum, a configuration file that is cut short could pass as valid.
 const CHECKSUM: &str = "checksum";
 
-/// The configuration that a server had when a backup was taken. Settings refer to secrets, and contain none.
+/// The configuration that a server had when a backup was taken. Settings only refer to secrets, so it contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupConfiguration {
@@ -31,10 +31,10 @@ impl BackupConfiguration {
         Self { file, saved_settings }
     }
 
-    /// The configuration of a backup; `None` if the backup was taken without one. Blocks.
+    /// Reads the configuration saved with a backup; `None` if the backup was taken without its configuration. Blocks.
     ///
     /// # Errors
-    /// When the files of the configuration are damaged or cannot be read.
+    /// Fails if the files of the configuration are damaged or cannot be read.
     pub fn read(dir: &Path, backup: &Manifest) -> Result<Option<Self>, BackupError> {
         let folder = dir.join(FOLDER).join(backup.name());
         if !folder.try_exists().map_err(BackupError::io(&folder))? {
@@ -70,7 +70,7 @@ impl BackupConfiguration {
         Ok(())
     }
 
-    /// A line for each of the two files, as `b3sum` prints it.
+    /// The content of the checksum file: a line for each of the two files, as `b3sum` prints it.
     fn checksum(&self) -> String {
         let file = blake3::hash(self.file.as_bytes());
         let saved_settings = blake3::hash(self.saved_settings.as_bytes());
@@ -97,7 +97,7 @@ pub(super) fn prune(dir: &Path, kept: &[Manifest]) -> Result<(), BackupError> {
 mod tests {
     use super::*;
 
-    /// The hash of no bytes, from the test vectors of BLAKE3.
+    /// The BLAKE3 hash of empty input, from the official test vectors.
     const EMPTY: &str = "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262";
 
     #[test]

@@ -1,12 +1,12 @@
 //! Puts a restored store into its data directory.
 //!
-//! Mail clients know UIDs that were given out after the backup. So the store is renamed only when its counters are advanced:
-//! a server that found it earlier, after a kill, would give those UIDs to other messages.
+//! Mail clients know IMAP UIDs that were given out after the backup. So the store is moved into place only after its counters
+//! have been advanced: a server that found the store earlier, after a kill, would give those UIDs to other messages.
 //!
-//! A data directory that does not exist is written beside its place, and renamed. An existing data directory cannot
-//! be replaced: it may be a mount point, or lie in a directory that only root may write. The store is then written into a folder of
-//! the data directory, and its files are moved up: `mark` first and `format` last. No version opens a directory that has `mark`
-//! without `format`.
+//! If the data directory does not exist, the store is written beside it and renamed. An existing data directory cannot be
+//! replaced: it may be a mount point, or lie in a directory that only root may write. The store is then written into a folder
+//! of the data directory, and its files are moved up: `mark` first and `format` last. No version opens a directory that has
+//! `mark` without `format`.
 
 use std::{
     fs::{self, Permissions},
@@ -22,16 +22,16 @@ use super::{
 };
 use crate::{disk, open::Layout, options::Options, store::Store};
 
-/// The folder in an existing data directory in which the store is written.
+/// The temporary folder, inside an existing data directory, in which the restored store is written.
 const SCRATCH: &str = "restore.unfinished";
 /// The name of the new store in `SCRATCH`, or in the temporary folder beside the data directory.
 const STAGED: &str = "data";
 
-/// Lets `restore` write a store in a temporary place, advances its counters by the age of the backup, and moves it to `data`,
-/// which must be empty or missing. Blocks.
+/// Lets `restore` write a store in a temporary place, advances the store's counters by the age of the backup, and moves the
+/// store to `data`, which must be empty or missing. Blocks.
 ///
 /// # Errors
-/// [`BackupError`]; then `data` has no store, and the restore can be repeated.
+/// After any error, `data` has no store, and the restore can be repeated.
 pub fn install(
     data: &Path,
     options: Options,
@@ -45,7 +45,8 @@ pub fn install(
             ..options
         };
 
-        // The engine uses its paths until the store is dropped.
+        // Opening the store advances its counters. The store must be dropped before the move, because the engine uses its paths
+        // until then.
         let (store, _) = Store::open(staged, options)?;
         store.close()?;
         Ok(manifest)
@@ -73,7 +74,7 @@ fn install_beside(
         Ok(manifest)
     });
 
-    // What cannot be removed now is removed by the next restore, which reports the cause.
+    // A failure to clean up is ignored. The next restore removes the leftovers, or reports why it cannot.
     drop(lock);
     drop(remove_unfinished(data));
     installed
@@ -97,7 +98,7 @@ fn install_inside(
     disk::create_dir_all(&scratch, 0o700).map_err(BackupError::io(&scratch))?;
     let installed = stage(&staged.dir).and_then(|manifest| move_up(&staged, data).map(|()| manifest));
 
-    // What cannot be removed now is removed by the next restore, or does no harm beside a complete store.
+    // A failure to clean up is ignored. The next restore removes the leftovers, and beside a complete store they do no harm.
     if data.format.exists() {
         drop(disk::remove_dir_all(&scratch));
     } else if remove_interrupted(data).is_ok() {
@@ -106,18 +107,18 @@ fn install_inside(
     installed
 }
 
-/// Fails if the data directory has anything but what an interrupted restore has left.
+/// Fails if the data directory contains anything besides the leftovers of an interrupted restore.
 fn require_no_store(data: &Layout, staged: &Layout) -> Result<(), BackupError> {
     let was_moving =
         data.mark.exists() && !staged.mark.exists() && staged.format.exists() && !data.format.exists();
-    if was_moving || content(data)?.is_empty() {
+    if was_moving || significant_entries(data)?.is_empty() {
         return Ok(());
     }
     Err(BackupError::unusable(&data.dir, NOT_EMPTY))
 }
 
-/// The entries of the data directory, except for those that an empty data directory may have.
-fn content(data: &Layout) -> Result<Vec<PathBuf>, BackupError> {
+/// The entries of the data directory, except those that even an empty data directory may have, such as `lost+found`.
+fn significant_entries(data: &Layout) -> Result<Vec<PathBuf>, BackupError> {
     let mut paths = entries(&data.dir)?;
     paths.retain(|path| {
         !["lock", "lost+found", SCRATCH]
@@ -127,9 +128,10 @@ fn content(data: &Layout) -> Result<Vec<PathBuf>, BackupError> {
     Ok(paths)
 }
 
-/// Deletes what was moved up, then `mark`, then the temporary folder. So each state after a kill is recognised again.
+/// Deletes the leftovers of an interrupted restore: first the files that were moved up, then `mark`, then the temporary folder.
+/// In this order, `require_no_store` recognises every state that a kill can leave.
 fn remove_interrupted(data: &Layout) -> Result<(), BackupError> {
-    let mut paths = content(data)?;
+    let mut paths = significant_entries(data)?;
     paths.sort_by_key(|path| *path == data.mark);
     for path in paths {
         let removed = if path.is_dir() {
@@ -146,6 +148,7 @@ fn remove_interrupted(data: &Layout) -> Result<(), BackupError> {
     disk::remove_dir_all(&scratch).map_err(BackupError::io(&scratch))
 }
 
+/// Moves the files of the staged store into the data directory, durably and one by one: `mark` first and `format` last.
 fn move_up(staged: &Layout, data: &Layout) -> Result<(), BackupError> {
     let mut paths = entries(&staged.dir)?;
     paths.retain(|path| *path != staged.lock);

@@ -1,9 +1,9 @@
-//! The keys of an encrypted store, beside its backups.
+//! The encryption keys of a store, saved beside its backups.
 //!
-//! Segments have no keys. Each backup saves all of them, wrapped as they are, in `keys/<name of the backup>`, and deletes the
-//! files that are older than [`KEYS_KEPT`]. So the key of an erased tenant is gone after that time, also for older backups.
+//! Segments contain no keys. Each backup saves all keys, still wrapped, in `keys/<name of the backup>`, and deletes the key
+//! files that are older than [`KEYS_KEPT`]. So the key of an erased tenant is gone after that time, even for older backups.
 //!
-//! The files are in the directory of the backups, so that a plain copy of it can be restored.
+//! The key files are in the directory of the backups, so that a plain copy of that directory can be restored.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{BackupError, BackupName, BackupOrder, BackupTime, END_OF_TIME, Manifest, entries};
 use crate::{
-    blob::{BlobError, Bucket, key_records, locate},
+    blob::{BlobError, Bucket, Keyring, key_records, keyring::KeyRecords, locate},
     disk,
     engine::StoreError,
     key::{
@@ -32,14 +32,15 @@ use crate::{
     view::View,
 };
 
-/// How long saved keys are kept.
+/// How long the files with saved keys are kept.
 const KEYS_KEPT: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct SavedKeys {
-    /// The age of the file counts from this time.
+    /// The time from which the age of the key file counts.
     at: Timestamp,
-    /// The encoded mark of the store. A store whose encryption was turned on at another time has other keys.
+    /// The store's encoded encryption marker, which identifies its keys: a store whose encryption was turned on at another time
+    /// has other keys.
     mark: Option<Bytes>,
     records: BTreeMap<Key, Bytes>,
 }
@@ -51,12 +52,12 @@ impl Record for SavedKeys {
 /// An intact file in the folder `keys`.
 struct KeyFile {
     path: PathBuf,
-    /// The backup that has saved the file.
+    /// The name of the backup that saved the file.
     backup: BackupName,
     keys: SavedKeys,
 }
 
-/// Saves the keys of a view, and returns their file.
+/// Saves the wrapped keys of a view for a backup, and returns the path of their file.
 pub(super) fn save(
     view: &View,
     dir: &Path,
@@ -67,13 +68,14 @@ pub(super) fn save(
     let mark = records.remove(&mark());
     records.retain(|key, _| WRAPPED_KEYS.has(key));
     let saved = SavedKeys { at, mark, records };
-    let (folder, path) = (dir.join("keys"), dir.join("keys").join(backup.name()));
+    let folder = dir.join("keys");
+    let path = folder.join(backup.name());
     disk::create_dir_all(&folder, 0o700).map_err(BackupError::io(&folder))?;
     write(&path, &saved).map(|()| path)
 }
 
-/// Reads saved keys back, and opens them with the master key, and with them one blob of each tenant. Only then may older
-/// keys be deleted.
+/// Proves that saved keys work: reads them back, unwraps them with the master key, and decrypts one blob of each tenant. Only
+/// then may older keys be deleted.
 pub(super) fn prove(
     view: &View,
     bucket: Option<&dyn Bucket>,
@@ -83,20 +85,29 @@ pub(super) fn prove(
     let saved = read(path)?.ok_or_else(|| BackupError::unusable(path, "the saved keys are damaged"))?;
     let keyring = view.keyring.fresh();
     let records = |key: &Key| Ok::<_, StoreError>(saved.records.get(key).cloned());
-    let open = || {
-        keyring.check(&records)?;
-        for (&tenant, &id) in samples {
-            let stored = locate(view, (tenant, id, 0)).and_then(|found| found.read(bucket, 0, |_| true));
-            let opened = stored.and_then(|stored| keyring.open(&records, (tenant, id, 0), &stored));
-            // Damage is for `check store` to report.
-            if let Err(why @ (BlobError::Encryption(_) | BlobError::Bucket(_))) = opened {
-                return Err(why);
-            }
-        }
-        Ok(())
-    };
-    open().map_err(BackupError::Unproven)?;
+    decrypt_samples(view, bucket, &keyring, &records, samples).map_err(BackupError::Unproven)?;
     Ok(saved)
+}
+
+/// Decrypts the first chunk of each sample blob, using only the master key and the keys in `records`.
+fn decrypt_samples(
+    view: &View,
+    bucket: Option<&dyn Bucket>,
+    keyring: &Keyring,
+    records: KeyRecords<'_>,
+    samples: &BTreeMap<TenantId, BlobId>,
+) -> Result<(), BlobError> {
+    keyring.check(records)?;
+
+    for (&tenant, &id) in samples {
+        let stored = locate(view, (tenant, id, 0)).and_then(|found| found.read(bucket, 0, |_| true));
+        let opened = stored.and_then(|stored| keyring.open(records, (tenant, id, 0), &stored));
+        // A damaged or missing chunk says nothing about the keys, and is left for `check store` to report.
+        if let Err(error @ (BlobError::Encryption(_) | BlobError::Bucket(_))) = opened {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 /// Deletes the keys that were saved more than [`KEYS_KEPT`] ago. `saved` has the keys of the newest backup.
@@ -113,11 +124,10 @@ pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Res
             path: old, mut keys, ..
         } = file;
 
-        // A tenant that has another key now was not erased: its key was lost or damaged, and this may be the last copy.
-        let (is_replaced, before) = (
-            |key: &Key, old: &Bytes| saved.records.get(key).is_some_and(|new| new != old),
-            keys.records.len(),
-        );
+        // Keep the old key of a tenant that has another key now. That tenant was not erased: its key was lost or damaged, and
+        // this may be the last copy.
+        let is_replaced = |key: &Key, old: &Bytes| saved.records.get(key).is_some_and(|new| new != old);
+        let before = keys.records.len();
         keys.records
             .retain(|key, value| !is_root(key) && is_replaced(key, value));
         match keys.records.len() {
@@ -129,10 +139,11 @@ pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Res
     Ok(())
 }
 
-/// How many files are old. `dates` has their dates in the order in which the files were saved.
+/// Counts the key files, from the first on, that have expired. `dates` has their dates in the order in which the files were
+/// saved.
 ///
-/// A file is no older than the files before it, and no younger than those after it. So a young file protects later files that are
-/// dated too early, and a file that is dated in the future is old as soon as a later file is.
+/// The dates may come from a wrong clock, but the order is reliable. So a recent file protects later files that are dated too
+/// early, and a file that is dated in the future expires as soon as a later file does.
 fn count_old(dates: &[Timestamp], time: BackupTime) -> usize {
     let mut count = 0;
     for (index, &date) in dates.iter().enumerate() {
@@ -145,8 +156,8 @@ fn count_old(dates: &[Timestamp], time: BackupTime) -> usize {
     count
 }
 
-/// The records that a restored store needs. The keys of tenants are those that were saved with the backup, or else soonest
-/// after it; the root key is wrapped by the newest master key and recovery key.
+/// Reads the key records that a restored store needs. The tenants' keys come from the file saved with the backup, or else from
+/// the next later file. The root key comes from the newest file, so it is wrapped by the newest master key and recovery key.
 pub(super) fn restore(
     dir: &Path,
     backup: &Manifest,
@@ -162,7 +173,7 @@ pub(super) fn restore(
     let mut records = BTreeMap::new();
     let mut is_complete = false;
     for KeyFile { keys, .. } in files {
-        // Of a file that has expired, only replaced keys are left.
+        // An expired file has no root key; it keeps only the old keys of tenants that have got a new key.
         let has_root = keys.records.keys().any(is_root);
         for (key, value) in keys.records {
             if is_root(&key) || !(is_complete || records.contains_key(&key)) {
@@ -171,10 +182,13 @@ pub(super) fn restore(
         }
         is_complete |= has_root;
     }
-    let why = "the backup is encrypted, and this folder has no intact keys that were saved with it or later";
-    is_complete
-        .then_some(records)
-        .ok_or_else(|| BackupError::unusable(&dir.join("keys"), why))
+
+    if !is_complete {
+        let reason =
+            "the backup is encrypted, and this folder has no intact keys that were saved with it or later";
+        return Err(BackupError::unusable(&dir.join("keys"), reason));
+    }
+    Ok(records)
 }
 
 fn is_root(key: &Key) -> bool {
@@ -183,7 +197,7 @@ fn is_root(key: &Key) -> bool {
         .any(|name| *key == WRAPPED_KEYS.named(SYSTEM_TENANT, name))
 }
 
-/// The intact files of the store that has this mark.
+/// Reads all intact key files that belong to the store with this encryption marker.
 fn read_all(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupError> {
     let folder = dir.join("keys");
     if !folder.exists() {
@@ -195,7 +209,7 @@ fn read_all(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupErro
         let Some(keys) = read(&path)?.filter(|keys| keys.mark.as_ref() == mark) else {
             continue;
         };
-        // A file that somebody has renamed is placed by its date.
+        // If somebody has renamed the file, its place among the backups follows from the date inside it.
         let named = path
             .file_name()
             .and_then(|name| BackupName::in_file_name(name.to_str()?));
@@ -209,7 +223,7 @@ fn read_all(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupErro
 }
 
 fn write(path: &Path, keys: &SavedKeys) -> Result<(), BackupError> {
-    let octets = record::encode(keys).map_err(|why| BackupError::unusable(path, why.to_string()))?;
+    let octets = record::encode(keys).map_err(|error| BackupError::unusable(path, error.to_string()))?;
     disk::write_file(path, 0o600, &octets).map_err(BackupError::io(path))
 }
 

@@ -1,5 +1,5 @@
-//! Objects in backups. A backup has the content of an object in place of its record, and none of the names in the bucket.
-//! So it needs no bucket, and a store that is restored from it cannot delete the objects of the original.
+//! S3 objects in backups. A backup has the content of each object in place of its record, and none of the names in the bucket.
+//! So the backup needs no bucket, and a store that is restored from it cannot delete the objects of the original store.
 
 use bytes::Bytes;
 use message::id::Id;
@@ -19,23 +19,25 @@ use crate::{
     view::View,
 };
 
-/// Whether a record is left out of backups.
+/// Whether a record only tracks the state of the S3 bucket. Backups that contain the objects leave such records out.
 pub(super) fn is_of_bucket(key: &Key) -> bool {
     PENDING_OBJECTS.has(key) || UNUSED_OBJECTS.has(key) || BUCKET_USAGE.has(key)
 }
 
-/// Gives the objects among these records their content as a value, unless they have one.
+/// Downloads the content of each object among `records` that has no value yet, and sets it as the record's value.
 pub(super) fn download(
     view: &View,
     source: Option<&dyn Bucket>,
     records: &mut [(Key, Option<Bytes>)],
 ) -> Result<(), BackupError> {
-    let (mut objects, mut values) = (Vec::new(), Vec::new());
+    let mut objects = Vec::new();
+    let mut values = Vec::new();
     let is_unread = |(key, value): &&mut (Key, Option<Bytes>)| OBJECTS.has(key) && value.is_none();
     for (key, value) in records.iter_mut().filter(is_unread) {
         objects.push(Damaged::check(key, &view.get(key)?.unwrap_or_default()).map_err(unreadable)?);
         values.push(value);
     }
+
     if !objects.is_empty() {
         let results = source.ok_or(BucketError::NotConfigured)?.download_all(&objects);
         for (value, result) in values.into_iter().zip(results) {
@@ -45,16 +47,16 @@ pub(super) fn download(
     Ok(())
 }
 
-/// The bucket of a store that is restored.
+/// The S3 bucket into which a restore uploads message data.
 #[derive(Clone, Copy)]
 pub struct RestoreBucket<'b> {
-    /// The bucket.
+    /// The bucket that the restored store will use.
     pub bucket: &'b dyn Bucket,
-    /// Makes the ids of uploads.
+    /// Generates the ids of uploads, which become part of the objects' names.
     pub new_id: &'b dyn Fn() -> Id,
 }
 
-/// Uploads the objects of a backup under new names. Without a bucket they become local chunks again.
+/// Uploads the objects of a backup under new names. Without a bucket, the objects become local chunks again.
 pub(super) struct ObjectRestorer<'b> {
     target: Option<RestoreBucket<'b>>,
     waiting: Vec<LoadedObject>,
@@ -70,11 +72,12 @@ impl<'b> ObjectRestorer<'b> {
         }
     }
 
-    /// What the new store has for a record of the backup.
+    /// Converts a record of the backup into the writes for the new store. Only the records of objects change.
     pub(super) fn convert(&mut self, (key, value): Write) -> Result<Vec<Write>, BackupError> {
         let Some((tenant, (id, first))) = OBJECTS.parse(&key.bytes).filter(|_| OBJECTS.has(&key)) else {
             return Ok(vec![(key, value)]);
         };
+
         let value = value.unwrap_or_default();
         let content: ObjectContent = Damaged::check(&key, &value).map_err(unreadable)?;
         let Some(target) = self.target else {
@@ -101,7 +104,7 @@ impl<'b> ObjectRestorer<'b> {
         Ok(vec![written])
     }
 
-    /// Uploads the objects that wait.
+    /// Uploads the objects that `convert` has collected.
     pub(super) fn upload(&mut self) -> Result<(), BucketError> {
         match self.target.filter(|_| !self.waiting.is_empty()) {
             Some(target) => target.bucket.upload_all(&std::mem::take(&mut self.waiting)),
@@ -109,11 +112,12 @@ impl<'b> ObjectRestorer<'b> {
         }
     }
 
-    /// The record that counts the objects, if there are any.
+    /// The write of the record with the number and size of the objects; `None` if there are no objects.
     pub(super) fn usage(&self) -> Result<Option<Write>, StoreError> {
-        (self.usage.objects > 0)
-            .then(|| write(bucket::usage(), &self.usage))
-            .transpose()
+        if self.usage.objects == 0 {
+            return Ok(None);
+        }
+        write(bucket::usage(), &self.usage).map(Some)
     }
 }
 
@@ -121,6 +125,6 @@ fn write(key: Key, row: &impl Record) -> Result<Write, StoreError> {
     Ok((key, Some(record::encode(row).map_err(unreadable)?)))
 }
 
-fn unreadable(why: impl std::error::Error) -> StoreError {
-    StoreError::Unreadable(why.to_string())
+fn unreadable(error: impl std::error::Error) -> StoreError {
+    StoreError::Unreadable(error.to_string())
 }

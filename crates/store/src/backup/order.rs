@@ -1,9 +1,11 @@
 //! The order in which the backups of a directory were made.
 //!
-//! Neither the date nor the sequence of a backup tells that order: a clock can be wrong, and the sequence of a store goes back when
-//! the store is restored. So each backup adds its name to the file `order`, before it writes any other file with that name.
+//! Neither the date nor the sequence number of a backup tells that order: a clock can be wrong, and the sequence number of a
+//! store goes back when the store is restored. So each backup adds its name to the file `order`, before it writes any other
+//! file with that name.
 //!
-//! Earlier versions ignore that file. Their backups are placed by date and sequence, and the next backup records those places.
+//! Earlier versions ignore the file `order`. Their backups are sorted by date and sequence number, and the next backup records
+//! the result.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,13 +25,14 @@ use crate::{
 
 const FILE: &str = "order";
 
-/// The file keeps this many of the last names also when their backups are deleted, because a copy of the directory may still have them.
+/// The file `order` keeps this many of the latest names even after their backups are deleted, because a copy of the directory
+/// may still have those backups.
 const REMEMBERED_NAMES: usize = 1000;
 
-/// Stands for the present where no clock is known, so that no backup is dated in the future.
+/// Used as the current time where no clock is available, so that no backup counts as dated in the future.
 pub(super) const END_OF_TIME: Timestamp = Timestamp::from_millis(u64::MAX);
 
-/// The two parts of the name of a backup. Names compare by date first.
+/// The name of a backup: its date and its sequence number. Names compare by date first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct BackupName {
     pub(super) at: Timestamp,
@@ -44,7 +47,8 @@ impl BackupName {
         }
     }
 
-    /// The name of the backup in a file name, also in that of an unfinished file: `NAME.new`, or `.NAME.XXXXXX` of rsync.
+    /// Parses the name of a backup from a file name. Also accepts the names of unfinished files: `NAME.new`, or rsync's
+    /// `.NAME.XXXXXX`.
     pub(super) fn in_file_name(file: &str) -> Option<Self> {
         let name = file.trim_start_matches('.').split('.').next()?;
         let (millis, sequence) = name.split_once('-')?;
@@ -61,7 +65,7 @@ impl fmt::Display for BackupName {
     }
 }
 
-/// The content of the file: names of backups, the oldest first.
+/// The content of the file `order`: names of backups, the oldest first.
 #[derive(Serialize, Deserialize)]
 struct RecordedOrder(Vec<BackupName>);
 
@@ -73,18 +77,19 @@ impl Record for RecordedOrder {
 #[derive(Clone, Debug)]
 pub struct BackupOrder {
     dir: PathBuf,
-    /// The names in the file, the oldest first. Empty if the file is missing or damaged.
+    /// The names in the file `order`, the oldest first. Empty if the file is missing or damaged.
     recorded: Vec<BackupName>,
     is_damaged: bool,
-    /// Decides which unrecorded backups are dated in the future.
+    /// The current time, which tells whether an unrecorded backup is dated in the future.
     now: Timestamp,
 }
 
 impl BackupOrder {
-    /// Reads the order of a directory. Blocks.
+    /// Reads the order of the backups in a directory. Blocks.
     ///
     /// # Errors
-    /// When the file cannot be read. A damaged file is no error, because it must not prevent a restore: see [`Self::damaged_file`].
+    /// Fails if the file `order` cannot be read. A damaged file is no error, because it must not prevent a restore: see
+    /// [`Self::damaged_file`].
     pub fn read(dir: &Path, now: Timestamp) -> Result<Self, BackupError> {
         let mut order = Self::unrecorded(dir, now);
         let path = dir.join(FILE);
@@ -100,7 +105,7 @@ impl BackupOrder {
         Ok(order)
     }
 
-    /// The order that dates and sequences alone suggest.
+    /// The order that follows from dates and sequence numbers alone, without the file `order`.
     #[must_use]
     pub fn unrecorded(dir: &Path, now: Timestamp) -> Self {
         Self {
@@ -111,13 +116,13 @@ impl BackupOrder {
         }
     }
 
-    /// The file of the order, if it is damaged. All backups then count as unrecorded.
+    /// The path of the file `order`, if that file is damaged. All backups then count as unrecorded.
     #[must_use]
     pub fn damaged_file(&self) -> Option<PathBuf> {
         self.is_damaged.then(|| self.dir.join(FILE))
     }
 
-    /// Whether the file has the place of this backup.
+    /// Whether this backup is listed in the file `order`.
     #[must_use]
     pub fn is_recorded(&self, backup: &Manifest) -> bool {
         self.recorded.contains(&BackupName::of(backup))
@@ -129,7 +134,7 @@ impl BackupOrder {
         backups.sort_by_key(|backup| places.get(&BackupName::of(backup)).copied());
     }
 
-    /// A number for each of these names. The name of a later backup has a higher number.
+    /// Gives each of these names its position in the order. A later backup has a higher position.
     pub(super) fn places(&self, names: BTreeSet<BackupName>) -> BTreeMap<BackupName, usize> {
         self.arrange(names).into_iter().zip(0..).collect()
     }
@@ -152,7 +157,7 @@ impl BackupOrder {
         disk::write_file(&path, 0o600, &bytes).map_err(BackupError::io(&path))
     }
 
-    /// These names and the recorded ones, the oldest first.
+    /// Merges `names` with the recorded names into one list, the oldest first.
     fn arrange(&self, mut names: BTreeSet<BackupName>) -> Vec<BackupName> {
         for name in &self.recorded {
             names.remove(name);
@@ -167,11 +172,11 @@ impl BackupOrder {
         arranged
     }
 
-    /// The first recorded backup that was made after an unrecorded one, if any was.
+    /// The first recorded backup that was made after the unrecorded backup `name`, if there is any.
     ///
-    /// An unrecorded backup was not in the directory when the file was written. Either an earlier version has made that backup since,
-    /// or it is an old backup that has survived in a copy. An old backup has an earlier date than a recorded one, and is of another
-    /// store or has no higher sequence.
+    /// An unrecorded backup was not in the directory when the file `order` was written. Either an earlier version has made that
+    /// backup since, or it is an old backup that has survived in a copy. A backup counts as old if a recorded backup has a
+    /// later date, and either that backup's sequence number is at least as high or the two are of different stores.
     fn recorded_successor(&self, name: BackupName) -> Option<BackupName> {
         let last = self.recorded.last()?;
         if name.at >= last.at && name.sequence >= last.sequence {
@@ -187,8 +192,8 @@ impl BackupOrder {
     }
 }
 
-/// Sorts names by date. A date in the future proves a wrong clock, so such a backup precedes the latest backups that have a higher
-/// sequence and a date in the past.
+/// Sorts names by date. A date in the future proves a wrong clock, so such a backup is placed before the latest backups that
+/// have a higher sequence number and a date in the past.
 fn arrange_by_date(names: BTreeSet<BackupName>, now: Timestamp) -> Vec<BackupName> {
     let (mut arranged, future): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| name.at <= now);
 
@@ -212,7 +217,7 @@ mod tests {
 
     type SecondAndSequence = (u64, u64);
 
-    /// The sequences of all these backups at second 100, the oldest first.
+    /// Orders these backups with the clock at second 100, and returns their sequence numbers, the oldest first.
     fn arrange(recorded: &[SecondAndSequence], unrecorded: &[SecondAndSequence]) -> Vec<u64> {
         let name = |&(second, sequence): &SecondAndSequence| BackupName {
             at: Timestamp::from_secs(second),
@@ -229,10 +234,10 @@ mod tests {
     #[test]
     fn without_a_record_the_sequence_decides_only_against_a_date_in_the_future() {
         assert_eq!(arrange(&[], &[(10, 5), (20, 7)]), [5, 7]);
-        // The clock was ahead, for an earlier backup or for the last one.
+        // The clock was ahead: first for an earlier backup, then for the last backup.
         assert_eq!(arrange(&[], &[(5, 3), (10, 7), (900, 5)]), [3, 5, 7]);
         assert_eq!(arrange(&[], &[(10, 5), (900, 7)]), [5, 7]);
-        // The store went back to sequence 5.
+        // The store was restored to sequence number 5 before the third backup.
         assert_eq!(arrange(&[], &[(10, 5), (20, 9), (30, 6)]), [5, 9, 6]);
         // The clock of this machine is behind, so a date in the future proves nothing.
         assert_eq!(arrange(&[], &[(200, 7), (900, 5)]), [7, 5]);

@@ -1,4 +1,5 @@
-//! Restoring a backup into a remote engine. Until the last write, a record marks the store as unfinished, and no server opens it.
+//! Restores a backup into a remote engine. Until the last write, a marker record says that the store is unfinished, and no
+//! server opens it.
 
 use std::{mem, ops::ControlFlow, path::Path};
 
@@ -17,18 +18,18 @@ use crate::{
     sequence,
 };
 
-/// Bytes in one transaction.
+/// A restore commits a transaction whenever it has collected this many bytes.
 const GROUP_BYTES: usize = 1 << 20;
 
-/// What to do with a backup that has another format than this version writes.
+/// The advice that is shown for a backup whose format is too old to be restored into a database.
 pub const CONVERT_FIRST: &str =
     "the backup is of another version: restore it without store.postgres, and take a new one from there";
 
-/// Restores a backup into an engine that is empty, or has an interrupted restore. The data directory must be new. The counters
-/// are advanced by the age of the backup. Blocks.
+/// Restores a backup into a database that is empty, or holds an interrupted restore. The data directory must be new. The
+/// counters for IMAP UIDs and MODSEQs are advanced by the age of the backup. Blocks.
 ///
 /// # Errors
-/// [`BackupError`]; the restore can then be started again.
+/// After any error, the restore can be started again.
 pub fn restore_remote(
     dir: &Path,
     name: Option<&str>,
@@ -43,11 +44,11 @@ pub fn restore_remote(
     Ok(restored)
 }
 
-/// Like [`restore_remote`], but the store stays marked as unfinished until [`finish_remote_restore`]. So the caller can change the
-/// store before any server opens it.
+/// Restores like [`restore_remote`], but the store stays marked as unfinished until [`finish_remote_restore`]. So the caller
+/// can change the store before any server opens it.
 ///
 /// # Errors
-/// [`BackupError`]; the restore can then be started again.
+/// After any error, the restore can be started again.
 pub fn begin_remote_restore(
     dir: &Path,
     name: Option<&str>,
@@ -62,6 +63,7 @@ pub fn begin_remote_restore(
     if newest_of(manifest.format).is_none() {
         return Err(BackupError::unusable(dir, CONVERT_FIRST));
     }
+
     let was_interrupted = engine.get(&restoring_key())?.is_some();
     if !was_interrupted && engine.get(&sequence::key())?.is_some() {
         return Err(BackupError::unusable(
@@ -106,7 +108,7 @@ pub fn begin_remote_restore(
 /// Lets servers open the store that [`begin_remote_restore`] has written. Blocks.
 ///
 /// # Errors
-/// If the engine cannot be written; the restore can then be started again.
+/// Fails if the engine cannot be written. The restore can then be started again.
 pub fn finish_remote_restore(engine: &dyn RemoteEngine) -> Result<(), BackupError> {
     Ok(engine.write(Group::new(vec![(restoring_key(), None)], true))?)
 }

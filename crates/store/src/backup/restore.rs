@@ -1,4 +1,4 @@
-//! Restoring and verifying backups.
+//! Restores backups into a data directory, and verifies backups.
 
 use std::{
     fs,
@@ -32,40 +32,40 @@ use crate::{
     verify::{CheckSummary, Finding, verify},
 };
 
-/// A restored backup.
+/// The result of restoring a backup.
 #[derive(Clone, Debug)]
 pub struct Restored {
-    /// The backup.
+    /// The manifest of the backup that was restored.
     pub manifest: Manifest,
-    /// What was read.
+    /// How many records, segments and bytes were read.
     pub progress: BackupProgress,
 }
 
-/// A verified backup.
+/// The result of verifying a backup.
 #[derive(Clone, Debug)]
 pub struct Verified {
-    /// The backup.
+    /// The manifest of the backup that was verified.
     pub manifest: Manifest,
-    /// What was checked.
+    /// How many records and messages were checked, and how many problems were found.
     pub summary: CheckSummary,
-    /// Messages that were being received when the backup was taken, and are not in it.
+    /// The number of messages that were still being received when the backup was taken, and are therefore not in the backup.
     pub uploads: u64,
     /// The first `MAX_FINDINGS` problems, which the store had when the backup was taken.
     pub findings: Vec<Finding>,
 }
 
-/// How many findings are returned.
+/// The most findings that the verification of a backup returns.
 pub(super) const MAX_FINDINGS: usize = 1000;
 
 pub(super) const CACHE_OCTETS: u64 = 32 << 20;
 
 pub(super) const NOT_EMPTY: &str = "not empty: a store is only written into a new directory";
 
-/// Restores a backup, the newest one unless named, into a new data directory. For a store that will serve mail clients, call it
-/// through [`install`](super::install). Blocks.
+/// Restores the named backup, or else the newest backup, into a new data directory. For a store that will serve mail clients,
+/// call this function through [`install`](super::install). Blocks.
 ///
 /// # Errors
-/// [`BackupError`]; then there is no data directory, and the restoration can be started again.
+/// After any error there is no data directory, and the restore can be started again.
 pub fn restore(
     dir: &Path,
     name: Option<&str>,
@@ -75,7 +75,7 @@ pub fn restore(
     restore_with_bucket(dir, name, data, None, watch)
 }
 
-/// Like [`restore`], but message data that was in a bucket goes to this one instead of the disk.
+/// Restores like [`restore`], but uploads message data that was in an S3 bucket to `bucket`, instead of writing it to the disk.
 pub fn restore_with_bucket(
     dir: &Path,
     name: Option<&str>,
@@ -83,10 +83,11 @@ pub fn restore_with_bucket(
     bucket: Option<RestoreBucket<'_>>,
     mut watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
-    restore_keys(dir, name, data, bucket, &|_| true, &mut watch)
+    restore_wanted(dir, name, data, bucket, &|_| true, &mut watch)
 }
 
-/// Like [`restore`], but only the wanted records: for reading one account without room for all. Such a store is not consistent.
+/// Restores only the records for which `is_wanted` is true, so that one account can be read without space for the whole store.
+/// The resulting store is not consistent.
 pub fn restore_part(
     dir: &Path,
     name: Option<&str>,
@@ -95,13 +96,13 @@ pub fn restore_part(
     watch: &mut dyn FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
     if content_of(dir)? == BackupContent::RecordsOnly {
-        let why = "these backups have only records, and can only be restored as a whole";
-        return Err(BackupError::unusable(dir, why));
+        let reason = "these backups have only records, and can only be restored as a whole";
+        return Err(BackupError::unusable(dir, reason));
     }
-    restore_keys(dir, name, data, None, is_wanted, watch).inspect_err(|_| drop(remove_unfinished(data)))
+    restore_wanted(dir, name, data, None, is_wanted, watch).inspect_err(|_| drop(remove_unfinished(data)))
 }
 
-fn restore_keys(
+fn restore_wanted(
     dir: &Path,
     name: Option<&str>,
     data: &Path,
@@ -128,12 +129,12 @@ fn restore_keys(
         &mut |write| store.write(write),
         watch,
     )?;
-    // An old store is converted when it is opened.
+    // Keep the backup's format number: a store of an old format is converted when it is opened.
     store.finish(manifest.sequence, manifest.format)?;
     Ok(Restored { manifest, progress })
 }
 
-/// Gives `write` the records of the new store, except for its sequence.
+/// Reads a backup, and passes each record for the new store to `write`. The caller must write the sequence number itself.
 pub(super) fn read_records(
     (dir, backups): (&Path, &BackupDir),
     manifest: &Manifest,
@@ -142,11 +143,14 @@ pub(super) fn read_records(
     write: &mut dyn FnMut(Write) -> Result<(), StoreError>,
     watch: &mut dyn FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<BackupProgress, BackupError> {
-    let (mut objects, mark_key, mut found_mark) = (ObjectRestorer::new(bucket), mark(), None);
+    let mut objects = ObjectRestorer::new(bucket);
+    let mark_key = mark();
+    let mut found_mark = None;
     let mut progress = BackupProgress {
         total: Some(manifest.parts.len() as u64),
         ..BackupProgress::default()
     };
+
     for part in &manifest.parts {
         segment::read(&backups.segment(&part.name), part, |record| {
             progress.records += 1;
@@ -168,13 +172,16 @@ pub(super) fn read_records(
             return Err(BackupError::Stopped);
         }
     }
+
     if progress.records != manifest.records {
-        let why = format!(
+        let reason = format!(
             "it has {} records instead of {}",
             progress.records, manifest.records
         );
-        return Err(BackupError::unusable(dir, why));
+        return Err(BackupError::unusable(dir, reason));
     }
+
+    // Segments contain no encryption keys, so add the keys that were saved beside the backup.
     if matches!(newest_of(manifest.format), Some(ENCRYPTED_FORMAT | SEALED_FORMAT)) {
         for (key, value) in keys::restore(dir, manifest, found_mark.as_ref())? {
             write((key, Some(value)))?;
@@ -190,7 +197,7 @@ pub(super) fn read_records(
 /// Encrypted messages are decrypted with `master_key` and the saved keys. Blocks.
 ///
 /// # Errors
-/// [`BackupError`] if it cannot be restored.
+/// Fails if the backup cannot be restored or decrypted, or its saved configuration or the file `order` is damaged.
 pub fn verify_backup(
     dir: &Path,
     name: Option<&str>,
@@ -199,8 +206,8 @@ pub fn verify_backup(
     watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Verified, BackupError> {
     let restored = restore(dir, name, aside, watch).inspect_err(|_| drop(remove_unfinished(aside)))?;
-    // Only a successful restore proves that the directory holds nothing else.
-    let verified = check(aside, restored.manifest, master_key);
+    // Delete the directory only after a successful restore, which proves that the directory held nothing else.
+    let verified = check_restored(aside, restored.manifest, master_key);
     fs::remove_dir_all(aside).map_err(BackupError::io(aside))?;
 
     let verified = verified?;
@@ -209,7 +216,7 @@ pub fn verify_backup(
     Ok(verified)
 }
 
-fn check(
+fn check_restored(
     data: &Path,
     manifest: Manifest,
     master_key: Option<MasterKeySource>,
@@ -225,7 +232,8 @@ fn check(
     }
     store
         .check_master_key()
-        .map_err(|why| BackupError::Unproven(why.into()))?;
+        .map_err(|error| BackupError::Unproven(error.into()))?;
+
     let mut findings = Vec::new();
     let summary = verify(&store.snapshot(), |finding| {
         if findings.len() < MAX_FINDINGS {
@@ -251,15 +259,15 @@ pub(crate) struct NewStore {
     octets: usize,
 }
 
-/// Where the store for a data directory is written.
+/// The temporary directory, beside the data directory `data`, in which a new store is written.
 pub(super) fn unfinished(data: &Path) -> Layout {
-    // Without a slash at the end, or it would be inside the data directory.
+    // Drop a trailing slash, or the temporary directory would be inside the data directory.
     let mut name = data.components().as_path().as_os_str().to_owned();
     name.push(".unfinished");
     Layout::of(Path::new(&name))
 }
 
-/// Creates and locks that directory, if the data directory is empty or missing.
+/// Creates and locks the temporary directory for a new store. Fails unless the data directory is empty or missing.
 pub(super) fn create_unfinished(data: &Path) -> Result<(Layout, Lock), BackupError> {
     require_empty(data)?;
     remove_unfinished(data)?;
@@ -271,7 +279,7 @@ pub(super) fn create_unfinished(data: &Path) -> Result<(Layout, Lock), BackupErr
     Ok((layout, lock))
 }
 
-/// Deletes what an interrupted run has left. Fails if another process is still writing it.
+/// Deletes the temporary directory that an interrupted run has left. Fails if another process is still writing to it.
 pub(super) fn remove_unfinished(data: &Path) -> Result<(), BackupError> {
     let layout = unfinished(data);
     if layout.lock.is_file() {
@@ -282,12 +290,11 @@ pub(super) fn remove_unfinished(data: &Path) -> Result<(), BackupError> {
 }
 
 impl NewStore {
-    /// Begins a store for a data directory that does not exist or is empty. What an interrupted run left is
-    /// deleted.
+    /// Begins a store for a data directory that does not exist or is empty. The leftovers of an interrupted run are deleted.
     pub(crate) fn begin(data: &Path) -> Result<Self, BackupError> {
         let (layout, lock) = create_unfinished(data)?;
         let engine = FjallEngine::open(&layout.store, CACHE_OCTETS);
-        let engine = engine.map_err(|why| BackupError::unusable(&layout.store, why.to_string()))?;
+        let engine = engine.map_err(|error| BackupError::unusable(&layout.store, error.to_string()))?;
         Ok(Self {
             data: data.to_owned(),
             layout,
@@ -307,12 +314,12 @@ impl NewStore {
         Ok(())
     }
 
-    /// Where it is until it is finished.
+    /// The temporary directory that holds the store until it is finished.
     pub(crate) fn dir(&self) -> &Path {
         &self.layout.dir
     }
 
-    /// The engine with everything written so far.
+    /// Writes all buffered records, and returns the engine.
     pub(crate) fn engine(&mut self) -> Result<&FjallEngine, StoreError> {
         self.octets = 0;
         let writes = std::mem::take(&mut self.writes);
@@ -320,19 +327,21 @@ impl NewStore {
         Ok(&self.engine)
     }
 
-    /// Makes the store durable and gives it its name.
+    /// Makes the store durable, and renames its temporary directory to the data directory.
     pub(crate) fn finish(mut self, sequence: u64, format: u32) -> Result<(), BackupError> {
         self.writes.push(sequence::write(sequence));
         // One sync is enough: the engine syncs a journal before it begins the next one.
         self.engine.write(Group::new(self.writes, true))?;
         let is_sealed = self.engine.get(&sealed_mark())?.is_some();
         drop(self.engine);
+
         let Layout { dir, mark, .. } = &self.layout;
         let marked = Mark::open(mark).and_then(|(mut mark, _)| mark.reset(sequence));
         marked.map_err(BackupError::io(mark))?;
         self.layout
             .write_format(if is_sealed { SEALED_FORMAT } else { format })?;
         drop(self.lock);
+
         let renamed = fs::rename(dir, &self.data);
         let renamed = renamed.and_then(|()| self.data.parent().map_or(Ok(()), disk::sync_dir));
         renamed.map_err(BackupError::io(&self.data))
@@ -344,8 +353,8 @@ pub(super) fn require_empty(dir: &Path) -> Result<(), BackupError> {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) => error.kind() == ErrorKind::NotFound,
     };
-    match is_empty {
-        true => Ok(()),
-        false => Err(BackupError::unusable(dir, NOT_EMPTY)),
+    if !is_empty {
+        return Err(BackupError::unusable(dir, NOT_EMPTY));
     }
+    Ok(())
 }

@@ -1,5 +1,5 @@
-//! Segments: compressed records, and the BLAKE3 of that. A record is its keyspace (1), the lengths of key and
-//! value (4 each, big-endian), key and value.
+//! The file format of segments: records compressed with zstd, followed by the BLAKE3 hash of the compressed bytes. A record
+//! consists of its keyspace (1 byte), the lengths of key and value (4 bytes each, big-endian), the key and the value.
 
 use std::{
     fs::File,
@@ -19,10 +19,10 @@ use crate::{
 
 const CHECKSUM_OCTETS: u64 = 32;
 const BUFFER_OCTETS: usize = 256 << 10;
-/// The largest key or value.
+/// The size in bytes of the largest key or value that is read from a segment.
 const MAX_OCTETS: usize = 16 << 20;
 
-/// Hashes and counts what passes through it.
+/// Wraps a reader or writer, and hashes and counts the bytes that pass through.
 struct Hashing<T> {
     inner: T,
     hasher: blake3::Hasher,
@@ -71,7 +71,7 @@ impl SegmentWriter {
         path.parent()
             .map_or(Ok(()), |dir| disk::create_dir_all(dir, 0o700))?;
         let file = BufWriter::with_capacity(BUFFER_OCTETS, NewFile::create(path, 0o600)?);
-        // Message data is compressed already.
+        // Use the fast level 1, because message data is compressed already.
         let encoder = zstd::Encoder::new(Hashing::new(file), 1)?;
         Ok(Self { encoder })
     }
@@ -96,8 +96,8 @@ impl SegmentWriter {
     }
 }
 
-/// The segment in a file, without reading its records; `None` if there is no such file.
-pub(super) fn known(path: &Path, name: &str) -> io::Result<Option<Part>> {
+/// Reads the size and the stored checksum of a segment file, without reading its records; `None` if there is no such file.
+pub(super) fn read_description(path: &Path, name: &str) -> io::Result<Option<Part>> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -113,8 +113,8 @@ pub(super) fn known(path: &Path, name: &str) -> io::Result<Option<Part>> {
     }))
 }
 
-/// Reads a segment. Its records must not be used before this has succeeded, because the checksum is compared
-/// last.
+/// Reads a segment and passes its records to `each`. The records must not be used before this function has succeeded, because
+/// the checksum is compared last.
 pub(super) fn read(
     path: &Path,
     part: &Part,
@@ -127,10 +127,11 @@ pub(super) fn read(
         }
         _ => BackupError::io(path)(error),
     };
-    // The next backup relies on the checksum in the file.
-    if known(path, &part.name).map_err(damaged)?.as_ref() != Some(part) {
+    // Also check the checksum stored in the file, because the next backup relies on it when it reuses the segment.
+    if read_description(path, &part.name).map_err(damaged)?.as_ref() != Some(part) {
         return Err(BackupError::unusable(path, "damaged: size or checksum is wrong"));
     }
+
     let file = File::open(path).map_err(damaged)?;
     let compressed = Hashing::new(file.take(part.octets - CHECKSUM_OCTETS));
     let compressed = BufReader::with_capacity(BUFFER_OCTETS, compressed);
@@ -138,6 +139,7 @@ pub(super) fn read(
     while let Some(record) = read_record(&mut records).map_err(damaged)? {
         each(record)?;
     }
+
     let mut compressed = records.finish();
     io::copy(&mut compressed, &mut io::sink()).map_err(damaged)?;
     if *compressed.into_inner().hasher.finalize().as_bytes() != part.checksum {
@@ -164,6 +166,7 @@ pub(super) fn read_record(from: &mut impl Read) -> io::Result<Option<Write>> {
         return Ok(None);
     }
     let [number] = space;
+
     let mut read = |octets: usize| {
         let mut buffer = vec![0; octets];
         from.read_exact(&mut buffer).map(|()| buffer)
@@ -173,8 +176,9 @@ pub(super) fn read_record(from: &mut impl Read) -> io::Result<Option<Write>> {
         let octets = read(4)?.try_into().expect_or_default("four bytes were read");
         *length = u32::from_be_bytes(octets) as usize;
     }
+
     let space = Keyspace::ALL.get(usize::from(number)).copied();
-    let (Some(space), true) = (space, lengths.iter().all(|length| *length <= MAX_OCTETS)) else {
+    let Some(space) = space.filter(|_| lengths.iter().all(|length| *length <= MAX_OCTETS)) else {
         return Err(ErrorKind::InvalidData.into());
     };
     let [key, value] = lengths;

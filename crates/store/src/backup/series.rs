@@ -1,7 +1,8 @@
-//! Tells the backups of this store from those that another server has written into the same directory.
+//! Tells the backups of this store from backups that another server has written into the same directory.
 //!
-//! Each store gets a random record when it is first used, and never changes that record: the key for decoys. So backups of every
-//! version have the record, and a restored store has that of its original. The record lies at the beginning of a backup.
+//! Each store gets a random record when it is first used, and never changes that record: the key for decoys. This record serves
+//! as the store's identity. Backups of every version contain it, near their beginning, and a restored store has the same
+//! identity as its original.
 
 use std::{fs, path::Path};
 
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use super::{BackupDir, BackupError, BackupName, Manifest, delete, list_undamaged, segment, segment_path};
 use crate::{key::directory::decoy_key, record, store::Store, view::View};
 
-/// What [`Store::prune_backups`] has done.
+/// The result of [`Store::prune_backups`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Pruned {
@@ -23,11 +24,12 @@ pub struct Pruned {
 }
 
 impl Store {
-    /// Keeps `keep` backups of this store up to `taken`, and deletes its older backups. Backups that another node has made since `taken`
-    /// stay besides. Backups of other stores are neither counted nor deleted. Blocks.
+    /// Keeps the newest `keep` backups of this store, counted back from the backup `taken`, and deletes the older ones. Backups
+    /// that another node has made since `taken` are kept in addition. Backups of other stores are neither counted nor deleted.
+    /// Blocks.
     ///
     /// # Errors
-    /// [`BackupError`]; the backups that were to be kept stay intact.
+    /// After any error, the backups that were to be kept are still intact.
     pub fn prune_backups(&self, dir: &Path, keep: usize, taken: &Manifest) -> Result<Pruned, BackupError> {
         let target = BackupDir::open(dir)?;
         let view = self.snapshot();
@@ -61,7 +63,7 @@ impl Store {
     }
 }
 
-/// Whether the backup `name` is known to be of another store than the last readable backup among `others`.
+/// Whether the backup `name` is known to belong to another store than the last readable backup among `others`.
 pub(super) fn is_of_other_store(dir: &Path, name: BackupName, others: &[BackupName]) -> bool {
     let identity_of = |name: &BackupName| {
         let manifest = fs::read(dir.join("manifests").join(name.to_string())).ok()?;
@@ -75,14 +77,15 @@ pub(super) fn is_of_other_store(dir: &Path, name: BackupName, others: &[BackupNa
     other.is_some_and(|other| other != identity)
 }
 
-/// The record that identifies the store of a backup, in clear. Fails if the record is sealed with a key that `view` does not have.
+/// Reads and decrypts the record that identifies the store of a backup. Fails if it is encrypted with a key that `view` does
+/// not have.
 fn read_identity(dir: &Path, backup: &Manifest, view: &View) -> Result<Option<Bytes>, BackupError> {
     let key = decoy_key();
     let clear = read_stored_identity(dir, backup)?.map(|stored| view.unseal(key.space, &key.bytes, stored));
     Ok(clear.transpose()?)
 }
 
-/// The record that identifies the store of a backup, sealed or not.
+/// Reads the record that identifies the store of a backup, in its stored form, which may be encrypted.
 fn read_stored_identity(dir: &Path, backup: &Manifest) -> Result<Option<Bytes>, BackupError> {
     let wanted = decoy_key();
     let mut found = None;

@@ -1,10 +1,11 @@
 //! Copies the store of one member of a cluster to another, one segment at a time.
 //!
-//! Segments have the encoding of a backup's, but exist only in memory, and their names cover the data of messages too. So
-//! the receiver can take a segment from its old store even if that is damaged: if the name is right, the records are.
+//! Segments are encoded like those of a backup, but exist only in memory, and the hash in their names covers message data too.
+//! So the receiver can take a segment from its old store even if that store is damaged: if the hash matches, the records are
+//! right.
 //!
-//! The new store is written to `cluster/snapshot.unfinished`, and renamed to `cluster/snapshot` when it is durable. Only
-//! then is the old one deleted. While that folder exists, the data directory cannot be opened, and
+//! The new store is written to `cluster/snapshot.unfinished`, and renamed to `cluster/snapshot` when it is durable. Only then
+//! is the old store deleted. While `cluster/snapshot` exists, the data directory cannot be opened, and
 //! [`StoreReplacement::install`] can be repeated.
 
 use std::{
@@ -38,12 +39,12 @@ use crate::{
     view::View,
 };
 
-/// A segment ends with the record that reaches this size.
+/// A segment ends with the record that takes it to this many bytes.
 const SEGMENT_OCTETS: usize = 1 << 20;
-/// The limit for a segment that is received, before and after compression.
+/// The size limit in bytes for a received segment, both compressed and uncompressed.
 pub const MAX_SEGMENT_OCTETS: usize = 20 << 20;
 
-/// What a new store needs besides the segments.
+/// The data that a copied store needs besides its segments: its format, its sequence number and its position in the log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SnapshotHeader {
     format: u32,
@@ -52,11 +53,12 @@ pub struct SnapshotHeader {
 }
 
 impl SnapshotHeader {
-    /// The header for a view. `meta` are the rows with its position in the replicated log.
+    /// Makes the header for a view. `meta` has the records with the view's position in the replicated log.
     pub fn new(view: &View, meta: Vec<Write>) -> Result<Self, StoreError> {
         let sequence = sequence::decode(view.get(&sequence::key())?)?;
         Ok(Self {
-            // Members that are not upgraded yet must accept it. The format level keeps newer chunks from them.
+            // Always claim format 4, which members that are not upgraded yet accept. The cluster's format level ensures that no
+            // newer chunks exist while there are such members.
             format: FORMAT_4,
             sequence,
             meta,
@@ -64,53 +66,65 @@ impl SnapshotHeader {
     }
 }
 
-/// Identifies a segment by its content, and says where a store would have it.
+/// Identifies a segment by the hash of its content, and gives the range of keys that it covers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SegmentName {
-    /// Its first key. All others are in the same keyspace.
+    /// The first key of the segment. All its other keys are in the same keyspace.
     pub first: Key,
     last: Vec<u8>,
     hash: [u8; 32],
 }
 
-/// Consecutive records, whose checksums are right.
+/// A run of consecutive records from a store, whose checksums have been verified.
 #[derive(Debug)]
 pub struct SnapshotSegment {
-    /// Its name.
+    /// The segment's range of keys and the hash of its content.
     pub name: SegmentName,
-    /// How many records it has.
+    /// The number of records in the segment.
     pub records: u64,
-    /// The encoded records.
+    /// The segment's records, encoded but not compressed.
     pub octets: Vec<u8>,
 }
 
 impl SnapshotSegment {
-    /// The first segment of a range, unless that is empty.
+    /// Reads the first segment of a range of keys; `None` if the range is empty.
     fn read(view: &View, range: KeyRange) -> Result<Option<Self>, StoreError> {
         let space = range.space;
-        let (mut first, mut last, mut records, mut octets) = (None, Vec::new(), 0, Vec::new());
-        let read = || {
-            for row in view.stored_rows(range) {
-                let (key, value) = row?;
-                let key = Key::new(space, &*key);
-                if !is_intact(&key, &value) {
-                    return Err(StoreError::Unreadable(format!("{key} has a wrong checksum")));
-                }
-                write_record(&mut octets, &key, &value)
-                    .map_err(|why| StoreError::Unreadable(why.to_string()))?;
-                first.get_or_insert_with(|| key.clone());
-                last = key.bytes;
-                records += 1;
-                if octets.len() >= SEGMENT_OCTETS {
-                    break;
-                }
+
+        // fjall panics on some damaged files, so the panic is caught and reported as damage.
+        match catch_unwind(AssertUnwindSafe(|| Self::read_records(view, range))) {
+            Ok(result) => result,
+            Err(_) => Err(StoreError::Unreadable(format!(
+                "a file of the keyspace {} is damaged",
+                space.name()
+            ))),
+        }
+    }
+
+    fn read_records(view: &View, range: KeyRange) -> Result<Option<Self>, StoreError> {
+        let space = range.space;
+        let mut first = None;
+        let mut last = Vec::new();
+        let mut records = 0;
+        let mut octets = Vec::new();
+
+        for row in view.stored_rows(range) {
+            let (key, value) = row?;
+            let key = Key::new(space, &*key);
+            if !is_intact(&key, &value) {
+                return Err(StoreError::Unreadable(format!("{key} has a wrong checksum")));
             }
-            Ok(())
-        };
-        // fjall panics on some damaged files.
-        let damaged =
-            |_| StoreError::Unreadable(format!("a file of the keyspace {} is damaged", space.name()));
-        catch_unwind(AssertUnwindSafe(read)).map_err(damaged)??;
+
+            write_record(&mut octets, &key, &value)
+                .map_err(|error| StoreError::Unreadable(error.to_string()))?;
+            first.get_or_insert_with(|| key.clone());
+            last = key.bytes;
+            records += 1;
+            if octets.len() >= SEGMENT_OCTETS {
+                break;
+            }
+        }
+
         let hash = blake3::hash(&octets).into();
         Ok(first.map(|first| Self {
             name: SegmentName { first, last, hash },
@@ -119,24 +133,25 @@ impl SnapshotSegment {
         }))
     }
 
-    /// The form that [`SnapshotBuilder::add`] takes.
+    /// Compresses the segment's records, into the form that [`SnapshotBuilder::add`] takes.
     pub fn compress(&self) -> io::Result<Vec<u8>> {
         zstd::bulk::compress(&self.octets, 1)
     }
 }
 
-/// Only checksums are compared, because a node also stores the records of a newer version, which it cannot decode.
+/// Whether a stored value has the right checksum. It is not decoded, because a node also stores records of a newer version.
 fn is_intact(key: &Key, value: &[u8]) -> bool {
-    match CHUNKS.has(key) {
-        true => chunk::has_checksum(value),
-        false => UPLOADS.has(key) || record::has_checksum(value),
+    if CHUNKS.has(key) {
+        return chunk::has_checksum(value);
     }
+    UPLOADS.has(key) || record::has_checksum(value)
 }
 
-/// The segments of a view, without the keyspace `Meta`. Each step blocks. After an error the next keyspace follows.
+/// An iterator over the segments of a view, without the keyspace `Meta`. Each step blocks. After an error, it goes on with the
+/// next keyspace.
 pub struct SnapshotSegments {
     view: View,
-    /// What is not read yet, in reverse order.
+    /// The ranges of keys that are not read yet, the next range last.
     ranges: Vec<KeyRange>,
 }
 
@@ -168,7 +183,7 @@ pub struct StoreReplacement {
 }
 
 impl StoreReplacement {
-    /// Locks the directory of a member, which need not have a store.
+    /// Locks the data directory of a cluster member. The directory need not contain a store.
     pub fn lock(data: &Path) -> Result<Self, BackupError> {
         let layout = Layout::of(data);
         Ok(Self {
@@ -183,13 +198,13 @@ impl StoreReplacement {
         self.layout.snapshot.exists()
     }
 
-    /// Deletes a new store that is not complete. Its builder must have been dropped.
+    /// Deletes a new store that is not complete. Its [`SnapshotBuilder`] must have been dropped.
     pub fn discard_unfinished(&self) -> Result<(), BackupError> {
         let dir = unfinished(&self.layout.snapshot).dir;
         disk::remove_dir_all(&dir).map_err(BackupError::io(&dir))
     }
 
-    /// Begins the new store.
+    /// Begins to build the new store. Fails if the header has a format that this version does not accept.
     pub fn begin(&self, header: SnapshotHeader) -> Result<SnapshotBuilder, BackupError> {
         let layout = self.layout.clone();
         if header.format != FORMAT_4 {
@@ -200,6 +215,7 @@ impl StoreReplacement {
             }
             .into());
         }
+
         self.discard_unfinished()?;
         let new = NewStore::begin(&layout.snapshot)?;
         Ok(SnapshotBuilder {
@@ -210,12 +226,15 @@ impl StoreReplacement {
         })
     }
 
-    /// Replaces the old store by the one that was built. `discard_dependent` must durably delete the files that are valid
-    /// only with the old store.
+    /// Replaces the old store by the newly built store. `discard_dependent` must durably delete the files that are valid only
+    /// with the old store.
     pub fn install(&self, discard_dependent: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        let (old, new) = (&self.layout, Layout::of(&self.layout.snapshot));
-        // The process that built it may have been killed before it synced the name.
+        let old = &self.layout;
+        let new = Layout::of(&self.layout.snapshot);
+        // The process that built the new store may have been killed before it synced the rename of its folder.
         disk::sync_dir(&new.dir.join(".."))?;
+
+        // Each step first checks whether it is still needed, because an earlier attempt may have been interrupted anywhere.
         if new.store.try_exists()? {
             disk::remove_dir_all(&old.store)?;
         }
@@ -228,6 +247,7 @@ impl StoreReplacement {
                 fs::rename(from, to)?;
             }
         }
+
         disk::sync_dir(&old.dir)?;
         discard_dependent()?;
         disk::remove_dir_all(&new.dir)
@@ -256,7 +276,7 @@ pub struct SnapshotBuilder {
 }
 
 impl SnapshotBuilder {
-    /// Copies a segment from the old store. Returns `false` if that does not have it intact.
+    /// Copies a segment from the old store. Returns `false` if the old store does not have the same records intact.
     pub fn reuse(&mut self, name: &SegmentName) -> Result<bool, BackupError> {
         let Some(old) = &self.old else { return Ok(false) };
         let range = KeyRange::all(name.first.space).starting(name.first.bytes.clone());
@@ -271,8 +291,8 @@ impl SnapshotBuilder {
         match zstd::bulk::decompress(compressed, MAX_SEGMENT_OCTETS) {
             Ok(octets) if blake3::hash(&octets) == name.hash => self.write(&octets),
             Ok(_) | Err(_) => {
-                let why = format!("the segment at {} arrived damaged", name.first);
-                Err(BackupError::unusable(&self.layout.snapshot, why))
+                let reason = format!("the segment at {} arrived damaged", name.first);
+                Err(BackupError::unusable(&self.layout.snapshot, reason))
             }
         }
     }
@@ -281,8 +301,9 @@ impl SnapshotBuilder {
         let failed = |error| BackupError::io(&self.layout.dir)(error);
         let stat = rustix::fs::statvfs(&self.layout.dir).map_err(|error| failed(error.into()))?;
         if stat.f_bavail.saturating_mul(stat.f_frsize) < LEAVE_FREE {
-            let why = "no space for a new store beside the old one; free some, or delete the folder `store`";
-            return Err(failed(io::Error::new(ErrorKind::StorageFull, why)));
+            let reason =
+                "no space for a new store beside the old one; free some, or delete the folder `store`";
+            return Err(failed(io::Error::new(ErrorKind::StorageFull, reason)));
         }
         while let Some(record) = read_record(&mut octets).map_err(failed)? {
             self.new.write(record)?;
@@ -290,7 +311,7 @@ impl SnapshotBuilder {
         Ok(())
     }
 
-    /// Makes the new store durable, after its last segment.
+    /// Makes the new store durable. Call this after the last segment has been added.
     pub fn finish(mut self) -> Result<(), BackupError> {
         for row in self
             .header

@@ -1,4 +1,4 @@
-//! Taking a backup.
+//! Takes a backup: splits the records of a snapshot into segments, writes the new segments, and then the manifest.
 
 use std::{
     collections::BTreeMap,
@@ -37,30 +37,30 @@ use crate::{
     view::View,
 };
 
-/// A backup that was taken.
+/// The result of taking a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Taken {
-    /// The backup.
+    /// The manifest of the new backup.
     pub manifest: Manifest,
-    /// What was done for it.
+    /// How many records were saved, and how many segments were written or reused.
     pub progress: BackupProgress,
-    /// The file with its keys, which were proven to open it, if it is encrypted.
+    /// For an encrypted store, the file with the saved keys, which were tested and decrypt the backup.
     pub keys: Option<PathBuf>,
 }
 
-/// When a backup begins, by a clock that may be in doubt.
+/// The time at which a backup begins, with bounds for the case that the system clock may be wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackupTime {
-    /// What the system's clock says. This becomes the date of the backup.
+    /// The time that the system clock shows. It becomes the date of the backup.
     pub shown: Timestamp,
-    /// The earliest time that may be the true one. Saved keys are deleted only if they are old at this time.
+    /// The earliest that the true time may be. Saved keys are deleted only if they have expired even at this time.
     pub earliest: Timestamp,
-    /// The latest time that may be the true one. The age of the keys that the backup saves counts from this time.
+    /// The latest that the true time may be. The age of the keys that the backup saves counts from this time.
     pub latest: Timestamp,
 }
 
 impl From<Timestamp> for BackupTime {
-    /// The time of a clock that is not in doubt.
+    /// Converts the time of a trusted clock, for which both bounds equal the time shown.
     fn from(at: Timestamp) -> Self {
         Self {
             shown: at,
@@ -70,22 +70,23 @@ impl From<Timestamp> for BackupTime {
     }
 }
 
-/// A segment has this many records on average.
-const RECORDS: u32 = 4096;
-/// A segment has this many chunks of messages on average.
+/// A segment of ordinary records has this many records on average.
+const RECORDS_ON_AVERAGE: u32 = 4096;
+/// A segment of message data has this many chunks on average.
 const CHUNKS_ON_AVERAGE: u32 = 256;
-/// A segment has this many objects on average. All are downloaded again when one of them is deleted.
+/// A segment of S3 objects has this many objects on average. When one of them is deleted, the next backup downloads all the
+/// others again.
 const OBJECTS_ON_AVERAGE: u32 = 32;
 /// The most records in a segment.
 const MAX_RECORDS: usize = 8192;
-/// The most octets of values that are held in memory for a segment.
+/// The most bytes of values that are held in memory for one segment.
 const MAX_OCTETS: usize = 4 << 20;
 
-/// Records that are fetched from a remote engine in one round trip.
+/// How many records are fetched from a remote engine in one round trip.
 const KEYS_AT_ONCE: usize = 256;
 
 impl Store {
-    /// Takes a backup of what is committed now; see [`take`].
+    /// Takes a backup of everything that is committed at this moment; see [`take`].
     pub fn backup(
         &self,
         dir: &Path,
@@ -106,7 +107,7 @@ impl Store {
         self.backup_at(configuration, dir, at.into(), watch)
     }
 
-    /// Takes a backup as [`Self::backup_with`] does, by a clock that may be in doubt.
+    /// Takes a backup as [`Self::backup_with`] does, at a time that comes from a clock which may be wrong.
     pub fn backup_at(
         &self,
         configuration: Option<&BackupConfiguration>,
@@ -122,7 +123,7 @@ impl Store {
 /// often and may stop the backup.
 ///
 /// # Errors
-/// [`BackupError`]; earlier backups stay intact.
+/// After any error, earlier backups are still intact.
 pub fn take(
     view: &View,
     bucket: Option<&dyn Bucket>,
@@ -166,24 +167,30 @@ fn take_with(
         octets: 0,
         newest_blobs: is_encrypted.then(BTreeMap::new),
     };
-    // The sequence is in the manifest.
+
+    // Write the segments. The keyspace `Meta` is left out, because the manifest holds the sequence number.
     for space in Keyspace::with_tables() {
-        backup.keyspace(space)?;
+        backup.add_keyspace(space)?;
     }
     backup.end_segment()?;
+
     backup.manifest.records = backup.progress.records;
     let octets =
-        record::encode(&backup.manifest).map_err(|why| BackupError::unusable(dir, why.to_string()))?;
+        record::encode(&backup.manifest).map_err(|error| BackupError::unusable(dir, error.to_string()))?;
     backup.target.require_space(octets.len() as u64)?;
 
+    // The manifest makes the backup exist, so everything that belongs to the backup is written before it.
     BackupOrder::read(dir, time.latest)?.record_newest(&backup.manifest)?;
     if let Some(configuration) = configuration {
         configuration.save(dir, &backup.manifest)?;
     }
+
     let saved = is_encrypted.then(|| keys::save(view, dir, &backup.manifest, time.latest));
     let saved = saved.transpose()?;
     let path = backup.target.manifest(&backup.manifest.name());
     disk::write_file(&path, 0o600, &octets).map_err(BackupError::io(&path))?;
+
+    // Delete expired keys only once the newly saved keys are proven to work.
     if let Some((path, samples)) = saved.as_ref().zip(backup.newest_blobs) {
         let proven = keys::prove(view, bucket, path, &samples)?;
         keys::delete_old(dir, &proven, time)?;
@@ -202,16 +209,17 @@ struct Backup<'b, W> {
     watch: W,
     manifest: Manifest,
     progress: BackupProgress,
-    /// The records of the next segment. Chunks and objects are read only if the segment must be written.
+    /// The records of the next segment. Chunks and objects have no value here; they are read only if the segment must be
+    /// written.
     segment: Vec<(Key, Option<Bytes>)>,
-    /// Octets of the values in it.
+    /// The bytes of the values in `segment`.
     octets: usize,
-    /// The newest blob of each tenant that is not empty, if the store is encrypted.
+    /// For an encrypted store, the newest non-empty blob of each tenant. These blobs are used to test the saved keys.
     newest_blobs: Option<BTreeMap<TenantId, BlobId>>,
 }
 
 impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
-    fn keyspace(&mut self, space: Keyspace) -> Result<(), BackupError> {
+    fn add_keyspace(&mut self, space: Keyspace) -> Result<(), BackupError> {
         let mut rest = self.view.keys(KeyRange::all(space));
         loop {
             let keys: Vec<_> = rest.by_ref().take(KEYS_AT_ONCE).collect::<Result<_, _>>()?;
@@ -221,14 +229,16 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
 
             self.view
                 .preload(keys.iter().filter(|key| !CHUNKS.has(key)).cloned());
-            keys.into_iter().try_for_each(|key| self.record(key))?;
+            keys.into_iter().try_for_each(|key| self.add_record(key))?;
         }
     }
 
-    fn record(&mut self, key: Key) -> Result<(), BackupError> {
+    /// Adds a record to the current segment, and ends the segment if the record's key or the segment's size says so.
+    fn add_record(&mut self, key: Key) -> Result<(), BackupError> {
         let has_objects = self.target.content == BackupContent::Everything;
 
-        // A restored store must not continue the job that takes this backup.
+        // Some records are left out: a restored store must not continue the job that takes this backup, it gets its own state
+        // of the bucket, and encryption keys are saved in a file of their own.
         if MAINTENANCE_JOBS.has(&key)
             || (has_objects && objects::is_of_bucket(&key))
             || WRAPPED_KEYS.has(&key)
@@ -236,7 +246,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
             return Ok(());
         }
         self.progress.records += 1;
-        // Objects have segments of their own, so that other changes cause no downloads.
+        // S3 objects get segments of their own, so that changes of other records cause no downloads.
         if self
             .segment
             .last()
@@ -244,18 +254,22 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         {
             self.end_segment()?;
         }
-        let (border, value) = match &key {
+
+        let (average_length, value) = match &key {
             key if CHUNKS.has(key) => (CHUNKS_ON_AVERAGE, None),
             key if has_objects && OBJECTS.has(key) => (OBJECTS_ON_AVERAGE, None),
-            key => (RECORDS, Some(self.read(key)?)),
+            key => (RECORDS_ON_AVERAGE, Some(self.read(key)?)),
         };
+
         if let Some(newest) = self.newest_blobs.as_mut().filter(|_| BLOBS.has(&key))
             && let Some(Ok((tenant, id, BlobRow { octets: 1.., .. }))) =
                 self.view.get(&key)?.map(|value| BLOBS.decode(&key.bytes, &value))
         {
             newest.insert(tenant, id);
         }
-        let is_border = crc32fast::hash(&key.bytes).is_multiple_of(border);
+
+        // Ending segments by a hash of the key keeps their borders the same from one backup to the next.
+        let is_border = crc32fast::hash(&key.bytes).is_multiple_of(average_length);
         self.octets += value.as_ref().map_or(0, Bytes::len);
         self.segment.push((key, value));
         if is_border || self.octets >= MAX_OCTETS || self.segment.len() == MAX_RECORDS {
@@ -270,7 +284,9 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         if records.is_empty() {
             return Ok(());
         }
-        // The data under the key of a chunk or an object changes only when it is encrypted, so it need not be read.
+
+        // The segment's name is a hash of its keys and values. Chunks and objects are hashed by key only, without reading them:
+        // their data changes only when it is encrypted, which `hash_encryption` covers.
         let mut hasher = blake3::Hasher::new();
         if self.manifest.format == SEALED_FORMAT {
             self.hash_encryption(&records, &mut hasher)?;
@@ -280,9 +296,10 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
                 hasher.update(&(octets.len() as u64).to_be_bytes()).update(octets);
             }
         }
+
         let name = hasher.finalize().to_hex().to_string();
         let path = self.target.segment(&name);
-        let part = match segment::known(&path, &name).map_err(BackupError::io(&path))? {
+        let part = match segment::read_description(&path, &name).map_err(BackupError::io(&path))? {
             Some(part) => {
                 self.progress.known += 1;
                 part
@@ -293,7 +310,8 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         self.report_progress()
     }
 
-    /// Keeps a backup from reusing chunks that another key has encrypted, and clear ones once all are encrypted.
+    /// Adds the state of encryption to a segment's hash. So a backup reuses no chunks that another key has encrypted, and no
+    /// plain-text chunks once all data is encrypted.
     fn hash_encryption(
         &self,
         records: &[(Key, Option<Bytes>)],
@@ -341,7 +359,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         Ok(part)
     }
 
-    /// The value of a key as it is stored.
+    /// Reads the value of a key in its stored form. The error for a damaged value tells the administrator what to do.
     fn read(&self, key: &Key) -> Result<Bytes, BackupError> {
         let value = self.view.stored(key).map_err(|error| match error {
             StoreError::Unreadable(why) => StoreError::Unreadable(format!(

@@ -6,16 +6,17 @@ use message::time::Timestamp;
 
 use super::{BackupError, BackupName, BackupOrder, END_OF_TIME, Manifest, entries, list};
 
-/// The folders that have an entry with the name of each backup.
+/// The folders in which each backup may have a file or folder with its name.
 const NAMED_FOLDERS: [&str; 3] = ["manifests", "configuration", "keys"];
 
-/// A sign that a directory lacks a backup.
+/// A sign that a backup is missing from a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MissingBackup {
     /// A newer backup with this name has files, but no intact manifest.
     Newer(String),
-    /// This many segments belong to no backup. A backup that was stopped leaves such segments too, at any time.
+    /// This many segments belong to no backup. That is only a hint: a backup that was stopped, however long ago, leaves such
+    /// segments too.
     Segments(usize),
 }
 
@@ -23,15 +24,15 @@ impl MissingBackup {
     /// Looks for traces of a backup that is newer than `newest`. Blocks.
     ///
     /// # Errors
-    /// When a folder of the backups cannot be read.
+    /// Fails if a folder of the backups cannot be read.
     pub fn find(dir: &Path, newest: &Manifest) -> Result<Option<Self>, BackupError> {
         Self::find_at(dir, newest, END_OF_TIME)
     }
 
-    /// Like [`Self::find`], in the order of [`list_at`](super::list_at).
+    /// Looks for traces like [`Self::find`], but orders the backups as [`list_at`](super::list_at) does at the time `now`.
     ///
     /// # Errors
-    /// When a folder of the backups cannot be read.
+    /// Fails if a folder of the backups cannot be read.
     pub fn find_at(dir: &Path, newest: &Manifest, now: Timestamp) -> Result<Option<Self>, BackupError> {
         let (intact, damaged) = list(dir)?;
 
@@ -47,10 +48,11 @@ impl MissingBackup {
             return Ok(Some(Self::Newer(name.to_string())));
         }
 
-        // The segments of an older, damaged backup would seem to belong to no backup.
+        // With a damaged manifest, unused segments prove nothing: they may belong to that older, damaged backup.
         if !damaged.is_empty() {
             return Ok(None);
         }
+
         let mut unused = BTreeSet::new();
         for folder in file_names(&dir.join("segments"))? {
             unused.extend(file_names(&dir.join("segments").join(folder))?);
@@ -58,7 +60,10 @@ impl MissingBackup {
         for part in intact.iter().flat_map(|backup| &backup.parts) {
             unused.remove(&part.name);
         }
-        Ok((!unused.is_empty()).then_some(Self::Segments(unused.len())))
+        if unused.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(Self::Segments(unused.len())))
     }
 }
 
@@ -77,7 +82,7 @@ impl fmt::Display for MissingBackup {
     }
 }
 
-/// The backups of which the directory has a manifest, a configuration or keys, intact or not.
+/// The names of all backups for which the directory has a manifest, a configuration or keys, whether intact or not.
 pub(super) fn names_with_files(dir: &Path) -> Result<BTreeSet<BackupName>, BackupError> {
     let mut names = BTreeSet::new();
     for folder in NAMED_FOLDERS {
@@ -87,7 +92,7 @@ pub(super) fn names_with_files(dir: &Path) -> Result<BTreeSet<BackupName>, Backu
     Ok(names)
 }
 
-/// The names in a folder; none if there is no such folder.
+/// The file names in a folder; an empty list if there is no such folder.
 fn file_names(folder: &Path) -> Result<Vec<String>, BackupError> {
     if !folder.is_dir() {
         return Ok(Vec::new());

@@ -1,11 +1,13 @@
-//! Stores the base64 in a chunk decoded. zstd shrinks base64 nearly as much, but takes several times as long.
+//! Stores the base64 parts of a chunk in decoded form. zstd shrinks base64 nearly as much, but takes several times as long.
 //!
-//! A *run* is a series of whole lines of base64 that have no padding and the same width, a multiple of four. Such lines and their
-//! decoded bytes map one to one, so a chunk comes back exactly, and nothing here has to know MIME. All else is *text*.
+//! A *run* is a series of whole lines of base64 that have no padding and the same width, a multiple of four. Such lines and
+//! their decoded bytes map one to one, so a chunk is restored exactly, and this module need not know MIME. Everything outside
+//! the runs is *text*. The stored form has three parts:
 //!
 //! [`Layout`] in postcard encoding · the text · the decoded bytes of all runs
 //!
-//! The text and the decoded bytes are each compressed if, and only if, they are shorter than the runs say.
+//! The text and the decoded bytes may each be compressed. No flag says so: a part is compressed exactly if it is shorter than
+//! the length that follows from the runs.
 
 use std::{borrow::Cow, sync::LazyLock};
 
@@ -15,16 +17,16 @@ use serde::{Deserialize, Serialize};
 
 use super::compression::{compress, decompress};
 
-/// A shorter run is not worth its entry, and stays text.
+/// A run of base64 shorter than this is not worth its entry in the layout, and is stored as text.
 const MIN_RUN_BYTES: usize = 1024;
 
-/// Mail programs write 60 to 76 characters, and SMTP allows 998.
+/// The line widths that can form a run. Mail clients write 60 to 76 characters, and SMTP allows 998 (RFC 5321 §4.5.3.1.6).
 const WIDTHS: std::ops::RangeInclusive<usize> = 32..=996;
 
-/// Lines are converted in blocks of about this size, which stay in the processor's first cache.
+/// Lines are converted in blocks of about this size, which fit into the processor's L1 cache.
 const BLOCK_BYTES: usize = 4096;
 
-/// Most attachments are compressed already. A sample of this size tells.
+/// The size of the sample that is compressed to find out whether an attachment is compressed already, as most are.
 const SAMPLE_BYTES: usize = 4096;
 
 #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
@@ -45,7 +47,7 @@ struct Layout {
 struct Run {
     /// Bytes of text since the end of the previous run.
     text_before: usize,
-    /// Without the line end.
+    /// The number of base64 characters in each line, without the line end.
     width: usize,
     lines: usize,
     line_end: LineEnd,
@@ -80,7 +82,8 @@ impl Run {
     }
 }
 
-/// The three parts of the stored form of a chunk's content; `None` if it has no run.
+/// Splits a chunk into the three parts of its stored form: layout, text and decoded bytes. Returns `None` if the chunk has no
+/// run.
 pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
     let mut runs = Vec::new();
     let mut text = Vec::new();
@@ -99,7 +102,8 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
         let examined = decode_lines(rest, &mut run, &mut decoded);
         let run_bytes = run.lines * run.line_bytes();
         if run_bytes < MIN_RUN_BYTES {
-            // No line is examined twice, whatever a sender makes up.
+            // The run is too short and stays text. Skip all examined lines, so that no crafted message makes this loop
+            // quadratic.
             decoded.truncate(decoded_before);
             rest = rest.get(examined..)?;
             continue;
@@ -117,7 +121,8 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
     text.extend_from_slice(after_last_run);
 
     let text = compress(&text, level).unwrap_or(text);
-    // A sample speaks for one file only. Several may be of different kinds, or copies: a long conversation repeats its logos.
+    // Trust the sample only if the chunk has a single run. Several runs may be files of different kinds, or copies of one file:
+    // a long conversation repeats its logos.
     if runs.len() > 1 || !seems_compressed(&decoded, level) {
         decoded = compress(&decoded, level).unwrap_or(decoded);
     }
@@ -129,7 +134,7 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
     Some([postcard::to_vec(&layout).ok()?, text, decoded])
 }
 
-/// An empty run for lines like this one, if it is base64.
+/// If `line` is base64 of a usable width, returns an empty run for lines of that width and line end.
 fn run_beginning_with(line: &[u8]) -> Option<Run> {
     let line_end = if line.ends_with(b"\r\n") {
         LineEnd::CrLf
@@ -155,7 +160,8 @@ fn is_base64(text: &[u8]) -> bool {
         .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'))
 }
 
-/// Adds the lines at the beginning of `raw` to a run, as far as they fit it. Returns how many bytes were examined.
+/// Decodes the lines at the beginning of `raw` and adds them to `run`, up to the first line that does not fit the run. Returns
+/// how many bytes were examined.
 fn decode_lines(raw: &[u8], run: &mut Run, decoded: &mut Vec<u8>) -> usize {
     let mut block = Vec::with_capacity(BLOCK_BYTES);
     let mut examined = 0;
@@ -180,7 +186,7 @@ fn decode_lines(raw: &[u8], run: &mut Run, decoded: &mut Vec<u8>) -> usize {
     examined
 }
 
-/// Decodes lines without line ends, up to the first that is not base64. Returns their number.
+/// Decodes a block of lines without line ends, up to the first line that is not base64. Returns the number of decoded lines.
 fn decode_block(block: &[u8], width: usize, decoded: &mut Vec<u8>) -> usize {
     let before = decoded.len();
     if BASE64.decode_vec(block, decoded).is_ok() {
@@ -197,14 +203,15 @@ fn decode_block(block: &[u8], width: usize, decoded: &mut Vec<u8>) -> usize {
     valid_lines
 }
 
-/// The sample is from the middle, because the head of a compressed file often is not compressed.
+/// Guesses from a sample whether a file is compressed already. The sample is from the middle, because the header of a
+/// compressed file often is not compressed.
 fn seems_compressed(file: &[u8], level: i32) -> bool {
     let middle = file.len() / 2;
     file.get(middle..middle + SAMPLE_BYTES)
         .is_some_and(|sample| compress(sample, level).is_none())
 }
 
-/// The content of a chunk of `length` bytes; `None` if the parts do not add up to that.
+/// Restores a chunk of `length` bytes from its stored form; `None` if the parts do not add up to that length.
 pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let (layout, parts) = postcard::take_from_bytes::<Layout>(packed).ok()?;
     let (text, decoded) = parts.split_at_checked(layout.stored_text_bytes)?;

@@ -1,4 +1,5 @@
-//! Chunks in a bucket of object storage. The store has the records and the format of objects; requests are made by a [`Bucket`].
+//! Chunks in a bucket of object storage (S3). The store has the records of objects and defines their format, while an
+//! implementation of [`Bucket`] makes the requests.
 
 use std::{any::Any, pin::Pin};
 
@@ -18,62 +19,64 @@ use crate::{
     view::View,
 };
 
-/// Objects that background work transfers at the same time, and so has in memory.
+/// How many objects background work transfers at the same time, and therefore holds in memory.
 pub const OBJECTS_AT_ONCE: usize = 16;
 
-/// Why an object cannot be read or written. None of these is damage to the store: the next attempt may succeed.
+/// Why an object cannot be read or written. None of these errors means that the store is damaged: a retry may succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BucketError {
-    /// The store has objects, but no bucket.
+    /// The store has records of objects in a bucket, but no bucket is configured.
     #[error("mail was moved to a bucket, but bucket.url is not set")]
     NotConfigured,
-    /// The bucket does not answer, or refuses.
+    /// The bucket does not answer, or refuses the request.
     #[error("the bucket is unavailable: {0}")]
     Unavailable(String),
     /// The bucket says that it has no such object.
     #[error("the bucket has no object {0}")]
     Missing(ObjectName),
-    /// The bucket has sent something else than was stored.
+    /// The content that the bucket returned does not match the object's record.
     #[error("the bucket has returned wrong data for object {0}")]
     Wrong(ObjectName),
 }
 
 impl BucketError {
-    /// Whether other objects cannot be read either.
+    /// Whether the error concerns the whole bucket, so that other objects cannot be read either.
     #[must_use]
     pub const fn is_outage(&self) -> bool {
         matches!(self, Self::NotConfigured | Self::Unavailable(_))
     }
 }
 
-/// A running [`Bucket::upload_directly`].
+/// The future that [`Bucket::upload_directly`] returns.
 pub type DirectUpload<'b> = Pin<Box<dyn Future<Output = Result<(), BucketError>> + Send + 'b>>;
 
-/// Object storage. The methods that return a `Result` block, for a limited time, and so does `prefetch`.
+/// A bucket of object storage (S3). `prefetch` and the methods that return a `Result` block, for a limited time.
 pub trait Bucket: Any + Send + Sync {
-    /// The stored form of a chunk, from a cache if possible. The cache grows only if the disk `has_space`.
+    /// Returns the stored form of one chunk of an object, from a cache if possible. The cache may grow only if `has_space` is
+    /// true.
     fn chunk(&self, object: &StoredObject, number: u32, has_space: bool) -> Result<Bytes, BucketError>;
 
-    /// Downloads objects into the cache side by side. The reads that follow report a failure.
+    /// Downloads objects into the cache, in parallel. If a download fails, the later read of that object reports the failure.
     fn prefetch(&self, _objects: &mut dyn Iterator<Item = StoredObject>) {}
 
-    /// Downloads objects, never from a cache. There is a result for each, in their order.
+    /// Downloads objects, bypassing any cache. Returns one result for each object, in the same order.
     fn download_all(&self, objects: &[StoredObject]) -> Vec<Result<LoadedObject, BucketError>>;
 
     /// Uploads objects, and checks that they can be downloaded.
     fn upload_all(&self, objects: &[LoadedObject]) -> Result<(), BucketError>;
 
-    /// Is called before the first upload of a restore, while all objects in the bucket still belong to other stores.
+    /// Called before the first upload of a restore, while all objects in the bucket still belong to other stores.
     fn begin_restore(&self) -> Result<(), BucketError> {
         Ok(())
     }
 
-    /// Whether large blobs should be held for [`Self::upload_directly`].
+    /// Whether large blobs should be held in memory for [`Self::upload_directly`], instead of being written to the store.
     fn takes_direct_uploads(&self) -> bool {
         false
     }
 
-    /// Records the objects of a new blob as pending, with a command of this id, and uploads them. A client waits for that.
+    /// Records the objects of a new blob as pending, with a command that has the given id, and uploads them. The client that
+    /// sent the message waits meanwhile.
     fn upload_directly(
         &self,
         _store: &Store,
@@ -83,11 +86,11 @@ pub trait Bucket: Any + Send + Sync {
         Box::pin(async { Err(BucketError::NotConfigured) })
     }
 
-    /// Reports a blob that was held for a direct upload, but is written to the store.
+    /// Reports that a blob which was held for a direct upload is written to the store instead.
     fn note_fallback(&self, _reason: &str) {}
 }
 
-/// An object with content that matches its checksum.
+/// An object of the bucket, loaded into memory. Its content matches the checksum in its record.
 #[derive(Clone, Debug)]
 pub struct LoadedObject {
     record: StoredObject,
@@ -95,7 +98,7 @@ pub struct LoadedObject {
 }
 
 impl LoadedObject {
-    /// About the size that an object would have without compression; 0 if its blob cannot be read.
+    /// Estimates the uncompressed size of an object in bytes. Returns 0 if the record of its blob cannot be read.
     #[must_use]
     pub fn estimate(view: &View, name: ObjectName) -> u64 {
         blob_row(view, name).map_or(0, |row| {
@@ -104,7 +107,7 @@ impl LoadedObject {
         })
     }
 
-    /// Announces the reads that [`Self::pack`] makes for these objects.
+    /// Announces the reads that [`Self::pack`] will make for these objects, so that a remote engine can fetch them together.
     pub fn preload(view: &View, names: &[ObjectName]) {
         view.preload(names.iter().flat_map(|&name| {
             let numbers = blob_row(view, name).map_or(0..0, |row| chunks_from(name.first, &row));
@@ -113,11 +116,14 @@ impl LoadedObject {
         }));
     }
 
-    /// Makes an object of local chunks, unless they are damaged. Blocks.
+    /// Builds an object from chunks in the store. Fails if a chunk is missing or damaged. Blocks.
     pub fn pack(view: &View, name: ObjectName) -> Result<Self, BlobError> {
-        let (tenant, id, chunk) = (name.tenant, name.blob, name.first);
+        let tenant = name.tenant;
+        let id = name.blob;
+        let chunk = name.first;
         let row = undamaged(view, &blob::blob(tenant, id))?.ok_or(BlobError::Missing { id, chunk })?;
         let blob = BlobRow { refs: 0, ..row };
+
         let mut chunks = Vec::new();
         for chunk in chunks_from(name.first, &blob) {
             let stored = view.get(&blob::chunk(tenant, id, chunk))?;
@@ -148,27 +154,28 @@ impl LoadedObject {
         Self { record, content }
     }
 
-    /// Compares what a bucket has sent with the record of the object.
+    /// Checks the content that a bucket has returned against the object's record, by size and checksum.
     pub fn verify(record: &StoredObject, content: Bytes) -> Result<Self, BucketError> {
         let found = Self::new(record.name, record.blob, content);
-        (found.record == *record)
-            .then_some(found)
-            .ok_or(BucketError::Wrong(record.name))
+        if found.record != *record {
+            return Err(BucketError::Wrong(record.name));
+        }
+        Ok(found)
     }
 
-    /// Its record.
+    /// The record that the store keeps about this object: its name, size and checksum.
     #[must_use]
     pub const fn record(&self) -> &StoredObject {
         &self.record
     }
 
-    /// What the bucket stores.
+    /// The bytes of the object, as they are stored in the bucket.
     #[must_use]
     pub fn content(&self) -> Bytes {
         self.content.clone()
     }
 
-    /// Its chunks with their numbers, in their stored form.
+    /// The object's chunks in their stored form, each with its number within the blob.
     pub fn chunks(&self) -> Result<Vec<(u32, Bytes)>, BucketError> {
         let content = record::decode::<ObjectContent>(&self.content);
         let content = content.map_err(|_| BucketError::Wrong(self.record.name))?;

@@ -1,6 +1,7 @@
-//! One chunk as it is stored: a head of ten octets, then its octets, compressed or not, and then encrypted or not.
+//! The stored form of one chunk: a header of ten bytes, followed by the content. The content may be compressed, and after that
+//! may be encrypted. The header, with sizes in bytes:
 //!
-//! version (1) · method (1) · length before compression (4, big-endian) · CRC-32 of all other octets (4, big-endian)
+//! version (1) · method (1) · length before compression (4, big-endian) · CRC-32 of all other bytes (4, big-endian)
 
 use bytes::Bytes;
 use invariant::Invariant;
@@ -17,31 +18,33 @@ use crate::options::{Compression, MAX_CHUNK_OCTETS};
 const VERSION: u8 = 1;
 const METHOD_STORED: u8 = 0;
 const METHOD_ZSTD: u8 = 1;
-/// See [`base64_runs`]. Versions before store format 5 take it for damage.
+/// The method of a chunk with decoded base64; see [`base64_runs`]. Versions before store format 5 report such a chunk as
+/// damaged.
 const METHOD_BASE64: u8 = 2;
-/// Added to the method.
+/// The bit that is set in the method byte of an encrypted chunk.
 const ENCRYPTED: u8 = 0x80;
 const HEAD_OCTETS: usize = 10;
 const CHECKSUM_OFFSET: usize = 6;
 
-/// Tenant, blob and number of a chunk.
+/// Identifies a chunk by its tenant, its blob, and its number within the blob.
 pub(crate) type ChunkAddress = (TenantId, BlobId, u32);
 
 /// Encrypts the chunks of one blob.
 #[derive(Debug)]
 pub(crate) struct BlobCipher {
     pub(super) key: AesKey,
-    /// Random for each writer, because an attempt that is repeated may write other octets under the same id.
+    /// The base of the chunks' nonces. It is random for each writer, because a retry may write other bytes under the same blob
+    /// id.
     pub(super) nonce: [u8; 12],
 }
 
-/// How the content of a chunk is made smaller.
+/// How the content of a chunk is compressed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Packing {
     None,
-    /// With this level.
+    /// Compressed with zstd at the given level.
     Zstd(i32),
-    /// Base64 is decoded first.
+    /// Runs of base64 are decoded first, and the result is compressed with zstd at the given level.
     Base64AndZstd(i32),
 }
 
@@ -55,7 +58,7 @@ impl Packing {
     }
 }
 
-/// The stored form of a chunk.
+/// Encodes a chunk into its stored form, with the first method allowed by `packing` that makes the chunk smaller.
 pub(crate) fn encode(raw: &[u8], packing: Packing, cipher: Option<(&BlobCipher, ChunkAddress)>) -> Bytes {
     if let Packing::Base64AndZstd(level) = packing
         && let Some([layout, text, decoded]) = base64_runs::pack(raw, level)
@@ -75,7 +78,7 @@ pub(crate) fn is_clear(stored: &[u8]) -> bool {
     stored.get(1).is_some_and(|method| method & ENCRYPTED == 0) && matches!(head(stored), Ok((_, 1..)))
 }
 
-/// The encrypted form of a stored chunk. One that is encrypted or damaged stays as it is.
+/// Encrypts a stored chunk. A chunk that is already encrypted, or is damaged, is returned unchanged.
 pub(crate) fn encrypt(
     stored: &Bytes,
     tenant_key: AesKey,
@@ -96,22 +99,26 @@ pub(crate) fn encrypt(
     ))
 }
 
+/// Builds a stored chunk: the header, then the parts of `body`, which are encrypted if there is a cipher.
 fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCipher, ChunkAddress)>) -> Bytes {
-    let (flag, added) = cipher.map_or((0, 0), |_| (ENCRYPTED, ADDED_OCTETS));
+    let flag = if cipher.is_some() { ENCRYPTED } else { 0 };
+    let added = if cipher.is_some() { ADDED_OCTETS } else { 0 };
     let body_bytes: usize = body.iter().map(|part| part.len()).sum();
-    // No spare capacity: the memtable keeps this allocation, and counts only its length.
+    // Allocate no spare capacity: the memtable keeps this allocation, but counts only its length.
     let mut stored = Vec::with_capacity(HEAD_OCTETS + body_bytes + added);
     stored.extend_from_slice(&[VERSION, method | flag]);
     let length = u32::try_from(length).expect_or(u32::MAX, "a chunk has at most 256 KiB");
     stored.extend_from_slice(&length.to_be_bytes());
     stored.extend_from_slice(&[0; 4]);
+
     match cipher {
         Some((cipher, address @ (.., number))) => {
+            // XOR the chunk's number into the nonce, so that each chunk of the blob gets another nonce.
             let mut nonce = cipher.nonce;
             for (octet, other) in nonce.iter_mut().zip(number.to_be_bytes()) {
                 *octet ^= other;
             }
-            let context = context(&stored, address);
+            let context = authenticated_data(&stored, address);
             match body {
                 [whole] => cipher.key.encrypt(nonce, &context, whole, &mut stored),
                 parts => cipher.key.encrypt(nonce, &context, &parts.concat(), &mut stored),
@@ -123,6 +130,7 @@ fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCiph
             }
         }
     }
+
     let checksum = checksum(&stored).to_be_bytes();
     if let Some(place) = stored.get_mut(CHECKSUM_OFFSET..HEAD_OCTETS) {
         place.copy_from_slice(&checksum);
@@ -130,8 +138,9 @@ fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCiph
     Bytes::from(stored)
 }
 
-/// What encryption binds a chunk to: it cannot be moved to another tenant, blob or position.
-fn context(stored: &[u8], (tenant, id, number): ChunkAddress) -> Vec<u8> {
+/// The additional authenticated data for a chunk's encryption. It keeps a chunk from being moved to another tenant, blob or
+/// position.
+fn authenticated_data(stored: &[u8], (tenant, id, number): ChunkAddress) -> Vec<u8> {
     let head = stored
         .get(..CHECKSUM_OFFSET)
         .expect_or_default("the head has been written or checked");
@@ -144,7 +153,8 @@ fn context(stored: &[u8], (tenant, id, number): ChunkAddress) -> Vec<u8> {
     .concat()
 }
 
-/// Method and length of a stored chunk, or what is wrong with it. This needs no key.
+/// Verifies a stored chunk, and returns its method byte and its uncompressed length, or a description of the damage. Needs no
+/// key.
 pub(crate) fn head(stored: &[u8]) -> Result<(u8, usize), &'static str> {
     let head = stored.first_chunk::<HEAD_OCTETS>().ok_or("too short")?;
     let &[version, method, l0, l1, l2, l3, ..] = head;
@@ -162,7 +172,7 @@ pub(crate) fn head(stored: &[u8]) -> Result<(u8, usize), &'static str> {
 }
 
 impl Keyring {
-    /// The octets of a stored chunk.
+    /// Verifies, decrypts and decompresses a stored chunk.
     pub(crate) fn open(
         &self,
         records: KeyRecords<'_>,
@@ -173,22 +183,26 @@ impl Keyring {
         let damaged = |why| BlobError::Damaged { id, chunk, why };
         let (method, length) = head(stored).map_err(damaged)?;
         let mut body = stored.slice(HEAD_OCTETS..);
+
         if method & ENCRYPTED != 0 {
             let key = self.tenant_key(records, tenant)?.of_blob(id);
-            // The checksum is right, so this is no damage.
-            let plain = key.decrypt(&context(stored, address), &body);
+            // The checksum is right, so a failure to decrypt means a wrong key, not damage.
+            let plain = key.decrypt(&authenticated_data(stored, address), &body);
             body = plain.ok_or(EncryptionError::NoTenantKey(tenant))?.into();
         }
+
         let raw = match method & !ENCRYPTED {
             METHOD_STORED => Some(body),
             METHOD_ZSTD => decompress(&body, length).map(Bytes::from),
             METHOD_BASE64 => base64_runs::unpack(&body, length).map(Bytes::from),
             _ => return Err(damaged("the method is unknown")),
         };
+
         let raw = raw.ok_or_else(|| damaged("cannot be decompressed"))?;
-        (raw.len() == length)
-            .then_some(raw)
-            .ok_or_else(|| damaged("the length differs"))
+        if raw.len() != length {
+            return Err(damaged("the length differs"));
+        }
+        Ok(raw)
     }
 }
 

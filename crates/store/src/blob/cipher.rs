@@ -1,4 +1,4 @@
-//! AES-256-GCM for chunks and for keys. What is encrypted is stored as nonce (12) · ciphertext · tag (16).
+//! AES-256-GCM for chunks and for keys. Encrypted data is stored as nonce (12 bytes) · ciphertext · tag (16 bytes).
 
 use std::fmt;
 
@@ -10,30 +10,30 @@ use message::id::{BlobId, TenantId};
 
 use crate::engine::StoreError;
 
-/// What encryption adds.
+/// The bytes that encryption adds to the plain text: the nonce and the authentication tag.
 pub(crate) const ADDED_OCTETS: usize = NONCE_LEN + 16;
 
-/// Why chunks cannot be encrypted or decrypted. None of these is damage: they can be read when the key is there again.
+/// Why chunks cannot be encrypted or decrypted. None of these errors means damage: the chunks can be read once the key is back.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum EncryptionError {
     /// The configuration has no master key, or its source does not answer.
     #[error("the master key is not available: {0}")]
     NoMasterKey(String),
-    /// Another master key has wrapped the root key.
+    /// The store's root key was encrypted with another master key than the configured one.
     #[error(
         "encryption.master_key is not the key of this store: put the right one back, or run `encryption recover`"
     )]
     WrongMasterKey,
-    /// What was given for a recovery does not unwrap the root key.
+    /// The key that was given to `encryption recover` does not decrypt the root key.
     #[error("this is neither the recovery key nor the previous master key of this store")]
     WrongRecoveryKey,
     /// The tenant was erased before a backup was restored, or the record of its key is lost.
     #[error("the key that encrypted this data of tenant {0} was erased or lost")]
     NoTenantKey(TenantId),
-    /// The system has no random numbers.
+    /// The operating system cannot provide random numbers.
     #[error("cannot make a random key")]
     NoRandom,
-    /// The keys cannot be read.
+    /// The records that hold the keys cannot be read from the store.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
@@ -44,7 +44,7 @@ pub(crate) fn random<const N: usize>() -> Result<[u8; N], EncryptionError> {
     filled.map(|()| octets).map_err(|_| EncryptionError::NoRandom)
 }
 
-/// A key of 256 bits.
+/// A 256-bit key for AES-GCM.
 #[derive(Clone, Copy)]
 pub(crate) struct AesKey(pub(crate) [u8; 32]);
 
@@ -59,7 +59,7 @@ impl fmt::Debug for AesKey {
     reason = "the key has 256 bits, and a chunk is far below the limit of 64 GiB"
 )]
 impl AesKey {
-    /// The key for a master key or a recovery key. These are random, so a fast hash is enough.
+    /// Derives an AES key from a master key or a recovery key. Those secrets are random, so a fast hash is enough.
     pub(crate) fn of_secret(secret: &str) -> Self {
         Self(blake3::derive_key(
             "angarium wrapping key 1",
@@ -67,7 +67,8 @@ impl AesKey {
         ))
     }
 
-    /// The key of one blob, made of its tenant's. So no key encrypts enough chunks for two random nonces to be equal.
+    /// Derives the key of one blob from its tenant's key. With a key for each blob, no key encrypts enough chunks for two
+    /// random nonces to collide.
     pub(crate) fn of_blob(self, blob: BlobId) -> Self {
         Self(*blake3::keyed_hash(&self.0, blob.as_bytes()).as_bytes())
     }
@@ -76,22 +77,24 @@ impl AesKey {
         LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &self.0).expect("a key for AES-256"))
     }
 
-    /// Appends the encrypted form of `plain`, which can only be decrypted with the same `context`.
+    /// Encrypts `plain` and appends the result to `to`. The result can only be decrypted with the same `context`.
     pub(crate) fn encrypt(self, nonce: [u8; NONCE_LEN], context: &[u8], plain: &[u8], to: &mut Vec<u8>) {
         to.extend_from_slice(&nonce);
         let start = to.len();
         to.extend_from_slice(plain);
-        let (nonce, text) = (Nonce::assume_unique_for_key(nonce), to.split_at_mut(start).1);
+        let nonce = Nonce::assume_unique_for_key(nonce);
+        let text = to.split_at_mut(start).1;
         let tag = self
             .expanded()
             .seal_in_place_separate_tag(nonce, Aad::from(context), text);
         to.extend_from_slice(tag.expect("a short text").as_ref());
     }
 
-    /// `None` if it was encrypted with another key or context, or was changed.
+    /// Decrypts data. Returns `None` if the data was encrypted with another key or context, or has been altered.
     pub(crate) fn decrypt(self, context: &[u8], encrypted: &[u8]) -> Option<Vec<u8>> {
         let (nonce, text) = encrypted.split_first_chunk()?;
-        let (nonce, mut text) = (Nonce::assume_unique_for_key(*nonce), text.to_vec());
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let mut text = text.to_vec();
         let opened = self
             .expanded()
             .open_in_place(nonce, Aad::from(context), &mut text);

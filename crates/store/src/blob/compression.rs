@@ -1,4 +1,4 @@
-//! zstd for the content of chunks.
+//! Compresses the content of chunks with zstd.
 
 use parking_lot::Mutex;
 use zstd::{
@@ -6,17 +6,17 @@ use zstd::{
     zstd_safe::ResetDirective,
 };
 
-/// Below this, compression saves less than its handling costs.
+/// Data shorter than this is not compressed, because the saving would not be worth the work.
 pub(super) const MIN_COMPRESSED_BYTES: usize = 512;
-/// Compression must save at least this part, or reading pays for nothing.
+/// Compression must save at least 1/`MIN_SAVING_PART` of the size. A smaller saving is not worth decompressing at each read.
 const MIN_SAVING_PART: usize = 16;
 
-// Pools of idle zstd contexts. A compression context takes half a megabyte, so it is reused. All threads share the pools, because
-// few of them compress at the same time.
+// Pools of idle zstd contexts. A compression context takes half a megabyte, so it is reused. All threads share the pools,
+// because few threads compress at the same time.
 static COMPRESSORS: Mutex<Vec<Compressor<'static>>> = Mutex::new(Vec::new());
 static DECOMPRESSORS: Mutex<Vec<Decompressor<'static>>> = Mutex::new(Vec::new());
 
-/// The compressed bytes, if that saves enough. They are always fewer than the raw ones.
+/// Compresses `raw`, or returns `None` if that saves too little. The result is always shorter than `raw`.
 pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
     if raw.len() < MIN_COMPRESSED_BYTES {
         return None;
@@ -26,7 +26,8 @@ pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
     let mut compressor = spare.unwrap_or_default();
     compressor.set_compression_level(level).ok()?;
 
-    // zstd fails when the buffer is full, and then the result would not have been short enough.
+    // The buffer has only the size that is still worthwhile. zstd fails when the buffer is full, which then means that the
+    // saving is too small.
     let limit = raw.len() - raw.len() / MIN_SAVING_PART;
     let mut packed = Vec::with_capacity(limit);
     let result = compressor.compress_to_buffer(raw, &mut packed);
@@ -37,7 +38,7 @@ pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
     (result.is_ok() && packed.len() <= limit).then_some(packed)
 }
 
-/// The raw bytes, unless there would be more than `length`.
+/// Decompresses `packed`. Returns `None` if the data is invalid, or the result would be longer than `length` bytes.
 pub(super) fn decompress(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let spare = DECOMPRESSORS.lock().pop();
     let mut decompressor = spare.unwrap_or_default();

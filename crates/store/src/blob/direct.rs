@@ -1,10 +1,11 @@
-//! Direct uploads: large blobs go to the bucket without passing through the database.
+//! Direct uploads: large blobs go to the S3 bucket without passing through the database.
 //!
-//! The writer keeps the chunks in memory. When the blob is complete, its objects are recorded as pending and uploaded. One batch
-//! then adds the blob and puts the objects in the place of its chunks. That batch is rejected if an object is no longer pending.
+//! The writer holds the chunks in memory. When the blob is complete, its objects are recorded as pending and uploaded. One
+//! batch of commands then adds the blob, and records the objects in place of its chunks. That batch is rejected if an object is
+//! no longer pending.
 //!
-//! The upload mark of such a blob exists only inside the batch, so no other command can accept a blob whose data is not durable.
-//! Without memory or a working bucket, the chunks are written to the store like any others.
+//! The upload marker of such a blob exists only inside the batch, so no other command can accept a blob whose data is not
+//! durable. If memory is short or the bucket fails, the chunks are written to the store as usual.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -25,13 +26,14 @@ use crate::{
     store::Store,
 };
 
-/// Bytes of all held chunks together. A blob takes three times its size while it is uploaded and read back.
+/// The limit in bytes for all chunks that are held in memory together. A blob takes three times its size while it is uploaded
+/// and read back.
 const MAX_HELD_BYTES: usize = 64 << 20;
 
-/// A chunk counts for at least so many bytes, which bounds the number of chunks and objects.
+/// Each held chunk counts for at least this many bytes, which bounds the number of chunks and objects.
 const MIN_COUNTED_BYTES: usize = 16 << 10;
 
-/// Makes the ids of uploads and commands.
+/// A function that generates the ids of uploads and commands.
 type NewId<'f> = dyn Fn() -> Id + Sync + 'f;
 
 /// The chunks that wait in memory for a direct upload. The last chunk of a blob is in its [`SealedBlob`].
@@ -62,7 +64,7 @@ impl HeldChunks {
             return false;
         };
 
-        // The compressor's buffer can be much larger than the bytes that are counted.
+        // Copy the bytes, because the compressor's buffer can be much larger than the bytes that are counted.
         let chunk = HeldChunk {
             stored: Bytes::copy_from_slice(stored),
             _memory: memory,
@@ -71,13 +73,13 @@ impl HeldChunks {
         true
     }
 
-    /// The stored form of a chunk.
+    /// The stored form of a held chunk; `None` if that chunk is not held in memory.
     pub(crate) fn get(&self, tenant: TenantId, id: BlobId, number: u32) -> Option<Bytes> {
         let blobs = self.blobs.lock();
         Some(blobs.get(&(tenant, id))?.get(number as usize)?.stored.clone())
     }
 
-    /// Frees the chunks of a blob. Returns whether they were held, in which case the store has none of them.
+    /// Frees the held chunks of a blob. Returns whether the blob had any, in which case none of its chunks is in the store.
     pub(crate) fn release(&self, tenant: TenantId, id: BlobId) -> bool {
         self.take(tenant, id).is_some()
     }
@@ -113,7 +115,7 @@ impl Store {
     /// blob. If the data goes to the bucket, that command becomes a batch with the same outcome.
     ///
     /// # Errors
-    /// If neither the bucket nor the store takes the data. The command must not be proposed then.
+    /// Fails if neither the bucket nor the store takes the data. The command must not be proposed then.
     pub async fn store_direct_blob(
         &self,
         blob: &PendingBlob,
@@ -135,7 +137,8 @@ impl Store {
         Ok(())
     }
 
-    /// Changes the command only if the upload succeeds.
+    /// Uploads the held chunks of a blob, and wraps `command` in a batch that records the objects. `command` is changed only if
+    /// the upload succeeds.
     async fn upload_held(
         &self,
         tenant: TenantId,
@@ -147,13 +150,15 @@ impl Store {
         chunks.push(sealed.last_chunk.clone());
         let objects = pack(tenant, sealed, &chunks, new_id)?;
 
-        // The first command also sends the batch to the shard that has the tenant's pending objects.
+        // Besides setting the upload marker, the first command routes the batch to the shard that has the tenant's pending
+        // objects.
         let mut commands = vec![Command::Save(Save::upload_mark(tenant, sealed.blob.id))];
         if chunk::is_clear(&sealed.last_chunk) {
             if is_encrypted(&|key| self.core().key_record(key)).map_err(BlobError::from)? {
                 return Err(Fallback::EncryptionBegan);
             }
-            // Encryption may also begin during the upload, and would never meet these objects.
+            // Encryption may also be turned on during the upload, and its pass over old data would miss these plain-text
+            // objects. So the batch is rejected in that case.
             commands.push(Command::Save(Save::require_absent(sealed_mark())));
         }
         match command.clone() {
@@ -174,7 +179,7 @@ impl Store {
     }
 }
 
-/// Why a complete blob goes through the store after all.
+/// Why a complete blob is written to the store after all, instead of being uploaded directly.
 #[derive(Debug, thiserror::Error)]
 enum Fallback {
     #[error("encryption was turned on while the message arrived")]

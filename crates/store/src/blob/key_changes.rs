@@ -1,4 +1,4 @@
-//! Commands that create and replace keys.
+//! Commands that create and replace encryption keys.
 
 use message::{
     id::{CommandId, TenantId},
@@ -21,37 +21,40 @@ use crate::{
     view::View,
 };
 
-/// A command, and the recovery key that is valid once it is committed.
+/// A command, and the new recovery key that becomes valid once the command is committed.
 pub type NewRecoveryKey = (Command, String);
 
 impl View {
-    /// Turns encryption on. The command is rejected if it is on already.
+    /// Makes the command that turns encryption on, and a recovery key. The command is rejected if encryption is on already.
     pub fn begin_encryption(&self, now: Timestamp) -> Result<NewRecoveryKey, EncryptionError> {
-        let (root, recovery) = (AesKey(random()?), recovery_key()?);
+        let root = AesKey(random()?);
+        let recovery = new_recovery_key()?;
         let mark = EncryptionMark { since: now };
         let saves = [
             Save::new(&ENCRYPTION_MARKS, SYSTEM_TENANT, ONLY, &mark).map_err(impossible)?,
-            save(root, SYSTEM_TENANT, MASTER, self.keyring.master()?, now)?,
-            save(root, SYSTEM_TENANT, RECOVERY, AesKey::of_secret(&recovery), now)?,
+            save_wrapped_key(root, SYSTEM_TENANT, MASTER, self.keyring.master()?, now)?,
+            save_wrapped_key(root, SYSTEM_TENANT, RECOVERY, AesKey::of_secret(&recovery), now)?,
         ];
         let commands = saves.into_iter().map(unless_present).collect::<Result<_, _>>()?;
         Ok((Command::Batch(Batch(commands)), recovery))
     }
 
-    /// Seals the records that are written from now on. It must follow [`Self::begin_encryption`], at least in the same batch.
+    /// Makes the command that encrypts all records written after it. That command must follow the command from
+    /// [`Self::begin_encryption`], in the same batch or later.
     pub fn begin_sealing(now: Timestamp) -> Result<Command, EncryptionError> {
         set_mark(SEALED, now)
     }
 
-    /// Replaces the recovery key.
+    /// Makes a new recovery key, and the command that puts it in place of the old key.
     pub fn replace_recovery_key(&self, now: Timestamp) -> Result<NewRecoveryKey, EncryptionError> {
-        let (root, recovery) = (self.keyring.root(&|key| self.get(key))?, recovery_key()?);
-        let save = save(root, SYSTEM_TENANT, RECOVERY, AesKey::of_secret(&recovery), now)?;
+        let root = self.keyring.root(&|key| self.get(key))?;
+        let recovery = new_recovery_key()?;
+        let save = save_wrapped_key(root, SYSTEM_TENANT, RECOVERY, AesKey::of_secret(&recovery), now)?;
         Ok((Command::Save(save), recovery))
     }
 
-    /// Makes the master key of the moment that of the store. `known` is the recovery key or the previous master key; it is
-    /// needed unless this process has the root key.
+    /// Makes the command that encrypts the store's root key with the currently configured master key. `known` is the recovery
+    /// key or the previous master key; it is needed unless this process has already unlocked the root key.
     pub fn replace_master_key(
         &self,
         known: Option<&str>,
@@ -61,34 +64,34 @@ impl View {
             Some(secret) => keyring::recover(&|key| self.get(key), secret)?,
             None => self.keyring.root(&|key| self.get(key))?,
         };
-        save(root, SYSTEM_TENANT, MASTER, self.keyring.master()?, now).map(Command::Save)
+        save_wrapped_key(root, SYSTEM_TENANT, MASTER, self.keyring.master()?, now).map(Command::Save)
     }
 }
 
-/// Is rejected if the store has this mark.
+/// Makes the command that sets an encryption marker. The command is rejected if the store has that marker already.
 pub(crate) fn set_mark(name: &str, since: Timestamp) -> Result<Command, EncryptionError> {
     let save = Save::new(&ENCRYPTION_MARKS, SYSTEM_TENANT, name, &EncryptionMark { since });
     unless_present(save.map_err(impossible)?)
 }
 
-/// Gives a tenant a key, unless it has one.
+/// Makes the proposal that gives a tenant a random encryption key. It is rejected if the tenant has a key already.
 pub(crate) fn new_tenant_key(
     root: AesKey,
     tenant: TenantId,
     now: Timestamp,
 ) -> Result<Proposal, EncryptionError> {
-    let command = unless_present(save(AesKey(random()?), tenant, ONLY, root, now)?)?;
+    let command = unless_present(save_wrapped_key(AesKey(random()?), tenant, ONLY, root, now)?)?;
     Ok(Proposal::new(CommandId::from_bytes(random()?), now, command))
 }
 
-/// 160 bits, in eight groups of five hexadecimal digits.
-fn recovery_key() -> Result<String, EncryptionError> {
+/// Generates a recovery key: 160 random bits, written as eight groups of five hexadecimal digits.
+fn new_recovery_key() -> Result<String, EncryptionError> {
     let digits = blake3::Hash::from_bytes(random()?).to_hex();
     let groups = digits.as_bytes().chunks(5).take(8).map(String::from_utf8_lossy);
     Ok(Vec::from_iter(groups).join("-"))
 }
 
-fn save(
+fn save_wrapped_key(
     key: AesKey,
     tenant: TenantId,
     name: &str,
@@ -105,7 +108,7 @@ fn unless_present(save: Save) -> Result<Command, EncryptionError> {
         .map_err(impossible)
 }
 
-/// These records can always be encoded.
-pub(crate) fn impossible(why: RecordError) -> EncryptionError {
-    StoreError::Unreadable(why.to_string()).into()
+/// Converts an error of encoding, which cannot occur because the records of keys can always be encoded.
+pub(crate) fn impossible(error: RecordError) -> EncryptionError {
+    StoreError::Unreadable(error.to_string()).into()
 }

@@ -1,7 +1,8 @@
-//! The keys for chunks.
+//! The keyring: the encryption keys of a store.
 //!
-//! Each tenant has a key, which the root key wraps. The root key is wrapped twice: by the master key, and by the recovery key.
-//! So either is replaced by writing one record. Only the root key stays unwrapped, so no node uses the key of an erased tenant.
+//! Each tenant has a key, which is stored wrapped (encrypted) by the root key. The root key is stored wrapped twice: by the
+//! master key, and by the recovery key. So either of those two is replaced by writing one record. Only the root key stays
+//! unwrapped in memory, so no node goes on using the key of an erased tenant.
 
 use std::{
     collections::BTreeMap,
@@ -26,25 +27,27 @@ use crate::{
     view::View,
 };
 
-/// Returns the master key of the moment, or why there is none. It must not wait for the network.
+/// A function that returns the currently configured master key, or the reason why there is none. It must not wait for the
+/// network.
 pub type MasterKeySource = Arc<dyn Fn() -> Result<String, String> + Send + Sync>;
 
-/// Reads a record of the engine, of a snapshot, or of the keys that a backup has saved.
+/// A function that reads a key record: from the engine, from a snapshot, or from the keys that a backup has saved.
 pub(crate) type KeyRecords<'r> = &'r dyn Fn(&Key) -> Result<Option<Bytes>, StoreError>;
 
-/// The master key, and the root key once it was unwrapped.
+/// Holds the source of the master key, the root key once it has been unwrapped, and a cache of the key records.
 #[derive(Default)]
 pub(crate) struct Keyring {
     pub(crate) master: OnceLock<MasterKeySource>,
     root: OnceLock<AesKey>,
     sealer: OnceLock<Sealer>,
-    /// The data directory, which has the [`key_file`].
+    /// The data directory, which contains the [`key_file`].
     pub(crate) dir: Option<PathBuf>,
-    /// A copy of the [`key_records`], because writers of blobs must not wait for the disk. Absent if they could not be read.
+    /// A cache of the [`key_records`], because writers of blobs must not wait for the disk. `None` if the records could not be
+    /// read.
     copy: Option<RwLock<BTreeMap<Key, Bytes>>>,
 }
 
-/// The marks and all wrapped keys.
+/// Reads the key records of a store: the markers that say how it is encrypted, and all wrapped keys.
 pub(crate) fn key_records(view: &View) -> Result<BTreeMap<Key, Bytes>, StoreError> {
     let rows = WRAPPED_KEYS
         .rows(view)?
@@ -57,7 +60,8 @@ pub(crate) fn is_key_record(key: &Key) -> bool {
     WRAPPED_KEYS.has(key) || ENCRYPTION_MARKS.has(key)
 }
 
-/// Whether new chunks must be encrypted. One record is enough, so that the loss of one does not turn encryption off.
+/// Whether new chunks must be encrypted. Any one of three records is enough, so that losing a record does not turn encryption
+/// off.
 pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> {
     Ok(records(&mark())?.is_some()
         || records(&sealed_mark())?.is_some()
@@ -65,9 +69,10 @@ pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> 
 }
 
 impl Keyring {
-    /// The keyring of an engine, whose further writes must go through [`Self::write`].
+    /// Loads the keyring of an engine. All further writes to the engine must go through [`Self::write`], to keep the cache
+    /// current.
     pub(crate) fn of(engine: &dyn Engine, dir: Option<PathBuf>) -> Result<Self, StoreError> {
-        // The keys in a shard that is down are loaded before that shard is used.
+        // Shards that are down are skipped. Their keys are loaded before such a shard is used.
         let view = View::from(engine.snapshot()).skip_unavailable();
         let copy = key_records(&view).ok().map(RwLock::new);
         view.check_available()?;
@@ -78,7 +83,7 @@ impl Keyring {
         })
     }
 
-    /// Writes a group to the engine, and its keys to the copy.
+    /// Writes a group to the engine, and updates the cache with the key records in the group.
     pub(crate) fn write(&self, engine: &dyn Engine, group: Group) -> Result<(), StoreError> {
         let keys = group.writes.iter().filter(|(key, _)| is_key_record(key));
         let keys = Vec::from_iter(keys.cloned());
@@ -87,7 +92,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// The records that are in the copy now.
+    /// A copy of the key records that are cached now.
     pub(crate) fn copied(&self) -> BTreeMap<Key, Bytes> {
         self.copy
             .as_ref()
@@ -95,14 +100,15 @@ impl Keyring {
             .unwrap_or_default()
     }
 
-    /// Brings the copy up to date after missed writes. `before` is the copy from before the view was taken.
+    /// Reloads the cache from `view` after missed writes. `before` is the content of the cache from before the view was taken.
     pub(crate) fn reload(&self, view: &View, before: &BTreeMap<Key, Bytes>) -> Result<(), StoreError> {
         let records = key_records(view)?;
         let Some(copy) = &self.copy else {
             return Ok(());
         };
 
-        // Other shards go on committing. A key that has changed in the copy meanwhile may be newer than the view.
+        // Other shards go on committing. A record that has changed in the cache since `before` may be newer than the view, and
+        // is kept.
         let mut copy = copy.write();
         if !view.is_partial() {
             copy.retain(|key, value| records.contains_key(key) || before.get(key) != Some(&*value));
@@ -115,7 +121,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Puts committed [`key_records`] into the copy.
+    /// Updates the cache with committed writes to [`key_records`].
     pub(crate) fn update(&self, keys: Vec<Write>) {
         if let Some(copy) = self.copy.as_ref().filter(|_| !keys.is_empty()) {
             let mut copy = copy.write();
@@ -128,7 +134,7 @@ impl Keyring {
         }
     }
 
-    /// One of the [`key_records`] as it is now.
+    /// The current value of one of the [`key_records`]: from the cache, or from `stored` if there is no cache.
     pub(crate) fn current(&self, key: &Key, stored: KeyRecords<'_>) -> Result<Option<Bytes>, StoreError> {
         match &self.copy {
             Some(copy) => Ok(copy.read().get(key).cloned()),
@@ -136,7 +142,7 @@ impl Keyring {
         }
     }
 
-    /// One with the same master key, which has to unwrap the root key again.
+    /// Makes a keyring with the same source of the master key but no cached state, so that it must unwrap the root key again.
     pub(crate) fn fresh(&self) -> Self {
         Self {
             master: self.master.clone(),
@@ -152,19 +158,20 @@ impl Keyring {
         master_key(self.master.get())
     }
 
-    /// Unwraps the root key with the master key of the moment, as a new process would.
+    /// Checks that the current master key unwraps the root key, as it would have to in a new process.
     pub(crate) fn check(&self, records: KeyRecords<'_>) -> Result<(), EncryptionError> {
         let root = unwrap(records, SYSTEM_TENANT, MASTER, self.master()?)?;
-        // It never changes, so it does not matter if it is set already.
+        // The root key never changes, so it does not matter if it has been set already.
         let _ = self.root.set(root.ok_or(EncryptionError::WrongMasterKey)?);
         Ok(())
     }
 
+    /// Returns the root key. The first call unwraps it with the master key, from the store's record or else from the key file.
     pub(crate) fn root(&self, records: KeyRecords<'_>) -> Result<AesKey, EncryptionError> {
         if !self.is_unlocked()
-            && let Err(why) = self.check(records)
+            && let Err(error) = self.check(records)
         {
-            let root = self.root_in_file(records).ok_or(why)?;
+            let root = self.root_in_file(records).ok_or(error)?;
             let _ = self.root.set(root);
         }
         self.root.get().copied().ok_or(EncryptionError::WrongMasterKey)
@@ -172,7 +179,8 @@ impl Keyring {
 
     fn root_in_file(&self, records: KeyRecords<'_>) -> Option<AesKey> {
         let file = key_file::read(self.dir.as_deref()?).ok()?;
-        // It also stands in for keys that the store cannot read.
+        // Reject the file only if it is known to belong to another store. If the store's records are unreadable, the file
+        // stands in for them.
         if matches!(file.is_of(records), Ok(false)) {
             return None;
         }
@@ -202,7 +210,7 @@ pub(crate) fn master_key(source: Option<&MasterKeySource>) -> Result<AesKey, Enc
     Ok(AesKey::of_secret(&secret.map_err(EncryptionError::NoMasterKey)?))
 }
 
-/// The root key, for the recovery key or the master key that has wrapped it.
+/// Unwraps the root key with `secret`, which may be the recovery key or the master key that wrapped the root key.
 pub(crate) fn recover(records: KeyRecords<'_>, secret: &str) -> Result<AesKey, EncryptionError> {
     let with = |name| unwrap(records, SYSTEM_TENANT, name, AesKey::of_secret(secret));
     with(RECOVERY)?
@@ -210,7 +218,7 @@ pub(crate) fn recover(records: KeyRecords<'_>, secret: &str) -> Result<AesKey, E
         .ok_or(EncryptionError::WrongRecoveryKey)
 }
 
-/// The record for a key, which is valid only for this tenant and name.
+/// Wraps (encrypts) `key` with the key `with`. The resulting record can be unwrapped only under this tenant and name.
 pub(crate) fn wrap(
     key: AesKey,
     tenant: TenantId,
@@ -228,7 +236,7 @@ pub(crate) fn wrap(
     Ok(WrappedKey { at, octets })
 }
 
-/// `None` if the record is missing, damaged, or wrapped by another key.
+/// Reads and decrypts a wrapped key. Returns `None` if its record is missing, damaged, or wrapped by another key than `with`.
 pub(crate) fn unwrap(
     records: KeyRecords<'_>,
     tenant: TenantId,

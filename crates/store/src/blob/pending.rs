@@ -1,4 +1,4 @@
-//! Blobs that a command owns until it is applied.
+//! Pending blobs: complete blobs that a command owns until the command is applied.
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -7,22 +7,24 @@ use serde::{Deserialize, Serialize};
 
 use super::SealedBlob;
 
-/// What a pending blob needs of the store, so that commands do not depend on the queue in which they wait.
+/// The one thing that a pending blob needs from the store. As a trait, it keeps commands from depending on the queue in which
+/// they wait.
 pub(super) trait DiscardChunks: Debug + Send + Sync {
     fn discard_chunks(&self, tenant: TenantId, id: BlobId, chunks: u32);
 }
 
-/// A complete blob. When this is dropped, its chunks are deleted unless a command that refers to it was applied.
+/// A complete blob that no applied command refers to yet. When this value is dropped, the blob's chunks are deleted unless such
+/// a command was applied in the meantime.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct PendingBlob {
-    /// The blob.
+    /// The complete blob, with its last chunk.
     pub sealed: SealedBlob,
     #[serde(skip)]
     pub(super) store: Option<(Arc<dyn DiscardChunks>, TenantId)>,
 }
 
 impl From<SealedBlob> for PendingBlob {
-    /// The chunks still belong to the caller.
+    /// Wraps a blob without taking over its chunks: dropping the result deletes nothing.
     fn from(sealed: SealedBlob) -> Self {
         Self { sealed, store: None }
     }

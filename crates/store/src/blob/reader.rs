@@ -1,4 +1,4 @@
-//! Reading blobs.
+//! Reads the chunks of blobs, from the store or from the S3 bucket.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::{
     view::View,
 };
 
-/// Reads one blob. All reads may wait for the disk or the bucket.
+/// Reads one blob. Every read may block on the disk or the S3 bucket.
 #[derive(Clone, Debug)]
 pub struct BlobReader {
     core: Arc<Core>,
@@ -28,22 +28,22 @@ impl BlobReader {
         Self { core, tenant, blob }
     }
 
-    /// The blob.
+    /// The reference to the blob that is read, with its size and checksum.
     #[must_use]
     pub const fn blob(&self) -> &BlobRef {
         &self.blob
     }
 
-    /// The octets of a chunk; all chunks in order are the message.
+    /// Reads the chunk with this number, from 0. All chunks in order make up the message.
     pub fn chunk(&self, number: u32) -> Result<Bytes, BlobError> {
-        let (id, chunk) = (self.blob.id, number);
-        match number < self.blob.chunks {
-            true => self.core.chunk(self.tenant, id, chunk),
-            false => Err(BlobError::Missing { id, chunk }),
+        let id = self.blob.id;
+        if number >= self.blob.chunks {
+            return Err(BlobError::Missing { id, chunk: number });
         }
+        self.core.chunk(self.tenant, id, number)
     }
 
-    /// The whole message, if it has at most `limit` octets. Its checksum is verified.
+    /// Reads the whole message and verifies its checksum. Fails if the message has more than `limit` bytes.
     pub fn whole(&self, limit: u64) -> Result<Bytes, BlobError> {
         let BlobRef {
             id, octets, chunks, ..
@@ -51,6 +51,7 @@ impl BlobReader {
         if octets > limit {
             return Err(BlobError::TooLarge { id, octets, limit });
         }
+
         let whole = if chunks == 1 {
             self.chunk(0)?
         } else {
@@ -63,6 +64,7 @@ impl BlobReader {
             }
             whole.freeze()
         };
+
         if !self.blob.has_checksum(blake3::hash(&whole).as_bytes()) {
             return Err(BlobError::Damaged {
                 id,
@@ -78,7 +80,7 @@ impl Core {
     pub(crate) fn chunk(&self, tenant: TenantId, id: BlobId, chunk: u32) -> Result<Bytes, BlobError> {
         let location = match self.engine.get(&blob::chunk(tenant, id, chunk))? {
             Some(stored) => ChunkLocation::Local(stored),
-            // A snapshot has either the chunk or its object, even while the chunk is moved.
+            // The chunk may have been moved to the bucket. A snapshot has either the chunk or its object, even during the move.
             None => locate(&self.engine.snapshot().into(), (tenant, id, chunk))?,
         };
         self.read_chunk((tenant, id, chunk), location)
@@ -92,7 +94,8 @@ impl Core {
         let has_space = |octets| self.gauge.as_ref().map(|gauge| gauge.space(octets)) != Some(Space::Low);
         let stored = location.read(self.bucket.get().map(|bucket| &**bucket), chunk, has_space)?;
 
-        // An old chunk can be encrypted by the write that creates its key. The copy in memory follows a moment later.
+        // The write that encrypts an old chunk may also create the tenant's key, and the keyring's cache follows a moment
+        // later. So a key that is not cached is looked up in the engine.
         let records = |key: &Key| match self.key_record(key)? {
             None => self.engine.get(key),
             found => Ok(found),
@@ -108,7 +111,7 @@ pub struct LocatedChunk {
     pub(crate) location: ChunkLocation,
 }
 
-/// Where a chunk is.
+/// Where a chunk is stored: in the store, with its stored bytes, or in an object of the S3 bucket.
 #[derive(Clone, Debug)]
 pub(crate) enum ChunkLocation {
     Local(Bytes),
@@ -126,7 +129,7 @@ pub(crate) fn locate(view: &View, (tenant, id, chunk): ChunkAddress) -> Result<C
 }
 
 impl ChunkLocation {
-    /// The stored form of the chunk.
+    /// Returns the stored form of the chunk, fetching it from the bucket if necessary.
     pub(crate) fn read(
         self,
         bucket: Option<&dyn Bucket>,

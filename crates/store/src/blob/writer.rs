@@ -1,4 +1,4 @@
-//! Writing blobs.
+//! Writes blobs to the store, chunk by chunk.
 
 use std::sync::{Arc, atomic::Ordering::SeqCst};
 
@@ -24,7 +24,7 @@ use crate::{
     space::{Reservation, Space},
 };
 
-/// Writes one blob. If it is dropped before [`seal`](Self::seal), its chunks are deleted.
+/// Writes one blob. If the writer is dropped before [`seal`](Self::seal), the chunks written so far are deleted.
 #[derive(Debug)]
 pub struct BlobWriter {
     core: Arc<Core>,
@@ -32,15 +32,16 @@ pub struct BlobWriter {
     id: BlobId,
     chunk_octets: usize,
     packing: Packing,
-    /// Set with the first octets.
+    /// Encrypts the chunks. In an encrypted store it is set when the first bytes are pushed.
     cipher: Option<BlobCipher>,
+    /// The bytes of the chunk that is being filled.
     filling: Vec<u8>,
     hasher: blake3::Hasher,
     octets: u64,
     chunks: u32,
     headline: Option<Headline>,
     space: Reservation,
-    /// Whether full chunks stay in memory for a direct upload.
+    /// Whether full chunks stay in memory for a direct upload to the S3 bucket.
     pub(crate) is_direct: bool,
 }
 
@@ -63,10 +64,10 @@ impl BlobWriter {
         }
     }
 
-    /// Reserves disk space for a message of this size. Without this call, space is reserved as octets come.
+    /// Reserves disk space for a message of `octets` bytes. Without this call, space is reserved as the bytes arrive.
     ///
     /// # Errors
-    /// [`BlobError::Full`]
+    /// Returns [`BlobError::Full`] if the disk has too little free space.
     pub fn expect(&mut self, octets: u64) -> Result<(), BlobError> {
         match self.space.reserve(octets) {
             Space::Enough => Ok(()),
@@ -74,20 +75,23 @@ impl BlobWriter {
         }
     }
 
-    /// Adds octets of the message. Waits for the disk when a chunk is full.
+    /// Appends bytes to the message. When a chunk is full, waits until the chunk is written.
     ///
     /// # Errors
-    /// [`BlobError`]: drop the writer.
+    /// Fails if the disk is full, the store is overloaded or has failed, or the encryption key is missing. Drop the writer
+    /// then.
     pub async fn push(&mut self, octets: &[u8]) -> Result<(), BlobError> {
         if self.octets == 0 && is_encrypted(&|key| self.core.key_record(key))? {
             self.cipher = Some(Box::pin(self.new_cipher()).await?);
         }
+
         self.hasher.update(octets);
         self.octets += octets.len() as u64;
         self.expect(self.octets)?;
+
         let mut rest = octets;
         while !rest.is_empty() {
-            // A full chunk waits for the next octet, because the last one is part of the command.
+            // A full chunk is written only when more data follows, because the last chunk must travel in the command.
             if self.filling.len() == self.chunk_octets {
                 self.write_chunk().await?;
             }
@@ -98,8 +102,8 @@ impl BlobWriter {
         Ok(())
     }
 
-    /// Completes the blob. From now on its chunks belong to the caller: a command refers to them, or
-    /// [`Store::discard_blob`](crate::store::Store::discard_blob) deletes them, or the next start does.
+    /// Completes the blob. From now on the caller is responsible for its chunks: either a command refers to them, or
+    /// [`Store::discard_blob`](crate::store::Store::discard_blob) deletes them. Failing both, the next start deletes them.
     #[must_use]
     pub fn seal(mut self) -> SealedBlob {
         let last_chunk = self.encode();
@@ -109,6 +113,7 @@ impl BlobWriter {
             checksum: *self.hasher.finalize().as_bytes(),
             chunks: self.chunks + 1,
         };
+        // Keep `drop` from deleting the chunks.
         self.chunks = 0;
         let headline = self
             .headline
@@ -121,7 +126,7 @@ impl BlobWriter {
         }
     }
 
-    /// Completes the blob, which deletes its chunks by itself if it is not used.
+    /// Completes the blob as a [`PendingBlob`], which deletes its chunks when it is dropped unused.
     #[must_use]
     pub fn seal_pending(self) -> PendingBlob {
         let store = (self.chunks > 0).then(|| (Arc::clone(&self.core) as _, self.tenant));
@@ -129,21 +134,25 @@ impl BlobWriter {
         PendingBlob { sealed, store }
     }
 
-    /// A tenant gets its key with its first blob, and the key is durable before anything is encrypted with it.
+    /// Makes the cipher for this blob. A tenant gets its key with its first blob, and that key is durable before anything is
+    /// encrypted with it.
     async fn new_cipher(&self) -> Result<BlobCipher, BlobError> {
-        let (keyring, records) = (&self.core.keyring, |key: &Key| self.core.key_record(key));
+        let keyring = &self.core.keyring;
+        let records = |key: &Key| self.core.key_record(key);
         let mut key = keyring.tenant_key(&records, self.tenant);
         if let Err(EncryptionError::NoTenantKey(_)) = key {
             let proposal = new_tenant_key(keyring.root(&records)?, self.tenant, self.id.id().timestamp())?;
             let answer = self.core.queue.push(Task::Propose(Box::new(proposal)), 0).await;
-            // It is rejected if another writer was faster.
+            // A rejection is fine: it means that another writer has created the key first.
             if !matches!(answer, Ok(Ok(_) | Err(ProposeError::Rejected(_)))) {
                 return Err(BlobError::Overloaded);
             }
             key = keyring.tenant_key(&records, self.tenant);
         }
-        let (key, nonce) = (key?.of_blob(self.id), random()?);
-        Ok(BlobCipher { key, nonce })
+        Ok(BlobCipher {
+            key: key?.of_blob(self.id),
+            nonce: random()?,
+        })
     }
 
     fn encode(&self) -> Bytes {
@@ -155,9 +164,10 @@ impl BlobWriter {
     }
 
     async fn write_chunk(&mut self) -> Result<(), BlobError> {
-        if !self.space.holds() {
+        if !self.space.is_still_free() {
             return Err(BlobError::Full);
         }
+
         let stored = self.encode();
         self.headline.get_or_insert_with(|| Headline::of(&self.filling));
         let filled = self.filling.len() as u64;
@@ -175,13 +185,13 @@ impl BlobWriter {
                 .write_chunk(self.tenant, self.id, number, stored)
                 .await?;
         }
-        self.space.written(filled);
+        self.space.release(filled);
         Ok(())
     }
 }
 
 impl Core {
-    /// Writes a chunk that no command refers to yet. The first chunk brings the mark of the upload.
+    /// Writes a chunk that no command refers to yet. The first chunk is written together with the marker of the upload.
     pub(super) async fn write_chunk(
         &self,
         tenant: TenantId,

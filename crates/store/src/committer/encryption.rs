@@ -1,4 +1,4 @@
-//! What a batch of a sealed store does for data that is still in clear.
+//! The part of a batch that encrypts data which is still in plain text, in a store with encryption turned on.
 
 use message::id::{BlobId, TenantId};
 
@@ -11,7 +11,8 @@ use crate::{
 };
 
 impl Batch<'_> {
-    /// Performs [`Task::Encrypt`](crate::queue::Task::Encrypt).
+    /// Rewrites the values at `keys` in encrypted form, if they are stored in plain text. See
+    /// [`Task::Encrypt`](crate::queue::Task::Encrypt).
     pub(super) fn encrypt_stored(&mut self, keys: &[Key]) -> Result<(), Rejected> {
         if !matches!(self.sealer, Ok(Some(_))) {
             return Err(Rejected::NotPermitted("the store does not seal its records"));
@@ -19,7 +20,7 @@ impl Batch<'_> {
 
         let mut writes = Writes::default();
         for key in keys {
-            // This batch has a newer value, and seals that.
+            // The batch already holds a newer value for this key, which is encrypted when the batch is written.
             if self.writes.contains_key(key) {
                 continue;
             }
@@ -29,10 +30,11 @@ impl Batch<'_> {
             };
             let Some(stored) = stored else { continue };
 
+            // For a message in the S3 bucket, only make sure that its tenant has an encryption key.
             if OBJECTS.has(key)
                 && let Some((tenant, (blob, _))) = OBJECTS.parse(&key.bytes)
             {
-                self.tenant_key(tenant, blob)?;
+                self.ensure_tenant_key(tenant, blob)?;
             } else if is_exposed(key, &stored) {
                 writes.insert(key.clone(), Some(stored));
             }
@@ -40,13 +42,14 @@ impl Batch<'_> {
         self.encrypt_chunks(&mut writes)?;
         self.extend(writes);
 
-        // It counts as a command, so that it is synced.
+        // Count this task as a command, so that the batch is synced to disk.
         self.commands += 1;
         self.sequence += 1;
         Ok(())
     }
 
-    /// Encrypts the clear chunks among writes. New ones come from writers that began before encryption was turned on.
+    /// Encrypts the plain-text chunks among `writes`. New plain-text chunks come from uploads that began before encryption was
+    /// turned on.
     pub(super) fn encrypt_chunks(&mut self, writes: &mut Writes) -> Result<(), Rejected> {
         if matches!(self.sealer, Ok(None)) {
             return Ok(());
@@ -58,15 +61,15 @@ impl Batch<'_> {
                 && chunk::is_clear(stored)
                 && let Some((tenant, (blob, number))) = CHUNKS.parse(&key.bytes)
             {
-                let tenant_key = self.tenant_key(tenant, blob)?;
+                let tenant_key = self.ensure_tenant_key(tenant, blob)?;
                 *stored = chunk::encrypt(stored, tenant_key, (tenant, blob, number)).map_err(unreadable)?;
             }
         }
         Ok(())
     }
 
-    /// A tenant without a key gets one in this batch.
-    fn tenant_key(&mut self, tenant: TenantId, blob: BlobId) -> Result<AesKey, Rejected> {
+    /// Returns the encryption key of a tenant. If the tenant has no key yet, one is created in this batch.
+    fn ensure_tenant_key(&mut self, tenant: TenantId, blob: BlobId) -> Result<AesKey, Rejected> {
         let core = self.core;
         if self.read(&WRAPPED_KEYS.named(tenant, ONLY))?.is_none() {
             let root = core.keyring.root(&|key| self.read(key)).map_err(unreadable)?;

@@ -1,5 +1,5 @@
-//! How a batch reads from a remote engine. One round trip for each key would limit the whole store, so the commands are first
-//! applied on trial, which shows the keys that are not cached.
+//! How a batch reads from a remote engine. One round trip for each key would limit the throughput of the whole store. So the
+//! commands are first applied in a dry run, which reveals the keys that are not cached, and those keys are fetched together.
 
 use std::{cell::RefCell, collections::BTreeSet};
 
@@ -15,32 +15,36 @@ use crate::{
     shared::Core,
 };
 
-/// A record may name further ones. Longer chains than this are read one key at a time.
+/// The maximum number of dry runs for one batch. A fetched record may refer to further records, which the next dry run finds.
+/// Longer chains of references are read one key at a time.
 const MAX_TRIALS: usize = 8;
 
-/// Fills a cache with what these tasks will read. After a failure, their own reads try again.
+/// Fills a cache with the records that `tasks` will read. A failure is ignored here, because the real reads of the tasks try
+/// again.
 pub(crate) fn load_for<'t>(
     core: &Core,
     tasks: impl Iterator<Item = &'t Task>,
     cached: &CachedValues<'_>,
     load: &dyn Fn(&[Key]) -> Result<(), StoreError>,
 ) {
-    let mut proposals = Vec::from_iter(tasks.filter_map(|task| match task {
-        Task::Propose(proposal) => Some(&**proposal),
-        _ => None,
-    }));
+    let mut proposals = Vec::new();
+    for task in tasks {
+        if let Task::Propose(proposal) = task {
+            proposals.push(&**proposal);
+        }
+    }
 
     for _ in 0..MAX_TRIALS {
-        let trials = Vec::from_iter(
-            proposals
-                .drain(..)
-                .map(|it| (it, uncached_keys(core, cached, it))),
-        );
+        let trials: Vec<_> = proposals
+            .drain(..)
+            .map(|proposal| (proposal, uncached_keys(core, cached, proposal)))
+            .collect();
         let keys: BTreeSet<_> = trials.iter().flat_map(|(_, keys)| keys).cloned().collect();
         if keys.is_empty() || load(&Vec::from_iter(keys)).is_err() {
             return;
         }
 
+        // A dry run assumed that uncached keys are absent. If such a key exists after all, the command needs another dry run.
         for (proposal, keys) in trials {
             let has_guessed_wrong = keys.iter().any(|key| cached(key).flatten().is_some());
             if has_guessed_wrong {
@@ -50,7 +54,8 @@ pub(crate) fn load_for<'t>(
     }
 }
 
-/// Guesses that these keys are absent, which is right for those with new ids.
+/// Applies a proposal in a dry run, and returns the keys that it reads and that are not cached. The dry run assumes that those
+/// keys are absent, which is right for keys with new ids.
 fn uncached_keys(core: &Core, cached: &CachedValues<'_>, proposal: &Proposal) -> Vec<Key> {
     let uncached = RefCell::new(Vec::new());
     let read = |key: &Key| {
@@ -69,7 +74,8 @@ fn uncached_keys(core: &Core, cached: &CachedValues<'_>, proposal: &Proposal) ->
 }
 
 impl Batch<'_> {
-    /// A failure stops the whole batch: commands and their callers would take it for damage.
+    /// Reads a key from the cache or the remote engine. A failed read stops the whole batch, because commands and their callers
+    /// would otherwise mistake the outage for damaged data.
     pub(super) fn read_remote(
         &self,
         remote: &dyn RemoteEngine,
@@ -78,13 +84,13 @@ impl Batch<'_> {
         if let Some(stored) = remote.cached(key) {
             return self.core.unseal(key, stored);
         }
-        if let Some(why) = self.outage.get() {
-            return Err(why.clone());
+        if let Some(error) = self.outage.get() {
+            return Err(error.clone());
         }
 
         match remote.load(std::slice::from_ref(key)) {
             Ok(mut values) => self.core.unseal(key, values.pop().flatten()),
-            Err(why) => Err(self.outage.get_or_init(|| why).clone()),
+            Err(error) => Err(self.outage.get_or_init(|| error).clone()),
         }
     }
 }

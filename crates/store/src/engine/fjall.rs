@@ -1,7 +1,6 @@
-//! The engine on disk: a fjall database.
+//! The storage engine on the local disk: a database of fjall, an LSM tree with a journal (write-ahead log).
 //!
-//! fjall fixes the options of a keyspace when it creates it: changing a constant here changes new stores
-//! only.
+//! fjall fixes the options of a keyspace when it creates the keyspace. So changing a constant here affects only new stores.
 
 mod backpressure;
 pub(crate) mod files;
@@ -35,42 +34,45 @@ use crate::{
     key::{Key, Keyspace},
 };
 
-/// With more threads, fjall 3.1.13 uses a whole core as long as one of them compacts: the one that it
-/// keeps for flushes spins.
+/// The number of fjall's threads for flushes and compactions. With more than one, fjall 3.1.13 uses a whole core during each
+/// compaction, because the thread that it reserves for flushes spins.
 const WORKER_THREADS: usize = 1;
-/// With more, keyspaces are flushed so that the oldest journal can be deleted. This limits what is replayed
-/// after a crash. It is the size of one journal, and the least that fjall allows.
+/// When the journals exceed this many bytes, keyspaces are flushed so that the oldest journal can be deleted. This limits the
+/// replay after a crash. The value is the size of one journal, and the least that fjall allows.
 const MAX_JOURNALS_OCTETS: u64 = 64 << 20;
-/// Memtable of a keyspace of small rows.
+/// The size in bytes of the memtable of a keyspace with small rows.
 const ROWS_MEMTABLE_OCTETS: u64 = 8 << 20;
-/// Memtable of the chunks. A flush of 32 MiB delays commits by 50 ms, one of 8 MiB by 20 ms, at the same
-/// throughput.
+/// The size in bytes of the memtable for message chunks. A flush of 32 MiB delays commits by 50 ms, and a flush of 8 MiB by 20
+/// ms, at the same throughput.
 const BLOB_MEMTABLE_OCTETS: u64 = 8 << 20;
-/// Keyspaces whose large values are stored apart from their keys, and what is large there: compactions do not
-/// copy message data and summaries.
+/// The keyspaces whose large values are stored in value files, apart from their keys, each with the size in bytes from which a
+/// value counts as large. This keeps compactions from copying message data and summaries.
 const SEPARATED: [(Keyspace, u32); 2] = [(Keyspace::Blob, 1024), (Keyspace::Summary, 256)];
-/// fjall merges so many flushed tables at once with all tables of the next level between their first and last
-/// key. This is nearly the whole level, because records of several kinds, tenants and mailboxes grow side by
-/// side. So the level must be small: it grows to as many tables of the target size. With fjall's defaults,
-/// a message costs more the more are stored (`examples/growth.rs`).
+/// The number of flushed tables that triggers a compaction. fjall merges these tables with all tables of the next level that
+/// lie between their first and last key. That is nearly the whole level, because records of several kinds, tenants and
+/// mailboxes grow side by side. So the next level must be small: it grows to this same number of tables of the target size.
+/// With fjall's defaults, the cost of storing a message rises with the number of stored messages (`examples/growth.rs`).
 const MERGED_TABLES: u8 = 8;
-/// The target size of tables. fjall merges a table of a lower level only if it is at most 50 times as large, and
-/// reclaiming space leaves tables of 64 MB.
+/// The target size of fjall's tables, in bytes. fjall merges a table of a lower level only if that table is at most 50 times
+/// this size, and reclaiming space leaves tables of 64 MB.
 const TABLE_OCTETS: u64 = 2 << 20;
-/// fjall copies live values out of a file when this part of it is garbage: never. See `relocate`.
+/// The fraction of garbage at which fjall would copy the live values out of a value file. A fraction above 1 turns that off;
+/// the module `relocate` does the copying instead.
 const STALENESS: f32 = 2.0;
 
-/// With so many sealed memtables, or runs in the first level, fjall makes writers wait for its worker.
+/// fjall blocks writers when a keyspace has this many sealed memtables, until its worker thread has flushed one.
 const HALT_SEALED: usize = 4;
+/// fjall blocks writers when a keyspace has this many runs of tables in its first level, until its worker thread has merged
+/// them.
 const HALT_RUNS: usize = 30;
 
-/// Reading past so many tombstones takes some milliseconds.
+/// Fewer tombstones than this are not worth a compaction: skipping them takes only some milliseconds.
 const MIN_TOMBSTONES: u64 = 10_000;
 
-/// How often the end of a flush is checked.
+/// The interval at which a waiting thread checks whether a flush has ended.
 const FLUSH_CHECK: Duration = Duration::from_millis(5);
 
-/// The engine on disk.
+/// The [`Engine`] that stores records on the local disk, in a fjall database.
 pub struct FjallEngine {
     dir: PathBuf,
     database: Database,
@@ -79,26 +81,26 @@ pub struct FjallEngine {
     relocations: Relocations,
     trees: Arc<Trees>,
     worker: Worker,
-    /// The batches from this number on have failed.
+    /// The sequence number of the first batch whose write has failed. All later batches fail too.
     failed_batch: Mutex<Option<SeqNo>>,
 }
 
-/// The thread of fjall that flushes and compacts.
+/// The state of fjall's worker thread, which flushes memtables and compacts tables.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Worker {
     Running,
-    /// There is none, so only the journal is written.
+    /// The worker thread was not started, so writes go only to the journal and to memtables.
     Paused,
 }
 
-/// One for each keyspace with separated values.
+/// A [`Relocation`] for each keyspace that stores large values in value files.
 type Relocations = [(Keyspace, Arc<Relocation>); SEPARATED.len()];
 
 impl FjallEngine {
     /// Opens or creates a database, and replays its journals.
     ///
     /// # Errors
-    /// [`fjall::Error`]
+    /// Fails if fjall cannot create or read the database's files, or another process has locked them.
     pub fn open(dir: &Path, cache_octets: u64) -> Result<Self, fjall::Error> {
         Self::open_with(dir, cache_octets, Worker::Running)
     }
@@ -109,11 +111,12 @@ impl FjallEngine {
             Worker::Paused => 0,
         };
         let relocations: Relocations = SEPARATED.map(|(space, _)| (space, Arc::default()));
-        let all = relocations.clone();
+        let filtered = relocations.clone();
         let filters = move |name: &str| {
-            let (_, own) = all.iter().find(|(space, _)| space.name() == name)?;
-            Some(Arc::clone(own) as Arc<dyn Factory>)
+            let (_, relocation) = filtered.iter().find(|(space, _)| space.name() == name)?;
+            Some(Arc::clone(relocation) as Arc<dyn Factory>)
         };
+
         let database = Database::builder(dir)
             .with_compaction_filter_factories(Arc::new(filters))
             .cache_size(cache_octets)
@@ -121,8 +124,9 @@ impl FjallEngine {
             .max_journaling_size(MAX_JOURNALS_OCTETS)
             .open()?;
         let keyspaces = Keyspaces::open(&database)?;
-        // fjall does so only before it creates the first keyspace.
+        // Make the new keyspaces' folders durable. fjall syncs this directory only before it creates the first keyspace.
         disk::sync_dir(&dir.join("keyspaces"))?;
+
         Ok(Self {
             dir: dir.to_owned(),
             database,
@@ -136,8 +140,8 @@ impl FjallEngine {
     }
 
     fn commit(&self, group: Group) -> Result<(), fjall::Error> {
-        // With durability in the batch nothing is visible before it is durable; with persist() after commit()
-        // it would be.
+        // The sync is part of the batch, so no reader sees the data before it is durable. Calling `persist()` after `commit()`
+        // would let readers see it earlier.
         let mode = if group.sync {
             PersistMode::SyncData
         } else {
@@ -154,7 +158,7 @@ impl FjallEngine {
             }
         }
 
-        // Under the lock, so that no other batch can succeed with this number or a higher one.
+        // The lock is held during the commit, so that no other batch can succeed with this sequence number or a higher one.
         let mut failed_batch = self.failed_batch.lock();
         let number = self.database.seqno();
         if let Err(error) = batch.commit() {
@@ -162,7 +166,7 @@ impl FjallEngine {
             return Err(error);
         }
 
-        self.backpressure.written(&self.keyspaces);
+        self.backpressure.count_requests(&self.keyspaces);
         Ok(())
     }
 
@@ -173,10 +177,10 @@ impl FjallEngine {
         }
     }
 
-    /// Whether fjall would make a writer wait for a worker that is paused.
+    /// Whether a write would block for ever, because fjall would make it wait for a worker thread that is paused.
     fn would_wait_for_ever(&self) -> bool {
         let halts = |space| {
-            self.keyspaces.sealed(space) >= HALT_SEALED
+            self.keyspaces.sealed_memtables(space) >= HALT_SEALED
                 || self.keyspaces.of(space).tree.l0_run_count() >= HALT_RUNS
         };
         self.worker == Worker::Paused && Keyspace::ALL.into_iter().any(halts)
@@ -187,11 +191,11 @@ impl FjallEngine {
         self.database.persist(PersistMode::Buffer)
     }
 
-    /// Writes the memtable of a keyspace to a table, and waits for that.
+    /// Writes the memtable of a keyspace to a table, and waits until the table is written.
     fn flush_keyspace(&self, space: Keyspace) -> Result<(), StoreError> {
         self.keyspaces.of(space).rotate_memtable().map_err(uncompacted)?;
-        while self.keyspaces.sealed(space) > 0 {
-            // fjall's own way to wait does not end if the database has failed.
+        while self.keyspaces.sealed_memtables(space) > 0 {
+            // Poll instead of using fjall's own wait, which never returns if the database has failed.
             self.check().map_err(uncompacted)?;
             std::thread::sleep(FLUSH_CHECK);
         }
@@ -216,9 +220,9 @@ impl Engine for FjallEngine {
         self.trees.snapshot(Some(self.database.snapshot()))
     }
 
-    /// fjall syncs its journal before each flush, and takes no writes meanwhile.
+    /// Shortens the sync of the journal that fjall makes before each flush, during which it takes no writes.
     fn start_writeback(&self) {
-        // That sync reports the errors of the disk.
+        // An error is ignored here, because the later sync reports errors of the disk.
         drop(journal::start_writeback(&self.dir));
     }
 
@@ -244,15 +248,16 @@ impl Engine for FjallEngine {
         reclaim_in_steps(watch, &|space| self.reclaim_step(space, room))
     }
 
-    /// A deleted record can still have its old value, so at most half of the entries need be tombstones.
+    /// The threshold is a third of all entries. A deleted record may still have its old value beside the tombstone, so even a
+    /// keyspace of only deleted records may be just half tombstones.
     fn has_many_tombstones(&self, space: Keyspace) -> bool {
         let tree = &self.keyspaces.of(space).tree;
         let tombstones = tree.tombstone_count();
         tombstones >= MIN_TOMBSTONES && 3 * tombstones >= tree.approximate_len() as u64
     }
 
-    /// Meanwhile fjall's worker compacts nothing in this keyspace, and does not flush; `backpressure` limits how much memory
-    /// that takes.
+    /// While this compaction runs, fjall's worker neither compacts nor flushes the keyspace. The module `backpressure` limits
+    /// the memory that piles up meanwhile.
     fn compact(&self, space: Keyspace, room: u64) -> Result<(), StoreError> {
         self.flush_keyspace(space)?;
         self.keyspaces.room_beside_tables(space, room)?;
@@ -263,23 +268,24 @@ impl Engine for FjallEngine {
         for space in Keyspace::ALL {
             self.flush_keyspace(space)?;
         }
-        // fjall deletes files when a memtable is sealed that is not empty.
+        // fjall deletes obsolete files only when it seals a memtable that is not empty, so make a dummy write.
         self.write(Group::new(vec![(unused_key(), None)], false))?;
         self.flush_keyspace(Keyspace::Meta)
     }
 }
 
-/// For writes that only make fjall do something.
+/// A key that no record uses, for dummy writes that only trigger work in fjall.
 fn unused_key() -> Key {
     Key::new(Keyspace::Meta, b"unused".to_vec())
 }
 
-/// Calls `step` for each keyspace, for as long as it says that there is more to do.
+/// Calls `step` for each keyspace, repeatedly until `step` returns false because nothing is left to reclaim.
 fn reclaim_in_steps(
     watch: &mut dyn FnMut(Keyspace) -> ControlFlow<()>,
     step: &dyn Fn(Keyspace) -> Result<bool, StoreError>,
 ) -> Result<ControlFlow<()>, StoreError> {
-    // The chunks first: they free the most, and then there is space to compact the others.
+    // The keyspace of message chunks comes first: it frees the most space, which the compaction of the other keyspaces can then
+    // use.
     let others = Keyspace::ALL.into_iter().filter(|space| *space != Keyspace::Blob);
     for space in [Keyspace::Blob].into_iter().chain(others) {
         loop {
@@ -295,26 +301,28 @@ fn reclaim_in_steps(
 }
 
 impl FjallEngine {
-    /// Says whether another step can free more.
+    /// Compacts a keyspace once, and empties some of its value files. Returns whether another step can free more space.
     fn reclaim_step(&self, space: Keyspace, room: &dyn Fn() -> u64) -> Result<bool, StoreError> {
         self.compact(space, room())?;
         self.flush()?;
 
-        // The first compaction finds out how much of the separated values is garbage.
-        self.empty_files(space, room())
+        // The compaction above has found out how much of each value file is garbage.
+        self.empty_value_files(space, room())
     }
 
-    /// Copies live values out of files of values that are mostly garbage; says whether there were any.
-    fn empty_files(&self, space: Keyspace, room: u64) -> Result<bool, StoreError> {
+    /// Copies the live values out of value files that hold much garbage. Returns whether any such file was found.
+    fn empty_value_files(&self, space: Keyspace, room: u64) -> Result<bool, StoreError> {
         let Some((_, relocation)) = self.relocations.iter().find(|(own, _)| *own == space) else {
             return Ok(false);
         };
         let keyspace = self.keyspaces.of(space);
         let room = self.keyspaces.room_beside_tables(space, room)?;
+
         let files = relocation.choose(space, &keyspace.tree, room)?;
         if files.is_empty() {
             return Ok(false);
         }
+
         relocation.begin(&keyspace.tree, files.clone());
         let compacted = keyspace.major_compact().map_err(uncompacted);
         relocation.end(files, compacted.is_ok());
@@ -358,7 +366,7 @@ impl Keyspaces {
         &self.0[space as usize]
     }
 
-    /// The octets that a compaction may write besides the tables of a keyspace.
+    /// How many of the `room` free bytes are left for value files after a compaction has rewritten the keyspace's tables.
     fn room_beside_tables(&self, space: Keyspace, room: u64) -> Result<u64, StoreError> {
         let keyspace = self.of(space);
         let values = keyspace.tree.current_version().blob_files.on_disk_size();
@@ -367,23 +375,23 @@ impl Keyspaces {
             .ok_or_else(|| no_room(space, tables, room))
     }
 
-    /// Octets of the memtable that is written to.
+    /// The size in bytes of the memtable that currently takes the keyspace's writes.
     fn active_octets(&self, space: Keyspace) -> u64 {
         self.of(space).tree.active_memtable().size()
     }
 
-    /// Whether it must be sealed.
+    /// Whether the keyspace's active memtable has exceeded its size, and must be sealed for a flush.
     fn is_full(&self, space: Keyspace) -> bool {
         self.active_octets(space) > memtable_octets(space)
     }
 
-    /// Memtables that wait for a flush.
-    fn sealed(&self, space: Keyspace) -> usize {
+    /// The number of sealed memtables of a keyspace, which wait for a flush.
+    fn sealed_memtables(&self, space: Keyspace) -> usize {
         self.of(space).tree.sealed_memtable_count()
     }
 }
 
-/// Octets at which the memtable of a keyspace is full.
+/// The size in bytes at which the memtable of a keyspace is full.
 const fn memtable_octets(space: Keyspace) -> u64 {
     match space {
         Keyspace::Meta => 1 << 20,
@@ -395,7 +403,7 @@ const fn memtable_octets(space: Keyspace) -> u64 {
     }
 }
 
-/// The options that a keyspace is created with.
+/// The fjall options with which a keyspace is created.
 fn options(space: Keyspace) -> KeyspaceCreateOptions {
     let levels = Leveled::default()
         .with_l0_threshold(MERGED_TABLES)
@@ -408,13 +416,16 @@ fn options(space: Keyspace) -> KeyspaceCreateOptions {
                 .separation_threshold(*octets)
                 .staleness_threshold(STALENESS)
         });
+
     let plain = KeyspaceCreateOptions::default()
         .max_memtable_size(memtable_octets(space))
         .compaction_strategy(Arc::new(levels))
         .with_kv_separation(separated);
+
     match space {
         Keyspace::Directory => plain.expect_point_read_hits(true),
-        // Nearly all reads are of commands that were never seen: filters at every level answer them.
+        // Nearly all reads of this keyspace look up command ids that do not exist. Bloom filters at every level answer such
+        // reads.
         Keyspace::Once => plain.filter_policy(FilterPolicy::all(FilterPolicyEntry::Bloom(
             BloomConstructionPolicy::BitsPerKey(10.0),
         ))),

@@ -1,4 +1,4 @@
-//! An engine in memory.
+//! A storage engine that keeps all records in memory, for tests.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,13 +8,13 @@ use parking_lot::RwLock;
 use super::{Engine, Group, Row, Scan, Snapshot, StoreError};
 use crate::key::{Key, KeyRange, Keyspace};
 
-/// Ordered maps in memory, for tests.
+/// An [`Engine`] of ordered maps in memory, for tests.
 #[derive(Debug, Default)]
 pub struct MemoryEngine {
     spaces: RwLock<MemorySnapshot>,
 }
 
-/// Keyspaces are copied only if they change while a snapshot exists.
+/// The contents of a [`MemoryEngine`]. Copy on write: a keyspace is copied only if it changes while a snapshot exists.
 #[derive(Clone, Debug, Default)]
 struct MemorySnapshot {
     spaces: BTreeMap<Keyspace, Arc<BTreeMap<Bytes, Bytes>>>,

@@ -1,4 +1,5 @@
-//! What the store needs of an engine on another server. Each read is a round trip, and the server may be unavailable for a while.
+//! The interface that the store needs from an engine whose data is on a database server. Each read is a round trip, and the
+//! server may be unavailable for a while.
 
 use std::{any::Any, error::Error, sync::Arc};
 
@@ -18,46 +19,52 @@ use crate::{
     shared::Core,
 };
 
-/// The format of the records. The engine stores this number, and refuses another one.
+/// The version of the record format. A remote engine stores this number, and refuses a database in a format that it cannot
+/// read.
 pub const RECORD_FORMAT: u32 = FORMAT;
 
-/// The oldest format that is read without a conversion.
+/// The oldest record format that this version reads without a conversion.
 pub const OLDEST_RECORD_FORMAT: u32 = FORMAT_4;
 
-/// Commands with longer keys are rejected. An index of PostgreSQL takes about 2,700 bytes.
+/// Commands that write longer keys are rejected, because an index entry of PostgreSQL holds only about 2,700 bytes.
 pub const MAX_KEY_BYTES: usize = 2600;
 
-/// An engine on another server. Only this process writes to it, unless it has [shards](crate::shard).
+/// An engine whose data is on a database server. Only this process writes to the database, unless the engine has
+/// [shards](crate::shard).
 pub trait RemoteEngine: Engine + Any {
-    /// Called once, before the committer starts.
+    /// Gives the engine its link to the store. Called once, before the committer starts.
     fn attach(&self, store: StoreLink);
 
-    /// What [`Engine::get`] would return, if that is known without a round trip.
+    /// The cached result of [`Engine::get`]: `None` if the key is not in the cache, and `Some(None)` if it is known not to
+    /// exist.
     fn cached(&self, key: &Key) -> Option<Option<Bytes>>;
 
-    /// The values of these keys, in one round trip. They are cached. Only the committer may call this, so that it races no write.
+    /// Fetches the values of `keys` in one round trip, and caches them. Only the committer may call this, so that the fetch
+    /// cannot race with a write.
     fn load(&self, keys: &[Key]) -> Result<Vec<Option<Bytes>>, StoreError>;
 
-    /// Deletes all records.
+    /// Deletes all records of the store from the database.
     fn clear(&self) -> Result<(), StoreError>;
 
-    /// Why the server cannot be used now.
+    /// The reason why the database server cannot be used at the moment; `None` if it is available.
     fn outage(&self) -> Option<String>;
 
-    /// Why the server has refused the last write.
+    /// The reason why the database server refused the last write, if it did.
     fn refusal(&self) -> Option<String>;
 
-    /// False while the shard of this tenant is down. Does not ask the server.
+    /// Whether the shard of `tenant` is up, as last known. Does not contact the server.
     fn is_available(&self, _tenant: TenantId) -> bool {
         true
     }
 
-    /// The name and the newest command of each shard that has answered. Empty if there is only one database.
+    /// The name of each shard that has answered, with the sequence number of its newest command. Empty if there is only one
+    /// database.
     fn shard_sequences(&self) -> Vec<(String, u64)> {
         Vec::new()
     }
 
-    /// The shards that were taken back to before a move of a tenant, which other shards still record.
+    /// The shards whose database was restored to a state from before a tenant was moved, while other shards still record the
+    /// move.
     fn outdated_shards(&self) -> Vec<String> {
         Vec::new()
     }
@@ -73,7 +80,8 @@ pub fn is_outage(error: &(dyn Error + 'static)) -> bool {
     matches!(cause, Some(StoreError::Unavailable(_)))
 }
 
-/// How an engine reports to its store, also while the committer waits in [`Engine::write`].
+/// The link through which a remote engine reports outages to its store. It works even while the committer waits in
+/// [`Engine::write`].
 pub struct StoreLink {
     queue: Arc<Queue>,
     feed: broadcast::Sender<Arc<Vec<Committed>>>,
@@ -89,18 +97,19 @@ impl StoreLink {
         }
     }
 
-    /// Gives waiting and new commands a temporary error.
+    /// Fails all waiting and new commands with a temporary error, until [`Self::resume`].
     pub fn pause(&self) {
         self.queue.pause();
     }
 
-    /// Takes commands again. Subscribers are told to read again, because their reads may have failed.
+    /// Accepts commands again. Subscribers of the change feed are told to reload their state, because their reads may have
+    /// failed.
     pub fn resume(&self) {
         self.queue.resume();
         drop(self.feed.send(Arc::default()));
     }
 
-    /// Refuses all further work. The process must end.
+    /// Marks the store as failed, so that it refuses all further work. The process must end.
     pub fn poison(&self, why: String) {
         tracing::error!(%why, "the store has failed");
         self.failure.send_modify(|first| _ = first.get_or_insert(why));

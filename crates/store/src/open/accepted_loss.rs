@@ -1,8 +1,8 @@
-//! The last `check store --accept-truncation` on a database.
+//! The record of the last `check store --accept-truncation` on a remote database.
 //!
-//! The command runs on one node, but the mark of every data directory promises the lost commands. So the database records the
-//! acceptance, and each data directory keeps a copy of the last one that it has followed. An acceptance lowers a mark only once, so
-//! a later loss is noticed again.
+//! That command runs on one node, but the sequence mark in every node's data directory still counts the lost commands. So the
+//! database records the acceptance, and each data directory keeps a copy of the last acceptance that it has applied. An
+//! acceptance lowers a mark only once, so a later loss is noticed again.
 
 use std::{
     fs, io,
@@ -24,20 +24,21 @@ use crate::{
 
 const FILE: &str = "accepted-loss";
 
-/// The folder with the indexes for search and JMAP.
+/// The folder in the data directory that holds the indexes for search and JMAP.
 const INDEXES: &str = "search";
 
-/// How far the clocks of two nodes may differ.
+/// The assumed maximum difference between the clocks of two nodes.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
-/// The default stands for a store that has never accepted a loss.
+/// An administrator's acceptance of a loss of data. The default value stands for a store that has never accepted a loss.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct AcceptedLoss {
-    /// Milliseconds since 1970. A counter could not order acceptances, because a restore takes it back too.
+    /// The time of the acceptance, in milliseconds since 1970. A counter could not order acceptances, because restoring the
+    /// database rolls a counter back too.
     pub(super) at: u64,
-    /// The newest command that was left.
+    /// The sequence number of the newest command that survived the loss.
     pub(super) sequence: u64,
-    /// How often the UIDs have been advanced in all.
+    /// How often the IMAP UIDs have been advanced, over all acceptances.
     advances: u32,
 }
 
@@ -64,14 +65,15 @@ impl AcceptedLoss {
             read => read?,
         };
 
-        // Like the mark, the file holds no mail, so its damage must not keep the server down.
+        // Like the sequence mark, this file holds no mail, so damage to it must not keep the server down.
         Ok(record::decode(&bytes).unwrap_or_else(|error| {
             tracing::warn!(path = %path.display(), %error, "ignoring a damaged file; a loss of data could go unnoticed at this start");
             Self::default()
         }))
     }
 
-    /// Advances the UIDs, and only then lets the other nodes start. `followed` is the copy in this node's data directory.
+    /// Accepts a loss: advances the IMAP UIDs, and only then writes the record that lets the other nodes start. `followed` is
+    /// the last acceptance recorded in this node's data directory.
     pub(super) fn accept(engine: &dyn Engine, followed: Self, sequence: u64) -> Result<Self, StoreError> {
         let recorded = Self::of_database(engine)?;
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
@@ -81,7 +83,8 @@ impl AcceptedLoss {
             advances: recorded.advances.max(followed.advances) + 1,
         };
 
-        // A restore may have undone earlier advances, whose UIDs clients have seen.
+        // Restoring the database may have undone earlier advances, whose UIDs clients have seen, so those advances are
+        // repeated.
         for _ in recorded.advances..accepted.advances {
             advance_counters(engine, Duration::ZERO)?;
         }
@@ -91,16 +94,18 @@ impl AcceptedLoss {
         Ok(accepted)
     }
 
-    /// Whether a mark is from before this acceptance. A node that has committed since then did so in another copy of the database,
-    /// and nobody has accepted the loss of that mail.
+    /// Whether the sequence mark at this path was last written before the acceptance. A node that has committed since then did
+    /// so in another copy of the database, and nobody has accepted the loss of that mail.
     pub(super) fn covers(self, mark: &Path) -> io::Result<bool> {
         let accepted_at = UNIX_EPOCH + Duration::from_millis(self.at);
         Ok(fs::metadata(mark)?.modified()? <= accepted_at + CLOCK_SKEW)
     }
 
-    /// Makes a data directory forget the lost commands. The copy is written last, so that a start after a kill repeats this.
+    /// Applies this acceptance to a data directory, which then forgets the lost commands. The copy of the acceptance is written
+    /// last, so that a start after a kill repeats these steps.
     pub(super) fn follow(self, dir: &Path, mark: &mut Mark) -> io::Result<()> {
-        // The indexes have the words of lost mail, and lack mail whose deletion was lost. They are built again when needed.
+        // The search indexes contain the words of lost mail, and lack mail whose deletion was lost. They are rebuilt when
+        // needed.
         disk::remove_dir_all(&dir.join(INDEXES))?;
         disk::remove_dir_all(&dir.join(SHARD_MARKS))?;
         mark.reset(self.sequence)?;

@@ -1,7 +1,9 @@
-//! Repairs the claims on the names of tenants and domains after a loss of data.
+//! Repairs the claims on tenant names and domain names after a loss of data. A claim is the record that keeps such a name
+//! unique.
 //!
-//! The claims are in the main shard, and a tenant's records may be in another one. If only one of the two is taken back, a claim
-//! blocks a name that nobody has, or a name in use could be given to a second tenant. The tenants' records decide.
+//! The claims are in the main shard, while a tenant's records may be in another shard. If only one of the two shards is
+//! restored to an earlier state, a claim may block a name that nobody has, or a name in use could be given to a second tenant.
+//! The repair trusts the tenants' records.
 
 use std::collections::BTreeMap;
 
@@ -21,13 +23,15 @@ use crate::{
     view::View,
 };
 
-/// No node may run. After a kill, this can be repeated.
+/// Deletes orphaned claims and restores missing ones. No node may be running meanwhile. After a kill, the repair can be
+/// repeated.
 pub(super) fn repair(engine: &impl RemoteEngine) -> Result<(), StoreError> {
     let view = View::from(engine.snapshot());
     let holders = holders_of_names(&view)?;
     let mut writes = Vec::new();
 
-    // The claims of a tenant that an outdated shard has lost stay, so that its mail waits instead of bouncing.
+    // If a shard is outdated, a tenant may only seem to be gone. Its claims then stay, so that its mail waits instead of
+    // bouncing.
     let has_all_tenants = engine.outdated_shards().is_empty();
     for claims in [
         TENANT_NAMES.of_tenant(SYSTEM_TENANT),
@@ -64,7 +68,7 @@ pub(super) fn repair(engine: &impl RemoteEngine) -> Result<(), StoreError> {
     engine.write(Group::new(writes, true))
 }
 
-/// The tenants that have a name, by the key of its claim.
+/// Maps the key of each name's claim to the tenants whose own records use that name.
 fn holders_of_names(view: &View) -> Result<BTreeMap<Key, Vec<TenantId>>, StoreError> {
     let mut holders = BTreeMap::<Key, Vec<TenantId>>::new();
     for (tenant, record) in tenants(view)? {

@@ -1,11 +1,11 @@
-//! Opening a store whose records are in a remote engine. Its data directory has no mail and may be new. If it is not, its mark
-//! shows whether the database has lost commands.
+//! Opens a store whose records are in a remote engine. The data directory holds no mail, and may be new. In a data directory
+//! that was used before, the sequence mark shows whether the database has lost commands.
 
 use std::{fs, io, path::Path, time::Instant};
 
 use super::{
-    FORMAT_TITLE, Layout, OpenError, OpenReport, Opened, accepted_loss::AcceptedLoss, format::REMOTE_FORMAT,
-    lost,
+    FORMAT_TITLE, Layout, OpenError, OpenReport, Opened, accepted_loss::AcceptedLoss, describe_loss,
+    format::REMOTE_FORMAT,
 };
 use crate::{
     disk,
@@ -20,15 +20,15 @@ use crate::{
     view::View,
 };
 
-/// The file that names the store which a data directory was last used with.
+/// The file with the fingerprint of the store that the data directory was last used with.
 const FINGERPRINT_FILE: &str = "fingerprint";
 
-/// Exists while a backup is restored into the engine.
+/// The key of a marker record that exists while a backup is being restored into the database.
 pub(crate) fn restoring_key() -> Key {
     Key::new(Keyspace::Meta, b"restoring")
 }
 
-/// Refuses a data directory that has a store of its own, whose mail would seem to be gone.
+/// Refuses a data directory that has a local store. With a remote engine, the mail in that store would seem to be gone.
 pub fn check_dir(dir: &Path) -> Result<(), OpenError> {
     let format = Layout::of(dir).format;
     match disk::read_number(&format, FORMAT_TITLE) {
@@ -43,7 +43,8 @@ pub fn check_dir(dir: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Refuses a data directory that another process has open. That one has the database too, so waiting for it would be a mistake.
+/// Refuses a data directory that another process has open. That process also holds the database's lock, so waiting for the
+/// database would be a mistake.
 pub fn check_unused(dir: &Path) -> Result<(), OpenError> {
     let layout = Layout::of(dir);
     if layout.lock.exists() {
@@ -63,10 +64,10 @@ pub(crate) fn open<E: RemoteEngine>(
     let lock = layout.lock()?;
     check_dir(dir)?;
 
-    let unavailable = |why: StoreError| refusal(dir, why);
+    let unavailable = |error: StoreError| refusal(dir, error);
     if engine.get(&restoring_key()).map_err(unavailable)?.is_some() {
-        let why = "a restore into the database was interrupted; repeat it with an empty data directory";
-        return Err(refusal(dir, why));
+        let reason = "a restore into the database was interrupted; repeat it with an empty data directory";
+        return Err(refusal(dir, reason));
     }
     let mut sequence = engine
         .get(&sequence::key())
@@ -83,6 +84,7 @@ pub(crate) fn open<E: RemoteEngine>(
 
     let new_fingerprint = check_fingerprint(dir, &engine, options)?;
 
+    // If a loss was accepted on another node since this node last ran, lower this node's sequence mark too.
     let followed = AcceptedLoss::of_directory(dir).map_err(OpenError::io(dir))?;
     let recorded = AcceptedLoss::of_database(&engine).map_err(unavailable)?;
     let is_covered = promised == 0
@@ -97,7 +99,8 @@ pub(crate) fn open<E: RemoteEngine>(
         promised = recorded.sequence;
     }
 
-    // The sequence lacks the commands of a shard that is down. Each shard is compared with its own mark before it is used.
+    // While a shard is down, `sequence` lacks that shard's commands, so it cannot be compared with the total mark. Each shard
+    // is compared with its own mark before it is used.
     if View::from(engine.snapshot()).skip_unavailable().is_partial() {
         if options.accept_truncation {
             return Err(refusal(
@@ -109,7 +112,9 @@ pub(crate) fn open<E: RemoteEngine>(
     }
 
     let mut loss = loss_in_shards(dir, &engine)?;
-    if let Some(loss) = loss.as_ref().filter(|_| !options.accept_truncation) {
+    if let Some(loss) = &loss
+        && !options.accept_truncation
+    {
         let reason = format!(
             "{loss}; if that is the right database, continue without the lost data with \
              `angarium check store --accept-truncation` while all shards answer"
@@ -117,21 +122,25 @@ pub(crate) fn open<E: RemoteEngine>(
         return Err(refusal(dir, reason));
     }
 
+    // No single shard is behind. Compare the database as a whole with this data directory.
     if loss.is_none() && sequence < promised {
-        loss = Some(lost(promised, sequence));
+        loss = Some(describe_loss(promised, sequence));
     }
     if loss.is_none() && recorded.at < followed.at {
         loss = Some("it is from before the last loss that was accepted".to_owned());
     }
-    if let Some(loss) = loss.as_ref().filter(|_| !options.accept_truncation) {
-        let why = format!(
+    if let Some(loss) = &loss
+        && !options.accept_truncation
+    {
+        let reason = format!(
             "the database has lost data, or is another one: {loss}; check store.postgres, or continue without the lost \
              data with `angarium check store --accept-truncation`"
         );
-        return Err(refusal(dir, why));
+        return Err(refusal(dir, reason));
     }
 
-    // Also without a known loss: a new data directory cannot tell that the database was restored to an earlier time.
+    // The acceptance is recorded even if no loss is known, because a new data directory cannot tell that the database was
+    // restored to an earlier time.
     if options.accept_truncation {
         let has_shards = !engine.shard_sequences().is_empty();
         if has_shards {
@@ -169,7 +178,8 @@ pub(crate) fn open<E: RemoteEngine>(
     })
 }
 
-/// Names each shard that is behind its own mark, with its setting. The sum of all shards cannot tell which one that is.
+/// Describes each shard that is behind its own sequence mark, with the setting that names its database. The total mark over all
+/// shards cannot tell which shard is behind.
 fn loss_in_shards(dir: &Path, engine: &impl RemoteEngine) -> Result<Option<String>, OpenError> {
     let mut losses = Vec::new();
     for (name, sequence) in engine.shard_sequences() {
@@ -184,16 +194,21 @@ fn loss_in_shards(dir: &Path, engine: &impl RemoteEngine) -> Result<Option<Strin
                 "main" => "store.postgres".to_owned(),
                 _ => format!("shards.{name}.postgres"),
             };
-            let loss = lost(promised, sequence);
+            let loss = describe_loss(promised, sequence);
             losses.push(format!(
                 "shard {name}: the database has lost data ({setting}): {loss}"
             ));
         }
     }
-    Ok((!losses.is_empty()).then(|| losses.join("; ")))
+
+    if losses.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(losses.join("; ")))
 }
 
-/// Refuses the database of another store. Returns the fingerprint if the data directory has yet to record it.
+/// Refuses a database that holds another store than the data directory was used with. Returns the store's fingerprint if the
+/// data directory has yet to record it.
 fn check_fingerprint(
     dir: &Path,
     engine: &impl RemoteEngine,
@@ -217,6 +232,6 @@ fn check_fingerprint(
     }
 }
 
-pub(super) fn refusal(dir: &Path, why: impl ToString) -> OpenError {
-    OpenError::io(dir)(io::Error::other(why.to_string()))
+pub(super) fn refusal(dir: &Path, reason: impl ToString) -> OpenError {
+    OpenError::io(dir)(io::Error::other(reason.to_string()))
 }

@@ -1,4 +1,5 @@
-//! Rebuilds the records of objects, without asking the bucket. Records that were deleted may have come back.
+//! Rebuilds the records of S3 objects, without asking the bucket. In a salvaged store, records that were deleted may have come
+//! back.
 
 use super::Rebuild;
 use crate::{
@@ -11,8 +12,9 @@ use crate::{
 };
 
 impl Rebuild<'_> {
-    pub(super) fn objects(&self) -> Result<(), StoreError> {
-        let (view, mut usage) = (self.view(), BucketUsage::default());
+    pub(super) fn rebuild_objects(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        let mut usage = BucketUsage::default();
         for row in OBJECTS.all(&view)? {
             let (tenant, (id, _), object) = row?;
             let name = &object.name;
@@ -28,6 +30,8 @@ impl Rebuild<'_> {
                 }
             }
         }
+
+        // An object that is in use must not stay on the list of objects to delete.
         for row in UNUSED_OBJECTS.all(&view)? {
             let (_, (since, _), name) = row?;
             if self
@@ -37,9 +41,10 @@ impl Rebuild<'_> {
                 self.delete(bucket::unused(since, &name))?;
             }
         }
-        match usage.objects {
-            0 => Ok(()),
-            _ => self.put(&bucket::usage(), &usage),
+
+        if usage.objects == 0 {
+            return Ok(());
         }
+        self.put(&bucket::usage(), &usage)
     }
 }

@@ -1,4 +1,4 @@
-//! Rebuilds collections from their items.
+//! Rebuilds collections (calendars, address books and file trees) from their items.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,13 +25,14 @@ use crate::{
 };
 
 impl Rebuild<'_> {
-    /// Removes deleted collections, and creates those of which only items are left.
-    pub(super) fn find_collections(&self) -> Result<(), StoreError> {
+    /// Removes deleted collections, and recreates each collection of which only items are left.
+    pub(super) fn recover_collections(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in COLLECTION_TOMBSTONES.all(&view)? {
             let (tenant, id, row) = row?;
             self.delete(MailboxKey::new(tenant, row.owner, id).collection())?;
         }
+
         for row in ITEMS.rows(&view)? {
             let (key, value) = row?;
             let Ok((tenant, (id, _), item)) = ITEMS.decode(&key, &value) else {
@@ -44,7 +45,7 @@ impl Rebuild<'_> {
             let state: Option<CollectionState> = self.get(&COLLECTION_STATES.sibling(&key))?;
             match state.map(|state| state.owner).or(self.only_account(&key)?) {
                 Some(owner) => {
-                    let shown = self.name_of(tenant, owner)?;
+                    let shown = self.account_label(tenant, owner)?;
                     (self.lost)(format!("the record of collection {} of {shown}", recovered(id)));
                     self.put(&COLLECTIONS.sibling(&key), &recovered_row(owner, id, &item))?;
                 }
@@ -57,12 +58,13 @@ impl Rebuild<'_> {
         self.remove_without(&COLLECTION_STATES, &COLLECTIONS)
     }
 
-    /// Computes counters, lists and indexes. The references of mail to blobs must have been counted before.
-    pub(super) fn collections(&self) -> Result<(), StoreError> {
+    /// Computes the counters, lists and indexes of all collections. The references from mail to blobs must have been counted
+    /// before.
+    pub(super) fn rebuild_collections(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in COLLECTIONS.all(&view)? {
             let (tenant, id, row) = row?;
-            self.collection(MailboxKey::new(tenant, row.owner, id), row)?;
+            self.rebuild_collection(MailboxKey::new(tenant, row.owner, id), row)?;
         }
         for row in COLLECTION_TOMBSTONES.all(&view)? {
             let (tenant, id, row) = row?;
@@ -81,28 +83,37 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    fn collection(&self, key: MailboxKey, mut row: CollectionRow) -> Result<(), StoreError> {
-        let (tenant, owner, id) = (key.tenant, key.account, key.mailbox);
-        let shown = format!("collection {} of {}", row.name, self.name_of(tenant, owner)?);
+    fn rebuild_collection(&self, key: MailboxKey, mut row: CollectionRow) -> Result<(), StoreError> {
+        let tenant = key.tenant;
+        let owner = key.account;
+        let id = key.mailbox;
+        let shown = format!(
+            "collection {} of {}",
+            row.name,
+            self.account_label(tenant, owner)?
+        );
+
         let list: CollectionList = self.get(&keys::list(tenant, owner))?.unwrap_or_default();
         for other in list.own {
             let other: Option<CollectionRow> =
                 self.get(&MailboxKey::new(tenant, owner, other).collection())?;
-            if other.is_some_and(|it| it.name == row.name && it.kind.shares_names_with(row.kind)) {
+            if other.is_some_and(|other| other.name == row.name && other.kind.shares_names_with(row.kind)) {
                 row.name = recovered(id);
                 (self.lost)(format!("which of two is {shown}: the other one is {}", row.name));
                 self.put(&key.collection(), &row)?;
             }
         }
+
         self.change_list(tenant, owner, |list| list.own.insert(id))?;
         for &grantee in row.shares.keys() {
             self.change_list(tenant, grantee, |list| list.shared.insert((owner, id)))?;
         }
-        let state = self.items(key, &shown)?;
+
+        let state = self.rebuild_items(key, &shown)?;
         self.update(&account_state(tenant, owner), |account: &mut AccountState| {
             account.usage.octets += state.octets;
         })?;
-        self.count(tenant, |tenant| tenant.usage.octets += state.octets)?;
+        self.update_tenant_counters(tenant, |tenant| tenant.usage.octets += state.octets)?;
         self.put(&key.collection_state(), &state)
     }
 
@@ -119,8 +130,9 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// Repairs, indexes and counts the items of a collection, which reports call `shown`. Those without data are deleted.
-    fn items(&self, key: MailboxKey, shown: &str) -> Result<CollectionState, StoreError> {
+    /// Repairs, indexes and counts the items of a collection. Items without data are deleted. `shown` names the collection in
+    /// reports.
+    fn rebuild_items(&self, key: MailboxKey, shown: &str) -> Result<CollectionState, StoreError> {
         let view = self.view();
         let old = self.get(&key.collection_state())?;
         let mut state = CollectionState {
@@ -128,16 +140,21 @@ impl Rebuild<'_> {
             octets: 0,
             ..old.unwrap_or(CollectionState::new(key.account))
         };
-        let folders = self.folders(key)?;
+        let folders = self.find_valid_folders(key)?;
+
         for item in items(&view, key, TOP) {
             let item = item?;
-            (state.last_id, state.modseq) = (state.last_id.max(item.id), state.modseq.max(item.modseq));
+            state.last_id = state.last_id.max(item.id);
+            state.modseq = state.modseq.max(item.modseq);
         }
+
         let mut children: BTreeMap<Uid, u32> = BTreeMap::new();
         for item in items(&view, key, TOP) {
             let mut item = item?;
             if let Some(blob) = item.content.blob()
-                && self.refer(key.tenant, blob.id, Some(blob.octets))?.is_none()
+                && self
+                    .add_blob_reference(key.tenant, blob.id, Some(blob.octets))?
+                    .is_none()
             {
                 (self.lost)(format!("item {} in {shown}", item.name));
                 self.delete(key.item(item.id))?;
@@ -155,8 +172,10 @@ impl Rebuild<'_> {
             {
                 item.uid = None;
             }
+
             state.modseq = ModSeq::new(state.modseq.get().saturating_add(1));
-            (item.modseq, item.children) = (state.modseq, 0);
+            item.modseq = state.modseq;
+            item.children = 0;
             for entry in key.item_indexes(&item) {
                 self.put(&entry, &IndexedItem(item.id))?;
             }
@@ -165,24 +184,33 @@ impl Rebuild<'_> {
             state.items += 1;
             state.octets += item.octets();
         }
+
         for (folder, children) in children {
             self.update(&key.item(folder), |item: &mut Item| item.children = children)?;
         }
         Ok(state)
     }
 
-    /// The top, and the folders that are left. Those in a cycle, which older versions of records can make, are not among them.
-    fn folders(&self, key: MailboxKey) -> Result<BTreeSet<Uid>, StoreError> {
+    /// The ids of the folders that items may stay in: the top folder, and all folders that are left. Folders in a cycle are
+    /// excluded; a cycle can arise when salvage finds older versions of records.
+    fn find_valid_folders(&self, key: MailboxKey) -> Result<BTreeSet<Uid>, StoreError> {
         let mut parents = BTreeMap::new();
         for item in items(&self.view(), key, TOP) {
             let item = item?;
-            parents.extend(item.is_folder.then_some((item.id, item.parent)));
+            if item.is_folder {
+                parents.insert(item.id, item.parent);
+            }
         }
-        let ends = |&id: &Uid| {
+        let is_free_of_cycles = |&id: &Uid| {
             let mut ancestors = std::iter::successors(Some(id), |id| parents.get(id).copied());
             ancestors.nth(parents.len() + 1).is_none()
         };
-        Ok(parents.keys().copied().filter(ends).chain([TOP]).collect())
+        Ok(parents
+            .keys()
+            .copied()
+            .filter(is_free_of_cycles)
+            .chain([TOP])
+            .collect())
     }
 }
 
@@ -190,7 +218,7 @@ fn recovered(id: impl std::fmt::Display) -> String {
     format!("recovered-{id}")
 }
 
-/// A collection of which only an item is known.
+/// Makes the record of a collection of which only one item is known. The item decides the kind of the collection.
 fn recovered_row(owner: AccountId, id: MailboxId, item: &Item) -> CollectionRow {
     let (kind, components): (_, &[&str]) = match item.outline {
         Some(_) => (CollectionKind::Calendar, &["VEVENT", "VTODO", "VJOURNAL"]),

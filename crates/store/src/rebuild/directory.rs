@@ -30,8 +30,8 @@ use crate::{
 };
 
 impl Rebuild<'_> {
-    /// Creates accounts of which only the address, mailboxes or collections are left.
-    pub(super) fn find_accounts(&self) -> Result<(), StoreError> {
+    /// Recreates each account of which only the address, mailboxes or collections are left.
+    pub(super) fn recover_accounts(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in ADDRESSES.all(&view)? {
             let (tenant, lookup_key, row) = row?;
@@ -42,7 +42,8 @@ impl Rebuild<'_> {
         }
         for row in DELETED_ACCOUNTS.all(&view)? {
             let (tenant, id, _) = row?;
-            // The deletion, or its undoing, is partly lost.
+            // The account exists both as live and as deleted, because its deletion or its restoration is partly lost. The live
+            // record wins.
             if self.has(&directory::account(tenant, id))? {
                 self.delete(deleted_account(tenant, id))?;
             }
@@ -64,7 +65,7 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// Also true for a deleted account that can come back.
+    /// Whether an account exists, either live or deleted but still restorable.
     fn has_account(&self, tenant: TenantId, id: AccountId) -> Result<bool, StoreError> {
         Ok(self.has(&directory::account(tenant, id))? || self.has(&deleted_account(tenant, id))?)
     }
@@ -75,7 +76,8 @@ impl Rebuild<'_> {
         id: AccountId,
         address: Option<EmailAddress>,
     ) -> Result<(), StoreError> {
-        // With the record of its address, it is not deleted.
+        // An account that still has the record of its address was not deleted, so a record as a deleted account does not count
+        // then.
         if self.has(&directory::account(tenant, id))?
             || (address.is_none() && self.has_account(tenant, id)?)
         {
@@ -108,49 +110,50 @@ impl Rebuild<'_> {
         Ok(account)
     }
 
-    /// An address in the first domain of a tenant.
+    /// Makes up an address for a recovered account, in the first domain of its tenant.
     fn recovered_address(&self, tenant: TenantId, id: AccountId) -> Result<EmailAddress, StoreError> {
         let domains = DOMAINS.of_tenant(tenant);
         let domains = DOMAINS.page(&self.view(), domains, 1)?.rows;
-        // RFC 2606 §2. A domain belongs to one tenant.
+        // A tenant without domains gets a name under `.invalid` (RFC 2606 §2). The name has the tenant's id, because a domain
+        // belongs to one tenant.
         let invalid = format!("recovered-{}.invalid", tenant.get());
         let domain = domains.first().map_or(&*invalid, |(name, _)| name.as_str());
         EmailAddress::parse(format!("recovered-{id}@{domain}").as_bytes()).map_err(impossible)
     }
 
-    pub(super) fn directory(&self) -> Result<(), StoreError> {
+    pub(super) fn rebuild_directory(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in TENANTS.all(&view)? {
             let (id, (), row) = row?;
-            self.tenant(id, &row)?;
+            self.rebuild_tenant(id, &row)?;
         }
         for row in TENANT_STATES.all(&view)? {
             let (id, (), _) = row?;
-            self.count(id, |_| {})?;
+            self.update_tenant_counters(id, |_| {})?;
         }
         for row in DOMAINS.all(&view)? {
             let (tenant, _, row) = row?;
-            self.domain(tenant, row)?;
+            self.rebuild_domain(tenant, row)?;
         }
         for row in ACCOUNTS.all(&view)? {
             let (tenant, id, row) = row?;
-            self.account(tenant, id, row)?;
+            self.rebuild_account(tenant, id, row)?;
         }
         for row in DELETED_ACCOUNTS.all(&view)? {
             let (tenant, id, row) = row?;
-            self.account_state(tenant, id, &row.account)?;
-            self.count(tenant, |_| {})?;
+            self.reset_account_state(tenant, id, &row.account)?;
+            self.update_tenant_counters(tenant, |_| {})?;
         }
         for row in ADDRESSES.all(&view)? {
             let (tenant, _, row) = row?;
             if !matches!(row.owner, AddressOwner::Account(_)) {
-                self.address(tenant, &row)?;
+                self.rebuild_address(tenant, &row)?;
             }
         }
         Ok(())
     }
 
-    fn tenant(&self, id: TenantId, row: &Tenant) -> Result<(), StoreError> {
+    fn rebuild_tenant(&self, id: TenantId, row: &Tenant) -> Result<(), StoreError> {
         let key = mailbox::tenant_state(id);
         let state: Option<TenantState> = self.get(&key)?;
         if state.is_none() {
@@ -167,8 +170,12 @@ impl Rebuild<'_> {
         self.put(&directory::tenant_name(&row.name), &Claim { tenant: id })
     }
 
-    /// Changes the counters of a tenant, which is created if its record is lost.
-    pub(super) fn count(&self, id: TenantId, count: impl FnOnce(&mut TenantState)) -> Result<(), StoreError> {
+    /// Changes the counters of a tenant with `count`. If the tenant's record is lost, it is recreated first.
+    pub(super) fn update_tenant_counters(
+        &self,
+        id: TenantId,
+        count: impl FnOnce(&mut TenantState),
+    ) -> Result<(), StoreError> {
         if !self.has(&directory::tenant(id))? {
             let name = match id {
                 DEFAULT_TENANT => DEFAULT_TENANT_NAME.to_owned(),
@@ -176,13 +183,13 @@ impl Rebuild<'_> {
             };
             (self.lost)(format!("the record of tenant {name}"));
             let created = Timestamp::default();
-            self.tenant(id, &Tenant { name, created })?;
+            self.rebuild_tenant(id, &Tenant { name, created })?;
         }
         self.update(&mailbox::tenant_state(id), count)
     }
 
-    fn domain(&self, tenant: TenantId, row: Domain) -> Result<(), StoreError> {
-        self.count(tenant, |state| state.domains += 1)?;
+    fn rebuild_domain(&self, tenant: TenantId, row: Domain) -> Result<(), StoreError> {
+        self.update_tenant_counters(tenant, |state| state.domains += 1)?;
         self.put(&directory::domain_name(&row.name), &Claim { tenant })?;
         self.put(
             &directory::domain(tenant, &row.name),
@@ -190,7 +197,7 @@ impl Rebuild<'_> {
         )
     }
 
-    fn address(&self, tenant: TenantId, row: &Address) -> Result<(), StoreError> {
+    fn rebuild_address(&self, tenant: TenantId, row: &Address) -> Result<(), StoreError> {
         if let Some(name) = row.address.domain().name() {
             let key = directory::domain(tenant, name);
             if !self.has(&key)? {
@@ -204,14 +211,14 @@ impl Rebuild<'_> {
                     addresses: 0,
                     dkim_keys: Vec::new(),
                 };
-                self.domain(tenant, domain)?;
+                self.rebuild_domain(tenant, domain)?;
             }
             self.update(&key, |domain: &mut Domain| domain.addresses += 1)?;
         }
         self.put(&directory::address(tenant, &row.address.lookup_key()), row)
     }
 
-    pub(super) fn account(
+    pub(super) fn rebuild_account(
         &self,
         tenant: TenantId,
         id: AccountId,
@@ -219,7 +226,7 @@ impl Rebuild<'_> {
     ) -> Result<(), StoreError> {
         let other: Option<Address> = self.get(&directory::address(tenant, &row.address.lookup_key()))?;
         if other.is_some_and(|other| matches!(other.owner, AddressOwner::Account(_))) {
-            // One of them was deleted or renamed, and that change is lost.
+            // Two accounts have this address: one of them was deleted or renamed, and that change is lost.
             let address = self.recovered_address(tenant, id)?;
             (self.lost)(format!(
                 "which of two accounts has the address {}: the other one has {address} now",
@@ -228,21 +235,24 @@ impl Rebuild<'_> {
             row.address = address;
             self.put(&directory::account(tenant, id), &row)?;
         }
-        self.account_state(tenant, id, &row)?;
-        self.count(tenant, |state| state.accounts += 1)?;
-        let (address, owner) = (row.address, AddressOwner::Account(id));
-        self.address(tenant, &Address { address, owner })
+        self.reset_account_state(tenant, id, &row)?;
+        self.update_tenant_counters(tenant, |state| state.accounts += 1)?;
+        let address = Address {
+            address: row.address,
+            owner: AddressOwner::Account(id),
+        };
+        self.rebuild_address(tenant, &address)
     }
 
-    /// Writes the counters of an account, before its mailboxes are counted.
-    fn account_state(&self, tenant: TenantId, id: AccountId, row: &Account) -> Result<(), StoreError> {
+    /// Resets the counters of an account, before its mailboxes are counted.
+    fn reset_account_state(&self, tenant: TenantId, id: AccountId, row: &Account) -> Result<(), StoreError> {
         let key = mailbox::account_state(tenant, id);
         let state: Option<AccountState> = self.get(&key)?;
         if state.is_none() {
             (self.lost)(format!("the limits of account {}", row.address));
         }
         let state = state.unwrap_or_default();
-        // As for a new account: the second of its creation.
+        // As in a new account, UIDVALIDITY is at least the time of the account's creation, in seconds.
         let created = UidValidity::new(u32::try_from(row.created.as_secs()).unwrap_or(u32::MAX));
         let state = AccountState {
             usage: Usage::default(),
@@ -253,14 +263,14 @@ impl Rebuild<'_> {
         self.put(&key, &state)
     }
 
-    /// The address of an account, for reports.
-    pub(super) fn name_of(&self, tenant: TenantId, id: AccountId) -> Result<String, StoreError> {
+    /// The address of an account, or its id if its record is lost, for use in reports.
+    pub(super) fn account_label(&self, tenant: TenantId, id: AccountId) -> Result<String, StoreError> {
         let row: Option<Account> = self.get(&directory::account(tenant, id))?;
         Ok(row.map_or_else(|| id.id().to_string(), |row| row.address.to_string()))
     }
 
-    /// Removes the properties of lost accounts, and makes the index of shared mailboxes.
-    pub(super) fn properties(&self) -> Result<(), StoreError> {
+    /// Removes the properties of lost accounts, and rebuilds the index of shared mailboxes.
+    pub(super) fn rebuild_properties(&self) -> Result<(), StoreError> {
         self.remove_without(&SUBSCRIPTIONS, &ACCOUNT_STATES)?;
         self.remove_without(&ACCOUNT_METADATA, &ACCOUNT_STATES)?;
         self.remove_without(&PROFILES, &ACCOUNT_STATES)?;
@@ -278,8 +288,8 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// Lists the scripts that are left.
-    pub(super) fn scripts(&self) -> Result<(), StoreError> {
+    /// Rebuilds each account's list of Sieve scripts from the scripts that are left.
+    pub(super) fn rebuild_scripts(&self) -> Result<(), StoreError> {
         self.remove_without(&MAIL_RULES, &ACCOUNT_STATES)?;
         self.remove_without(&SCRIPTS, &ACCOUNT_STATES)?;
         let before = self.view();

@@ -1,4 +1,5 @@
-//! Legal holds that may be lost. It is unknown what they have kept, so a hold on the whole tenant takes their place.
+//! Replaces legal holds that may be lost. Nobody knows which mail the lost holds protected, so a hold on the whole tenant takes
+//! their place.
 
 use message::time::Timestamp;
 
@@ -11,7 +12,8 @@ use crate::{
 
 const NAME: &str = "salvage";
 
-/// Adds the hold to each tenant of a rebuilt store. Also to one that has holds: its record may be an older version.
+/// Puts each tenant of a rebuilt store under the hold `salvage`. This includes tenants that have holds, because their record
+/// may be an older version.
 pub(crate) fn hold_all_tenants(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreError> {
     let rebuild = Rebuild { engine, lost };
     for row in TENANTS.all(&rebuild.view())? {

@@ -28,17 +28,17 @@ use crate::{
     },
 };
 
-/// The beginning of the names of mailboxes that lost theirs.
+/// The prefix of the new name that a mailbox gets if its name is lost.
 const RECOVERED: &str = "Recovered-";
 
-/// The summary of a message of which nothing else is known.
+/// The placeholder for a message whose summary record is lost.
 const NO_SUMMARY: MessageSummary = MessageSummary {
     prefix: Bytes::new(),
     parsed: Parsed::Whole,
     summary: None,
 };
 
-/// What follows from the messages of a mailbox.
+/// The totals that are computed from the messages of a mailbox.
 #[derive(Default)]
 struct Totals {
     usage: Usage,
@@ -50,8 +50,8 @@ struct Totals {
 }
 
 impl Rebuild<'_> {
-    /// Creates mailboxes of which only the name, the counters or messages are left.
-    pub(super) fn find_mailboxes(&self) -> Result<(), StoreError> {
+    /// Recreates each mailbox of which only the name, the counters or messages are left.
+    pub(super) fn recover_mailboxes(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in NAMES.all(&view)? {
             let (tenant, (account, name), row) = row?;
@@ -73,18 +73,18 @@ impl Rebuild<'_> {
             }
             match self.only_account(&mailbox_key)? {
                 Some(owner) => self.ensure_mailbox(MailboxKey::new(tenant, owner, id), None)?,
-                // Its data is found by `find_messages`.
+                // The owner is unknown, so drop the record. `recover_orphaned_messages` recovers the message from its data.
                 None => self.delete(key)?,
             }
         }
         self.remove_without(&KEYWORDS, &MAILBOXES)?;
         self.remove_without(&ACLS, &MAILBOXES)?;
         self.remove_without(&MAILBOX_METADATA, &MAILBOXES)?;
-        // Without the counters, UIDs may be used again under a new UIDVALIDITY.
+        // A mailbox without counters may reuse UIDs under a new UIDVALIDITY, so its mark of recent messages no longer applies.
         self.remove_without(&RECENT_MARKS, &STATES)
     }
 
-    /// The account in the partition of a key, if there is only one.
+    /// The account in the partition of `key`, if that partition has exactly one account.
     pub(super) fn only_account(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
         let accounts = ACCOUNT_STATES.sibling(key).bytes;
         let accounts = KeyRange::prefix(
@@ -105,12 +105,12 @@ impl Rebuild<'_> {
             return Ok(());
         }
         let name = name.map_or_else(|| recovered_name(keys.mailbox), Ok)?;
-        let owner = self.name_of(keys.tenant, keys.account)?;
+        let owner = self.account_label(keys.tenant, keys.account)?;
         (self.lost)(format!("the record of mailbox {name} of {owner}"));
         self.put(&keys.mailbox(), &new_mailbox(name, keys))
     }
 
-    pub(super) fn mailboxes(&self) -> Result<(), StoreError> {
+    pub(super) fn rebuild_mailboxes(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in BLOBS.all(&view)? {
             let (tenant, id, row) = row?;
@@ -120,35 +120,42 @@ impl Rebuild<'_> {
             let (tenant, id, row) = row?;
             let keys = MailboxKey::new(tenant, row.owner, id);
             if !self.has(&keys.state())? {
-                let (name, owner) = (&row.name, self.name_of(tenant, row.owner)?);
+                let name = &row.name;
+                let owner = self.account_label(tenant, row.owner)?;
                 (self.lost)(format!(
                     "the UIDVALIDITY of mailbox {name} of {owner}: clients read it again"
                 ));
             }
-            self.mailbox(keys, row)?;
+            self.rebuild_mailbox(keys, row)?;
         }
         for row in TOMBSTONES.all(&view)? {
             let (tenant, id, row) = row?;
-            self.remove_deleted(&MailboxKey::new(tenant, row.owner, id))?;
+            self.purge_deleted_mailbox(&MailboxKey::new(tenant, row.owner, id))?;
         }
         Ok(())
     }
 
-    /// Computes the counters of a mailbox.
-    fn mailbox(&self, keys: MailboxKey, mut row: Mailbox) -> Result<(), StoreError> {
-        let (tenant, account) = (keys.tenant, keys.account);
-        let owner = self.name_of(tenant, account)?;
+    /// Computes the counters and the name index of a mailbox, and adds its usage to its account and its tenant.
+    fn rebuild_mailbox(&self, keys: MailboxKey, mut row: Mailbox) -> Result<(), StoreError> {
+        let tenant = keys.tenant;
+        let account = keys.account;
+        let owner = self.account_label(tenant, account)?;
         if self.has(&mailbox::name(tenant, account, &row.name))? {
-            let (taken, name) = (&row.name, recovered_name(keys.mailbox)?);
+            let taken = &row.name;
+            let name = recovered_name(keys.mailbox)?;
             (self.lost)(format!(
                 "which of two mailboxes of {owner} is {taken}: the other one is {name} now"
             ));
             row.name = name;
         }
-        let found = self.messages(keys, &format!("mailbox {} of {owner}", row.name))?;
+
+        let found = self.rebuild_messages(keys, &format!("mailbox {} of {owner}", row.name))?;
         let newest = found.newest.max(ModSeq::new(1));
         let state: Option<MailboxState> = self.get(&keys.state())?;
         let mut uid_validity = state.map(|state| state.uid_validity);
+
+        // Raise the account's counters above all values that the mailbox uses. A mailbox without counters gets a new
+        // UIDVALIDITY.
         let account_key = mailbox::account_state(tenant, account);
         self.update(&account_key, |account: &mut AccountState| {
             let own = *uid_validity.get_or_insert(account.next_uid_validity);
@@ -159,7 +166,8 @@ impl Rebuild<'_> {
             account.mailboxes += 1;
             account.next_document = account.next_document.max(found.next_document);
         })?;
-        self.count(tenant, |tenant| tenant.usage = tenant.usage.plus(found.usage))?;
+        self.update_tenant_counters(tenant, |tenant| tenant.usage = tenant.usage.plus(found.usage))?;
+
         let next = found.last.next().unwrap_or(found.last);
         let state = MailboxState {
             owner: account,
@@ -178,24 +186,29 @@ impl Rebuild<'_> {
         self.put(&mailbox::name(tenant, account, &row.name), &Named { mailbox })
     }
 
-    /// Repairs and counts the messages of a mailbox, which reports call `shown`. Those without data are deleted.
-    fn messages(&self, keys: MailboxKey, shown: &str) -> Result<Totals, StoreError> {
+    /// Repairs and counts the messages of a mailbox. Messages without data are deleted. `shown` names the mailbox in reports.
+    fn rebuild_messages(&self, keys: MailboxKey, shown: &str) -> Result<Totals, StoreError> {
         let keywords: Keywords = self.get(&keys.keywords())?.unwrap_or_default();
-        let (mut found, mut lost_keywords) = (Totals::default(), 0);
+        let mut found = Totals::default();
+        let mut lost_keywords = 0;
         for message in MESSAGES.records(&self.view(), keys.all(&MESSAGES)) {
             let ((_, uid), mut message) = message?;
             found.last = uid;
             let next_document = message.document.next().unwrap_or(message.document);
             found.next_document = found.next_document.max(next_document);
+
             let summary: Option<MessageSummary> = self.get(&keys.summary(uid))?;
             let added = summary.as_ref().map(|summary| summary.prefix.len() as u64);
             let octets = added.map(|added| message.size.saturating_sub(added));
-            let Some(octets) = self.refer(keys.tenant, message.blob(), octets)? else {
+            let Some(octets) = self.add_blob_reference(keys.tenant, message.blob(), octets)? else {
                 (self.lost)(format!("message {uid} in {shown}"));
                 self.delete(keys.message(uid))?;
                 self.delete(keys.summary(uid))?;
                 continue;
             };
+
+            // Drop keywords that the mailbox no longer knows, and correct the size if the summary with the added header lines
+            // is lost.
             let known = keywords.numbers(&keywords.flags(&message.flags));
             if summary.is_none() || known != message.flags {
                 lost_keywords += u32::from(known != message.flags);
@@ -207,6 +220,7 @@ impl Rebuild<'_> {
                 (self.lost)(format!("the Return-Path of message {uid} in {shown}"));
                 self.put(&keys.summary(uid), &NO_SUMMARY)?;
             }
+
             found.usage = found.usage.plus(Usage::of_message(message.size));
             found.unseen += u32::from(message.flags.system.unseen());
             found.deleted += u32::from(message.flags.system.deleted());
@@ -221,7 +235,7 @@ impl Rebuild<'_> {
         Ok(found)
     }
 
-    fn remove_deleted(&self, keys: &MailboxKey) -> Result<(), StoreError> {
+    fn purge_deleted_mailbox(&self, keys: &MailboxKey) -> Result<(), StoreError> {
         for message in MESSAGES.records(&self.view(), keys.all(&MESSAGES)) {
             let ((_, uid), message) = message?;
             let blob = blob_key(keys.tenant, message.blob());
@@ -234,8 +248,8 @@ impl Rebuild<'_> {
         self.delete(keys.tombstone())
     }
 
-    /// Puts messages that nothing refers to into an account of their own, one for each tenant.
-    pub(super) fn find_messages(&self) -> Result<(), StoreError> {
+    /// Puts messages that nothing refers to into the INBOX of a new account, one such account for each tenant.
+    pub(super) fn recover_orphaned_messages(&self) -> Result<(), StoreError> {
         let mut found: BTreeMap<TenantId, (MailboxKey, Uid)> = BTreeMap::new();
         for row in BLOBS.all(&self.view())? {
             let (tenant, id, row) = row?;
@@ -261,20 +275,21 @@ impl Rebuild<'_> {
             self.put(&keys.message(*uid), &message)?;
             self.put(&keys.summary(*uid), &NO_SUMMARY)?;
         }
+
         for (tenant, (keys, messages)) in found {
             let account = self.new_account(tenant, keys.account, None)?;
             let address = &account.address;
             (self.lost)(format!(
                 "the mailboxes of {messages} messages: they are in account {address} now"
             ));
-            self.account(tenant, keys.account, account)?;
-            self.mailbox(keys, new_mailbox(MailboxName::inbox(), keys))?;
+            self.rebuild_account(tenant, keys.account, account)?;
+            self.rebuild_mailbox(keys, new_mailbox(MailboxName::inbox(), keys))?;
         }
         Ok(())
     }
 
-    /// Gives an INBOX to each account without one, which could not get mail.
-    pub(super) fn inboxes(&self) -> Result<(), StoreError> {
+    /// Gives an INBOX to each account that lacks one, because such an account could not receive mail.
+    pub(super) fn ensure_inboxes(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in ACCOUNTS.all(&view)? {
             let (tenant, account, _) = row?;
@@ -283,12 +298,12 @@ impl Rebuild<'_> {
             if self.has(&name)? {
                 continue;
             }
-            // It may be the first of those without a name, because it was created before all others.
+            // The INBOX is created before all other mailboxes, so the first mailbox that lost its name is probably the INBOX.
             let recovered = mailbox::name(tenant, account, &MailboxName::new(RECOVERED).map_err(impossible)?);
             let recovered = NAMES.page(&view, recovered.into_range(), 1)?.rows;
             let Some(((_, old), named)) = recovered.first() else {
                 let keys = MailboxKey::new(tenant, account, account.id().into());
-                self.mailbox(keys, new_mailbox(inbox, keys))?;
+                self.rebuild_mailbox(keys, new_mailbox(inbox, keys))?;
                 continue;
             };
             self.delete(mailbox::name(tenant, account, old))?;

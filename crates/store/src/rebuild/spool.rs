@@ -1,4 +1,4 @@
-//! Rebuilds the spool, and the references to message data.
+//! Rebuilds the mail queue (spool), and the references to message data.
 
 use message::id::{BlobId, MessageId, TenantId};
 
@@ -21,7 +21,7 @@ use crate::{
 };
 
 impl Rebuild<'_> {
-    pub(super) fn spool(&self) -> Result<(), StoreError> {
+    pub(super) fn rebuild_spool(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in RECIPIENTS.all(&view)? {
             let (tenant, (id, number), row) = row?;
@@ -36,35 +36,48 @@ impl Rebuild<'_> {
             }
             self.delete(spool::recipient(tenant, id, number))?;
         }
+
         for row in spool::MESSAGES.all(&view)? {
             let (tenant, id, row) = row?;
-            self.queued(tenant, id, row)?;
+            self.rebuild_queued_message(tenant, id, row)?;
         }
         Ok(())
     }
 
-    /// Counts the recipients of a message, and puts them into the due index.
-    fn queued(&self, tenant: TenantId, id: MessageId, mut row: SpoolMessage) -> Result<(), StoreError> {
-        let (key, blob) = (spool::message(tenant, id), row.blob(id));
+    /// Counts the recipients of a queued message, and puts them into the index of due mail.
+    fn rebuild_queued_message(
+        &self,
+        tenant: TenantId,
+        id: MessageId,
+        mut row: SpoolMessage,
+    ) -> Result<(), StoreError> {
+        let key = spool::message(tenant, id);
+        let blob = row.blob(id);
         let recipients = spool::recipients(tenant, id);
         let recipients: Vec<((_, _), SpoolRecipient)> = RECIPIENTS
             .records(&self.view(), recipients)
             .collect::<Result<_, _>>()?;
         let Some(((_, last), _)) = recipients.last() else {
             (self.lost)(format!("the recipients of queued message {id}"));
-            // The message is found by `find_messages`.
+            // Keep the record of the message's data, so that `recover_orphaned_messages` recovers the message.
             self.find_blob(tenant, blob, Some(row.octets))?;
             return self.delete(key);
         };
+
         row.recipients = row.recipients.max(last.get().saturating_add(1));
         row.pending = recipients.len() as u16;
-        let is_whole = self.refer(tenant, blob, Some(row.octets))?.is_some();
+        let is_whole = self.add_blob_reference(tenant, blob, Some(row.octets))?.is_some();
+
         let has_submission = |account| {
-            outbox(&self.view(), tenant, account)
-                .is_ok_and(|it| it.submissions.iter().any(|it| it.message == id))
+            outbox(&self.view(), tenant, account).is_ok_and(|outbox| {
+                outbox
+                    .submissions
+                    .iter()
+                    .any(|submission| submission.message == id)
+            })
         };
         for ((_, recipient), mut pending) in recipients {
-            // Nothing would release it.
+            // The recipient waits for a scheduled submission that is lost, so nothing would ever release it. Make it due.
             if pending.awaits_release() && !row.login.is_some_and(has_submission) {
                 pending.state = RecipientState::Due(row.first_due());
                 self.put(&spool::recipient(tenant, id, recipient), &pending)?;
@@ -76,6 +89,7 @@ impl Rebuild<'_> {
                 self.put(&due.key(tenant), &Due)?;
             }
         }
+
         if is_whole {
             self.put(&key, &row)
         } else {
@@ -83,8 +97,8 @@ impl Rebuild<'_> {
         }
     }
 
-    /// Counts a reference to a blob; returns its octets, or `None` if its data is not complete.
-    pub(super) fn refer(
+    /// Counts a reference to a blob. Returns the blob's size in bytes, or `None` if its data is not complete.
+    pub(super) fn add_blob_reference(
         &self,
         tenant: TenantId,
         blob: BlobId,
@@ -98,24 +112,26 @@ impl Rebuild<'_> {
         Ok(Some(row.octets))
     }
 
-    /// The record of a blob whose data is complete. A lost record is made again from the data, if that has the
-    /// expected size.
+    /// Returns the record of a blob whose data is complete. A lost record is rebuilt from the data, if the data has the
+    /// expected size `octets`.
     pub(super) fn find_blob(
         &self,
         tenant: TenantId,
         id: BlobId,
         octets: Option<u64>,
     ) -> Result<Option<BlobRow>, StoreError> {
-        let (key, view) = (blob_key(tenant, id), self.view());
+        let key = blob_key(tenant, id);
+        let view = self.view();
         let known: Option<BlobRow> = self.get(&key)?;
         if known.is_some_and(|row| row.refs > 0) {
             return Ok(known);
         }
+
         let found = match known {
             Some(row) => match verify_blob(&view, tenant, &row.blob(id)) {
-                // Salvage has no keys.
+                // Salvage has no encryption keys, so an encrypted blob with correct chunk checksums counts as complete.
                 Ok(()) | Err(BlobError::Encryption(_)) => Ok(row),
-                Err(why) => Err(why),
+                Err(error) => Err(error),
             },
             None => read_blob(&view, tenant, id, None).map(|(blob, _)| BlobRow::new(&blob, 0)),
         };
@@ -124,12 +140,12 @@ impl Rebuild<'_> {
                 self.put(&key, &row)?;
                 Ok(Some(row))
             }
-            Err(BlobError::Store(why)) => Err(why),
+            Err(BlobError::Store(error)) => Err(error),
             Ok(_) | Err(_) => self.delete(key).map(|()| None),
         }
     }
 
-    /// Removes data and summaries that belong to no message.
+    /// Removes chunks and summaries that belong to no message.
     pub(super) fn remove_orphans(&self) -> Result<(), StoreError> {
         for key in SUMMARIES.keys(&self.view())? {
             let key = key?;

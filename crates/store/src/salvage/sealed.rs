@@ -1,4 +1,5 @@
-//! The salvage of a sealed store. Its records are copied without a key, and repaired when the new store is first opened with one.
+//! The salvage of a store with encrypted records. The records are copied without a key, and repaired when the new store is
+//! first opened with its key.
 
 use std::path::Path;
 
@@ -21,22 +22,22 @@ use crate::{
     view::View,
 };
 
-/// Exists until the records are repaired.
+/// The key of a marker record that exists until the salvaged records are repaired.
 fn unrepaired_key() -> Key {
     Key::new(Keyspace::Meta, b"unrepaired".to_vec())
 }
 
-/// Exists as long, if legal holds may be lost.
+/// The key of a marker record that says that legal holds may be lost. It is deleted when the salvaged records are repaired.
 fn lacks_holds_key() -> Key {
     Key::new(Keyspace::Meta, b"may lack holds".to_vec())
 }
 
-/// Notes in a new store what [`Store::finish_salvage`] has to do.
+/// Writes the markers into a new store that tell [`Store::finish_salvage`] what it has to do.
 pub(super) fn postpone(from: &Path, store: &mut NewStore, may_lack_holds: bool) -> Result<(), BackupError> {
     let mark = record::encode(&EncryptionMark {
         since: Timestamp::default(),
     });
-    let mark = mark.map_err(|why| StoreError::Unreadable(why.to_string()))?;
+    let mark = mark.map_err(|error| StoreError::Unreadable(error.to_string()))?;
     if store
         .engine()?
         .get(&sealed_mark())?
@@ -45,14 +46,15 @@ pub(super) fn postpone(from: &Path, store: &mut NewStore, may_lack_holds: bool) 
         store.write((sealed_mark(), Some(mark.clone())))?;
     }
 
-    // Where a value is lost, an older and clear one may have taken its place.
+    // Delete the marker that all data is encrypted: where a value is lost, an older plain-text version may have taken its
+    // place.
     store.write((complete_mark(), None))?;
     store.write((unrepaired_key(), Some(mark.clone())))?;
     if may_lack_holds {
         store.write((lacks_holds_key(), Some(mark)))?;
     }
 
-    // It may be the last copy of the root key.
+    // Copy the key file too, because it may hold the last copy of the root key.
     if let Ok(file) = key_file::read(from) {
         let path = store.dir().to_owned();
         file.write(&path).map_err(|why| BackupError::Io { path, why })?;
@@ -61,18 +63,18 @@ pub(super) fn postpone(from: &Path, store: &mut NewStore, may_lack_holds: bool) 
 }
 
 impl Store {
-    /// Repairs a sealed store that [`salvage`](super::salvage) has written; `None` for any other. It must precede all commands,
-    /// and can be repeated after a crash. Blocks.
+    /// Repairs a store with encrypted records that [`salvage`](super::salvage) has written. Returns `None` for any other store.
+    /// This must run before any command, and can be repeated after a crash. Blocks.
     ///
     /// # Errors
-    /// If the store is locked; then nothing is changed.
+    /// Fails, without changing anything, if the store is locked because its master key is missing.
     pub fn finish_salvage(&self, lost: &dyn Fn(String)) -> Result<Option<CheckSummary>, StoreError> {
         let engine = Unsealed(self.clone());
         if self.sealer().map_err(unreadable)?.is_none() || engine.get(&unrepaired_key())?.is_none() {
             return Ok(None);
         }
 
-        // An interrupted attempt has left some.
+        // Delete the derived records that an interrupted attempt may have left.
         let view = self.snapshot();
         for key in Keyspace::with_tables().flat_map(|space| view.keys(KeyRange::all(space))) {
             let key = key?;
@@ -92,7 +94,7 @@ impl Store {
     }
 }
 
-/// A store or its view as an engine of clear records.
+/// Presents a store or a view as an engine with plain-text records: it decrypts on reading, and encrypts on writing.
 struct Unsealed<T>(T);
 
 impl Engine for Unsealed<Store> {

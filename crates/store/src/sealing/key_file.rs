@@ -1,7 +1,8 @@
-//! The file `root-key` beside a sealed store: a copy of the wrapped root key.
+//! The key file `root-key` in the data directory of a store with encrypted records: a copy of the wrapped root key.
 //!
-//! A member of a cluster needs the root key before it can reach the others, also when its store is damaged. And it cannot change
-//! its store alone, so a [recovery](recover) wraps the key for this node only. All functions block.
+//! A member of a cluster needs the root key before it can reach the other members, even when its store is damaged. A member
+//! also cannot change its store alone, so a [recovery](recover) wraps the key in this file, for this node only. All functions
+//! block.
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
@@ -28,13 +29,13 @@ use crate::{
     shared::Core,
 };
 
-/// Its name in the data directory.
+/// The name of the key file in the data directory.
 pub const NAME: &str = "root-key";
 
-/// The name of the root key as a recovery has wrapped it.
+/// The name of the key file's entry for the root key after a recovery has wrapped it with a new master key.
 const RECOVERED: &str = "recovered";
 
-/// Two writers would use the same temporary file.
+/// Serialises updates of the key file, because two writers would use the same temporary file.
 static UPDATING: Mutex<()> = Mutex::new(());
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,9 +46,10 @@ impl Record for KeyFile {
 }
 
 impl KeyFile {
-    /// False if it is left from a store whose encryption was turned on at another time.
+    /// Whether the key file belongs to this store. It does not if it is left from a store whose encryption was turned on at
+    /// another time.
     pub(crate) fn is_of(&self, store: KeyRecords<'_>) -> Result<bool, StoreError> {
-        Ok(match intact(store, &mark())? {
+        Ok(match read_intact(store, &mark())? {
             Some(stored) => self.0.get(&mark()) == Some(&stored),
             None => store(&sealed_mark())?.is_some(),
         })
@@ -76,10 +78,10 @@ impl KeyFile {
 pub(crate) fn read(dir: &Path) -> Result<KeyFile, StoreError> {
     let path = dir.join(NAME);
     let file = fs::read(&path).and_then(|bytes| record::decode(&bytes).map_err(io::Error::other));
-    file.map_err(|why| StoreError::Unreadable(format!("{}: {why}", path.display())))
+    file.map_err(|error| StoreError::Unreadable(format!("{}: {error}", path.display())))
 }
 
-/// Copies the keys of a sealed store. What the store has lost stays in the file.
+/// Copies the wrapped root key from an encrypted store into the key file. Entries that the store has lost stay in the file.
 pub(super) fn update(core: &Core) -> io::Result<()> {
     let store = |key: &Key| core.key_record(key);
     let Some(dir) = core.keyring.dir.as_ref().filter(|_| core.is_sealed()) else {
@@ -101,25 +103,26 @@ fn updated(old: &KeyFile, store: KeyRecords<'_>) -> Result<KeyFile, StoreError> 
     } else {
         KeyFile::default()
     };
-    for key in [mark(), place(MASTER), place(RECOVERY)] {
-        if let Some(value) = intact(store, &key)? {
+    for key in [mark(), entry_key(MASTER), entry_key(RECOVERY)] {
+        if let Some(value) = read_intact(store, &key)? {
             new.0.insert(key, value);
         }
     }
 
-    // After a rotation, no earlier master key may open the file.
-    if new.0.get(&place(MASTER)) != old.0.get(&place(MASTER)) {
-        new.0.remove(&place(RECOVERED));
+    // After the master key has been rotated, no earlier master key may open the file, so drop the entry of a recovery.
+    if new.0.get(&entry_key(MASTER)) != old.0.get(&entry_key(MASTER)) {
+        new.0.remove(&entry_key(RECOVERED));
     }
     Ok(new)
 }
 
-/// The sealer of a data directory, without its store.
+/// Makes the sealer of a data directory from its key file alone, without opening the store.
 pub fn sealer(dir: &Path, master: Option<&MasterKeySource>) -> Result<Sealer, EncryptionError> {
     read(dir)?.root(keyring::master_key(master)?).map(Sealer::new)
 }
 
-/// Lets `master` open this data directory. `known` is the recovery key or the previous master key.
+/// Wraps the root key in the key file with `master`, so that this master key opens the data directory. `known` is the recovery
+/// key or the previous master key.
 pub fn recover(dir: &Path, master: Option<&MasterKeySource>, known: &str, now: Timestamp) -> io::Result<()> {
     recovered(dir, master, known, now)
         .map_err(io::Error::other)?
@@ -138,15 +141,17 @@ fn recovered(
     let root = root.ok_or(EncryptionError::WrongRecoveryKey)?;
 
     let wrapped = keyring::wrap(root, SYSTEM_TENANT, RECOVERED, keyring::master_key(master)?, now)?;
-    file.0
-        .insert(place(RECOVERED), record::encode(&wrapped).map_err(impossible)?);
+    file.0.insert(
+        entry_key(RECOVERED),
+        record::encode(&wrapped).map_err(impossible)?,
+    );
     Ok(file)
 }
 
-fn place(name: &str) -> Key {
+fn entry_key(name: &str) -> Key {
     WRAPPED_KEYS.named(SYSTEM_TENANT, name)
 }
 
-fn intact(store: KeyRecords<'_>, key: &Key) -> Result<Option<Bytes>, StoreError> {
+fn read_intact(store: KeyRecords<'_>, key: &Key) -> Result<Option<Bytes>, StoreError> {
     Ok(store(key)?.filter(|value| record::has_checksum(value)))
 }

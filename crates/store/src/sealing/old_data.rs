@@ -1,7 +1,8 @@
-//! Encrypts what was stored before a store began to seal its records.
+//! Encrypts the data that was stored before the store's encryption of records was turned on.
 //!
-//! One pass is enough, because everything that is written meanwhile is encrypted. The pass only names keys: the committer reads
-//! their newest values and writes them again, so no change is undone. Each step is atomic, and a new pass skips what is done.
+//! One pass is enough, because everything that is written meanwhile is encrypted. The pass only collects keys: the committer
+//! reads their newest values and writes them again, so no concurrent change is undone. Each step is atomic, and a new pass
+//! skips data that is already encrypted.
 
 use message::id::{CommandId, Id};
 
@@ -24,34 +25,35 @@ use crate::{
     store::Store,
 };
 
-/// What a step reads. Deliveries wait while the committer writes that much.
+/// The bytes that one step reads. Deliveries wait while the committer rewrites that much data.
 const STEP_BYTES: u64 = 1 << 20;
-/// What a record counts for besides its value.
+/// The bytes that each record counts towards `STEP_BYTES`, in addition to its value.
 const RECORD_BYTES: u64 = 512;
-/// The room that a step leaves for new mail.
+/// A step is refused unless the disk has room for this many bytes of new mail.
 const FREE_BYTES: u64 = 64 << 20;
 
-/// Why a step has failed. It can be repeated.
+/// Why a step of encrypting old data has failed. The step can be repeated.
 #[derive(Debug, thiserror::Error)]
 pub enum OldDataError {
     /// The store cannot be read, or its disk is nearly full.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The store takes no changes.
+    /// The store does not accept changes at the moment.
     #[error(transparent)]
     Propose(#[from] ProposeError),
-    /// A key is missing.
+    /// An encryption key is not available.
     #[error(transparent)]
     Encryption(#[from] EncryptionError),
-    /// The bucket fails.
+    /// An object cannot be downloaded from the S3 bucket, or uploaded to it.
     #[error(transparent)]
     Bucket(#[from] BucketError),
 }
 
-/// A pass over all records, chunks and objects of a [sealed](crate::view::View::is_sealed) store.
+/// A pass that encrypts all plain-text records, chunks and S3 objects of a store [with encryption turned
+/// on](crate::view::View::is_sealed).
 #[derive(Debug)]
 pub struct OldData {
-    /// What is left, in reverse order.
+    /// The ranges of keys that are left to do, the next range last.
     ranges: Vec<KeyRange>,
 }
 
@@ -65,7 +67,7 @@ struct Page {
 
 impl Default for OldData {
     fn default() -> Self {
-        // The chunks come last, because they take longest.
+        // The chunks of messages come last, because they take longest.
         let others = Keyspace::with_tables().filter(|space| *space != Keyspace::Blob);
         let mut ranges: Vec<_> = others.chain([Keyspace::Blob]).map(KeyRange::all).collect();
         ranges.reverse();
@@ -74,8 +76,8 @@ impl Default for OldData {
 }
 
 impl OldData {
-    /// Takes a step, and returns the bytes that it has read. After the last one, the store
-    /// [says so](crate::view::View::is_all_encrypted). Blocks.
+    /// Encrypts the next portion of data, and returns the bytes read. The last step sets the marker that [all data is
+    /// encrypted](crate::view::View::is_all_encrypted). Blocks.
     pub fn step(&mut self, store: &Store, new_id: &dyn Fn() -> Id) -> Result<u64, OldDataError> {
         let Some(range) = self.ranges.last() else {
             let id = new_id();
@@ -128,7 +130,7 @@ impl Page {
     }
 }
 
-/// Uploads encrypted copies under new names. The old objects are then deleted like any unused ones.
+/// Uploads encrypted copies of objects under new names. The old objects are then deleted like any unused objects.
 fn replace_objects(
     store: &Store,
     objects: &[StoredObject],
@@ -161,7 +163,7 @@ fn replace_objects(
     Ok(())
 }
 
-/// `None` if the object is encrypted already.
+/// Makes an encrypted copy of an object, named by `upload`. Returns `None` if the object is encrypted already.
 fn encrypted_copy(
     store: &Store,
     object: &LoadedObject,

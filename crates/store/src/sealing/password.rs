@@ -1,4 +1,4 @@
-//! The encryption of the passwords of connected accounts, which does not depend on whether the store is sealed.
+//! Encrypts the passwords of connected accounts, from which mail is fetched. This is independent of the store's own encryption.
 
 use message::id::Id;
 
@@ -11,12 +11,12 @@ use crate::{
 };
 
 impl PasswordKey {
-    /// A new key.
+    /// Generates a random key for passwords.
     pub fn random() -> Result<Self, EncryptionError> {
         random().map(Self)
     }
 
-    /// The key for the value of `fetch.key`. That value is random, so a fast hash is enough.
+    /// Derives the key from the value of the setting `fetch.key`. That value is random, so a fast hash is enough.
     #[must_use]
     pub fn of_secret(secret: &str) -> Self {
         Self(blake3::derive_key(
@@ -25,14 +25,14 @@ impl PasswordKey {
         ))
     }
 
-    /// Encrypts the password of a source.
+    /// Encrypts the password of a connected account. `source` is that account's id, to which the result is bound.
     pub fn seal(&self, source: Id, password: &[u8]) -> Result<Vec<u8>, EncryptionError> {
         let mut sealed = Vec::new();
         AesKey(self.0).encrypt(random()?, &source.to_bytes(), password, &mut sealed);
         Ok(sealed)
     }
 
-    /// `None` if the password was sealed with another key or for another source.
+    /// Decrypts a password. Returns `None` if it was encrypted with another key or for another `source`.
     #[must_use]
     pub fn unseal(&self, source: Id, sealed: &[u8]) -> Option<Vec<u8>> {
         AesKey(self.0).decrypt(&source.to_bytes(), sealed)

@@ -1,8 +1,9 @@
-//! AES-256-GCM for many small values: `number of the key (1) · nonce (12) · ciphertext · tag (16)`.
+//! AES-256-GCM for many small values. The output, with sizes in bytes, is `number of the key (1) · nonce (12) · ciphertext ·
+//! tag (16)`.
 //!
-//! Number and nonce are a keyed hash of the value and its context. So different values get different nonces without any state
-//! that a restore or a cloned machine could repeat. The 256 keys extend the nonce to 104 bits. The price is that two copies of
-//! a store show whether a record has the same value in both.
+//! The key's number and the nonce come from a keyed hash of the value and its context. So different values get different
+//! nonces, without any state that a restore or a cloned machine could repeat. Choosing among 256 keys extends the nonce to 104
+//! bits. The price is that two copies of a store reveal whether a record has the same value in both.
 
 use std::fmt;
 
@@ -13,17 +14,17 @@ use crate::blob::cipher::AesKey;
 const HEAD_BYTES: usize = 1 + NONCE_LEN;
 const TAG_BYTES: usize = 16;
 
-/// Seals and opens values with keys that are derived from the root key.
+/// Encrypts and decrypts values, with keys that are derived from the root key.
 pub struct Sealer {
-    /// Tells another root key from damage.
+    /// A fingerprint of the root key. It tells a record that was encrypted under another root key from a damaged record.
     pub(super) id: [u8; 4],
     nonce_key: [u8; 32],
-    /// Expanded once, because that takes longer than to open a record.
+    /// The 256 AES keys. They are expanded in advance, because expanding a key takes longer than decrypting a record.
     keys: Vec<LessSafeKey>,
 }
 
 impl Sealer {
-    /// By how much a sealed value is longer.
+    /// The number of bytes by which an encrypted value is longer than its plain text.
     pub const ADDED_BYTES: usize = HEAD_BYTES + TAG_BYTES;
 
     pub(crate) fn new(root: AesKey) -> Self {
@@ -37,7 +38,7 @@ impl Sealer {
         }
     }
 
-    /// Appends the sealed form of `clear`, which opens only with the same `context`.
+    /// Encrypts `clear` and appends the result to `to`. The result can only be decrypted with the same `context`.
     #[expect(clippy::expect_used, reason = "a value is far below the limit of 64 GiB")]
     pub fn seal(&self, context: &[u8], clear: &[u8], to: &mut Vec<u8>) {
         let mut head = [0; HEAD_BYTES];
@@ -56,7 +57,7 @@ impl Sealer {
         to.extend_from_slice(tag.expect("a short text").as_ref());
     }
 
-    /// `None` if it was sealed with another key or context, or was changed.
+    /// Decrypts a value. Returns `None` if the value was encrypted with another key or context, or has been altered.
     #[must_use]
     pub fn open(&self, context: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (head, rest) = sealed.split_first_chunk()?;

@@ -1,4 +1,4 @@
-//! Which shard has a key, and which records every node keeps in memory.
+//! Decides which shard stores a key, and which records every node keeps in memory.
 
 use bytes::Bytes;
 use message::id::TenantId;
@@ -19,20 +19,21 @@ use crate::{
     sequence,
 };
 
-/// Where a key is stored.
+/// The shard in which a key is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyHome {
-    /// With the records of this tenant. Those of [`SYSTEM_TENANT`] are in the main shard.
+    /// The key is in the shard of this tenant. The keys of [`SYSTEM_TENANT`] are in the main shard.
     Tenant(TenantId),
-    /// In whichever shard has written it. These belong to no tenant, but are written too often to be kept in one place.
+    /// The key is in whichever shard has written it. Such keys belong to no tenant, but are written too often to be kept in one
+    /// shard.
     AnyShard,
 }
 
 impl KeyHome {
-    /// The keyspaces that have keys of [`Self::AnyShard`].
+    /// The keyspaces that contain keys whose home is [`Self::AnyShard`].
     pub const SPACES_OF_ANY_SHARD: [Keyspace; 2] = [Keyspace::Blob, Keyspace::Once];
 
-    /// Where a key is found.
+    /// The shard in which to look for `key`.
     #[must_use]
     pub fn of(key: &Key) -> Self {
         if key.space == Keyspace::Meta {
@@ -46,22 +47,22 @@ impl KeyHome {
         }
     }
 
-    /// Where a value is written. A row of the [`object_lists`] stays with the tenant of its object, whose commands remove it.
+    /// The shard to which a write goes. A row of the [`object_lists`] goes to the shard of its object's tenant, whose commands
+    /// later remove the row.
     #[must_use]
     pub fn of_write((key, value): &Write) -> Self {
         let is_listed = PENDING_OBJECTS.has(key) || UNUSED_OBJECTS.has(key);
-        match value
-            .as_ref()
-            .filter(|_| is_listed)
-            .map(|value| record::decode(value))
+        if is_listed
+            && let Some(value) = value
+            && let Ok(ObjectName { tenant, .. }) = record::decode(value)
         {
-            Some(Ok(ObjectName { tenant, .. })) => Self::Tenant(tenant),
-            _ => Self::of(key),
+            return Self::Tenant(tenant);
         }
+        Self::of(key)
     }
 }
 
-/// The objects that are being uploaded, and those to delete.
+/// The key ranges of two lists of S3 objects: the objects that are being uploaded, and the objects that wait for deletion.
 #[must_use]
 pub fn object_lists() -> [KeyRange; 2] {
     [*PENDING_OBJECTS, *UNUSED_OBJECTS].map(|table| table.of_tenant(SYSTEM_TENANT))
@@ -73,7 +74,7 @@ pub fn usage_key() -> Key {
     bucket::usage()
 }
 
-/// The records of the server that commands of all tenants read. They seldom change.
+/// The keys of the server-wide records that commands of all tenants read. These records seldom change.
 #[must_use]
 pub fn mirrored_keys() -> [Key; 6] {
     [
@@ -86,24 +87,24 @@ pub fn mirrored_keys() -> [Key; 6] {
     ]
 }
 
-/// Whether every node must learn of a write to this key. That is so for all [`mirrored_keys`].
+/// Whether every node must be told about a write to this key. This is true for all [`mirrored_keys`], among others.
 #[must_use]
 pub fn is_announced(key: &Key) -> bool {
     key.space == Keyspace::Directory && (is_key_record(key) || WEBHOOKS.has(key) || *key == keeps_expunged())
 }
 
-/// The key of the number of commands that a shard has committed.
+/// The key of a shard's sequence number, which counts the commands that the shard has committed.
 #[must_use]
 pub fn sequence_key() -> Key {
     sequence::key()
 }
 
-/// The number in its value; 0 without one.
+/// Decodes a shard's sequence number from the value at [`sequence_key`]. A missing value means 0.
 pub fn read_sequence(value: Option<Bytes>) -> Result<u64, StoreError> {
     sequence::decode(value)
 }
 
-/// Sets it.
+/// The write that sets a shard's sequence number.
 #[must_use]
 pub fn write_sequence(sequence: u64) -> Write {
     sequence::write(sequence)

@@ -1,7 +1,7 @@
-//! A mark for each shard, in the folder `marks` of the data directory.
+//! A sequence mark for each shard, in the folder `marks` of the data directory.
 //!
-//! The file `mark` has the sum of the commands of all shards, which cannot be checked while one shard is down. These files let such a
-//! start check each shard by itself.
+//! The file `mark` has the sum of the commands of all shards, which cannot be checked while one shard is down. With a file for
+//! each shard, a node that starts during such an outage can check each shard separately.
 
 use std::io;
 
@@ -13,19 +13,19 @@ pub(crate) const SHARD_MARKS: &str = "marks";
 /// The number of commands that this node has seen committed in one shard.
 #[derive(Debug, Default)]
 pub struct ShardMark {
-    /// A store without a data directory has no file.
+    /// The open mark file; `None` for a store without a data directory.
     file: Option<Mark>,
     sequence: u64,
 }
 
 impl ShardMark {
-    /// A shard that has fewer commands has lost data.
+    /// The highest sequence number seen in the shard. If the shard now reports a lower number, it has lost data.
     #[must_use]
     pub const fn sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// Saves a higher number, and logs a failure. Blocks.
+    /// Saves `sequence` if it is higher than the saved number. A failure is only logged. Blocks.
     pub fn advance(&mut self, sequence: u64) {
         if sequence <= self.sequence {
             return;
@@ -39,7 +39,7 @@ impl ShardMark {
 }
 
 impl ShardLink {
-    /// Opens or creates the mark of a shard. Blocks.
+    /// Opens or creates the sequence mark of the named shard. Blocks.
     pub fn open_mark(&self, shard: &str) -> io::Result<ShardMark> {
         let Some(data) = &self.0.keyring.dir else {
             return Ok(ShardMark::default());
@@ -54,7 +54,7 @@ impl ShardLink {
         })
     }
 
-    /// What [`Self::save_sequence`] has written last. Blocks.
+    /// Reads the sequence number that [`Self::save_sequence`] last wrote. Blocks.
     pub fn saved_sequence(&self) -> io::Result<u64> {
         match &self.0.keyring.dir {
             Some(data) => Mark::read(&Layout::of(data).mark),

@@ -1,4 +1,4 @@
-//! What the store offers while a shard is down. See also [`View::skip_unavailable`](crate::view::View::skip_unavailable).
+//! Queries that keep working while a shard is down. See also [`View::skip_unavailable`](crate::view::View::skip_unavailable).
 
 use message::id::{CommandId, TenantId};
 
@@ -10,18 +10,18 @@ use crate::{
 };
 
 impl Store {
-    /// False while the shard of this tenant is down. Does not block.
+    /// Whether the shard of `tenant` is up, as last known. Always true for a local store. Does not block.
     #[must_use]
     pub fn is_available(&self, tenant: TenantId) -> bool {
         let remote = self.core().engine.remote();
         remote.is_none_or(|engine| engine.is_available(tenant))
     }
 
-    /// The kept outcome of a tenant's command. Unlike [`Self::outcome`], this needs no other shard than the tenant's, and does not
+    /// The stored outcome of a tenant's command. Unlike [`Self::outcome`], this needs only the tenant's own shard, and does not
     /// wait for commands that are under way. Blocks.
     pub fn committed_outcome(&self, tenant: TenantId, id: CommandId) -> Result<Option<Outcome>, ReadError> {
         let view = self.snapshot().skip_unavailable();
-        // This read fails if the view leaves out the tenant's own shard.
+        // Read the tenant's record only to fail if the view leaves out the tenant's own shard.
         crate::read::directory::tenant(&view, tenant)?;
         record(&view, &once::result(id))
     }

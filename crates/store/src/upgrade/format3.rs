@@ -1,4 +1,4 @@
-//! The records of format 3 that have changed since.
+//! The records of store format 3 whose encoding has changed since, with their conversions.
 
 use message::{
     address::{DomainName, EmailAddress, ReversePath},
@@ -48,7 +48,10 @@ pub(super) struct OldBlobRef {
 
 impl OldBlobRef {
     pub(super) fn other_than(&self, message: MessageId) -> Option<BlobId> {
-        (self.id.id() != message.id()).then_some(self.id)
+        if self.id.id() == message.id() {
+            return None;
+        }
+        Some(self.id)
     }
 }
 
@@ -63,7 +66,7 @@ pub(super) struct OldAccountState {
 }
 
 impl OldAccountState {
-    pub(super) fn converted(self) -> AccountState {
+    pub(super) fn into_current(self) -> AccountState {
         AccountState {
             usage: self.usage,
             limits: self.limits,
@@ -76,21 +79,21 @@ impl OldAccountState {
     }
 }
 
-/// As the first programs of format 3 wrote it; later ones wrote the current record. That cannot be decoded as this one: its time
-/// would be the length of `rights`.
+/// A mailbox as the first builds of format 3 wrote it. Later builds wrote the current record, which cannot be mistaken for this
+/// type: its time of creation would be read as the length of `rights`.
 #[derive(Serialize, Deserialize)]
 pub(super) struct OldMailbox {
     name: MailboxName,
     owner: AccountId,
     special_use: Option<SpecialUse>,
     subscribed: bool,
-    /// Always empty: no program could grant any.
+    /// Always empty, because no build of format 3 could grant rights.
     rights: Vec<(String, u16)>,
     created: Timestamp,
 }
 
 impl OldMailbox {
-    pub(super) fn converted(self) -> Mailbox {
+    pub(super) fn into_current(self) -> Mailbox {
         Mailbox {
             name: self.name,
             owner: self.owner,
@@ -114,7 +117,7 @@ pub(super) struct OldMailboxState {
 }
 
 impl OldMailboxState {
-    pub(super) fn converted(self) -> MailboxState {
+    pub(super) fn into_current(self) -> MailboxState {
         MailboxState {
             owner: self.owner,
             uid_validity: self.uid_validity,
@@ -158,7 +161,7 @@ pub(super) struct OldDomain {
 }
 
 impl OldDomain {
-    pub(super) fn converted(self) -> Domain {
+    pub(super) fn into_current(self) -> Domain {
         Domain {
             name: self.name,
             catch_all: self.catch_all,
@@ -182,7 +185,7 @@ pub(super) struct OldSpoolMessage {
 }
 
 impl OldSpoolMessage {
-    pub(super) fn converted(self, id: MessageId) -> SpoolMessage {
+    pub(super) fn into_current(self, id: MessageId) -> SpoolMessage {
         SpoolMessage {
             reverse_path: self.reverse_path,
             body: self.body,
@@ -212,7 +215,7 @@ pub(super) struct OldSpoolRecipient {
 }
 
 impl OldSpoolRecipient {
-    pub(super) fn converted(self) -> SpoolRecipient {
+    pub(super) fn into_current(self) -> SpoolRecipient {
         SpoolRecipient {
             address: self.address,
             original: self.original,
@@ -235,7 +238,7 @@ pub(super) struct OldTrailStep {
 }
 
 impl OldTrailStep {
-    pub(super) fn converted(self) -> TrailStep {
+    pub(super) fn into_current(self) -> TrailStep {
         TrailStep {
             at: self.at,
             command: matches!(self.event, OldTrailEvent::Settled(_)).then_some(self.command),
@@ -299,7 +302,8 @@ impl From<OldTrailEvent> for TrailEvent {
                     mailbox,
                     uid_validity,
                     uid,
-                    // It was in another record; nobody repeats a command of the version before.
+                    // Format 3 kept the MODSEQ in another record. It is needed only for a retried command, and no command is
+                    // retried across an upgrade.
                     modseq: ModSeq::default(),
                 },
                 parsed,

@@ -1,4 +1,4 @@
-//! Checks the records of objects, and the objects in the bucket.
+//! Checks the records of S3 objects, and the objects in the bucket.
 
 use super::{Finding, MessageStep, Stop, StoreCheck};
 use crate::{
@@ -16,8 +16,8 @@ const NUMBERS: &str = "the numbers of objects";
 const SIZES: &str = "the sizes of objects";
 
 impl StoreCheck<'_> {
-    pub(super) fn objects(&mut self) -> Result<(), Stop> {
-        self.each(&OBJECTS, |check, key, tenant, (id, _), object| {
+    pub(super) fn check_objects(&mut self) -> Result<(), Stop> {
+        self.check_table(&OBJECTS, |check, key, tenant, (id, _), object| {
             check.expect(
                 key,
                 bucket::used(&object.name) == *key,
@@ -30,12 +30,12 @@ impl StoreCheck<'_> {
             check.count(SIZES, &bucket::usage(), object.octets.into());
             Ok(())
         })?;
-        self.each(&BUCKET_USAGE, |check, key, _, (), usage| {
-            check.counter(NUMBERS, key, usage.objects);
-            check.counter(SIZES, key, usage.octets);
+        self.check_table(&BUCKET_USAGE, |check, key, _, (), usage| {
+            check.subtract_stored(NUMBERS, key, usage.objects);
+            check.subtract_stored(SIZES, key, usage.octets);
             Ok(())
         })?;
-        self.each(&UNUSED_OBJECTS, |check, key, _, _, name| {
+        self.check_table(&UNUSED_OBJECTS, |check, key, _, _, name| {
             let used: Option<StoredObject> = undamaged(check.view, &bucket::used(&name))?;
             check.expect(
                 key,
@@ -47,10 +47,10 @@ impl StoreCheck<'_> {
     }
 }
 
-/// Downloads the next few objects after a key, and compares them with their checksums.
+/// Downloads the next few objects whose keys come after `after`, and compares them with their checksums.
 ///
 /// # Errors
-/// [`BlobError::Bucket`] if the bucket as a whole is unavailable, which is no finding.
+/// Returns [`BlobError::Bucket`] if the whole bucket is unavailable. That is an outage, not a finding.
 pub fn verify_objects(
     view: &View,
     source: Option<&dyn Bucket>,
@@ -62,6 +62,7 @@ pub fn verify_objects(
     if objects.is_empty() {
         return Ok(step);
     }
+
     let results = source.ok_or(BucketError::NotConfigured)?.download_all(&objects);
     for (object, result) in objects.iter().zip(results) {
         let key = bucket::used(&object.name);
@@ -70,10 +71,10 @@ pub fn verify_objects(
         step.next = Some(key.bytes.clone());
         match result {
             Ok(_) => {}
-            Err(why) if why.is_outage() => return Err(why.into()),
-            Err(why) => found(Finding {
+            Err(error) if error.is_outage() => return Err(error.into()),
+            Err(error) => found(Finding {
                 key: Some(key),
-                problem: why.to_string(),
+                problem: error.to_string(),
                 is_damaged: false,
             }),
         }

@@ -1,4 +1,4 @@
-//! Checks collections and their items.
+//! Checks collections (calendars, address books and file trees) and their items.
 
 use message::id::{MailboxId, TenantId};
 
@@ -27,19 +27,20 @@ const CHILDREN: &str = "numbers of items in folders";
 const USAGES: &str = "usages of collections";
 
 impl StoreCheck<'_> {
-    pub(super) fn collections(&mut self) -> Result<(), Stop> {
-        self.each(&COLLECTION_LISTS, |check, key, tenant, account, row| {
+    pub(super) fn check_collections(&mut self) -> Result<(), Stop> {
+        self.check_table(&COLLECTION_LISTS, |check, key, tenant, account, row| {
             let own = row.own.into_iter().map(|id| (account, id));
             for (owner, id) in own.chain(row.shared) {
-                // Deleted collections may be left in the lists of grantees, and deleted grantees in shares.
+                // Two leftovers are normal: a deleted collection in the list of a grantee, and a deleted grantee in the shares
+                // of a collection.
                 let collection = MailboxKey::new(tenant, owner, id).collection();
                 if owner == account || check.view.has(&collection)? {
                     check.add(LISTS, &collection, &account, -1);
                 }
             }
-            check.belongs(key, &ACCOUNT_STATES)
+            check.require_owner(key, &ACCOUNT_STATES)
         })?;
-        self.each(&COLLECTIONS, |check, key, tenant, id, row| {
+        self.check_table(&COLLECTIONS, |check, key, tenant, id, row| {
             check.add(LISTS, key, &row.owner, 1);
             for grantee in row.shares.into_keys() {
                 if check.view.has(&account_state(tenant, grantee))? {
@@ -50,19 +51,21 @@ impl StoreCheck<'_> {
             check.add(STATES, &state, &row.owner, 1);
             Ok(())
         })?;
-        self.each(&COLLECTION_STATES, |check, key, tenant, _, row| {
+        self.check_table(&COLLECTION_STATES, |check, key, tenant, _, row| {
             check.add(STATES, key, &row.owner, -1);
-            let (octets, messages) = (row.octets, row.items.into());
+            let octets = row.octets;
+            let messages = row.items.into();
             check.add_usage(USAGES, key, Usage { octets, messages }, -1);
-            let (account, usage) = (account_state(tenant, row.owner), Usage { octets, messages: 0 });
+            let account = account_state(tenant, row.owner);
+            let usage = Usage { octets, messages: 0 };
             check.add_usage("usages of accounts", &account, usage, 1);
             Ok(())
         })?;
-        self.each(&ITEMS, Self::item)?;
-        self.item_index(&ITEM_NAMES)?;
-        self.item_index(&ITEM_UIDS)?;
-        self.item_index(&ITEM_CHANGES)?;
-        self.each(&REMOVED_ITEMS, |check, key, _, (_, modseq), row| {
+        self.check_table(&ITEMS, Self::check_item)?;
+        self.check_item_index(&ITEM_NAMES)?;
+        self.check_item_index(&ITEM_UIDS)?;
+        self.check_item_index(&ITEM_CHANGES)?;
+        self.check_table(&REMOVED_ITEMS, |check, key, _, (_, modseq), row| {
             if let Some(state) = check.collection_of(key)? {
                 let is_behind = row.modseq == modseq && modseq <= state.modseq;
                 check.expect(key, is_behind, "MODSEQ is ahead of the collection's");
@@ -71,7 +74,7 @@ impl StoreCheck<'_> {
         })
     }
 
-    fn item(
+    fn check_item(
         &mut self,
         key: &Key,
         tenant: TenantId,
@@ -79,7 +82,7 @@ impl StoreCheck<'_> {
         item: Item,
     ) -> Result<(), Stop> {
         if let Some(blob) = item.content.blob() {
-            self.refer(tenant, blob.id);
+            self.count_reference(tenant, blob.id);
         }
         let Some(state) = self.collection_of(key)? else {
             return Ok(());
@@ -92,15 +95,15 @@ impl StoreCheck<'_> {
         for entry in keys.item_indexes(&item) {
             self.add(INDEXES, &entry, &id, 1);
         }
-        self.counter(CHILDREN, key, item.children);
+        self.subtract_stored(CHILDREN, key, item.children);
         self.count(CHILDREN, &keys.item(item.parent), (item.parent != TOP).into());
         let usage = Usage::of_message(item.octets());
         self.add_usage(USAGES, &keys.collection_state(), usage, 1);
         Ok(())
     }
 
-    fn item_index<I: KeyPart>(&mut self, table: &Table<I, IndexedItem>) -> Result<(), Stop> {
-        self.each(table, |check, key, _, _, IndexedItem(id)| {
+    fn check_item_index<I: KeyPart>(&mut self, table: &Table<I, IndexedItem>) -> Result<(), Stop> {
+        self.check_table(table, |check, key, _, _, IndexedItem(id)| {
             if check.collection_of(key)?.is_some() {
                 check.add(INDEXES, key, &id, -1);
             }
@@ -108,7 +111,8 @@ impl StoreCheck<'_> {
         })
     }
 
-    /// The counters of the collection of a record; `None` if it was deleted, so that any of its records may be gone.
+    /// Reads the counters of the collection that a record belongs to. Returns `None` if the collection was deleted, in which
+    /// case any of its records may be gone.
     fn collection_of(&mut self, key: &Key) -> Result<Option<CollectionState>, Stop> {
         let state_key = COLLECTION_STATES.sibling(key);
         let state = undamaged(self.view, &state_key)?;

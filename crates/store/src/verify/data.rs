@@ -16,24 +16,25 @@ use crate::{
     view::View,
 };
 
-/// What a message counts for whose data is in the bucket.
+/// The bytes that a message counts towards the size of a step if its data is in the S3 bucket, and is therefore not read.
 const OBJECT_RECORD_OCTETS: u64 = 512;
 
-/// A part of a check of message data.
+/// The result of one step in a check of message data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MessageStep {
-    /// How many messages were read.
+    /// The number of messages that the step has read.
     pub messages: u64,
-    /// How many octets they have.
+    /// The total size of the messages that the step has read, in bytes.
     pub octets: u64,
-    /// How many of them cannot be decrypted now. That is no finding: their chunks have the right checksums.
+    /// The number of messages that cannot be decrypted at the moment. They are no findings, because their chunks have correct
+    /// checksums.
     pub locked: u64,
-    /// The key after which the check continues; `None` at the end.
+    /// The key after which the next step continues; `None` when the check is complete.
     pub next: Option<Vec<u8>>,
 }
 
-/// Checks the data of messages after a key, until this many octets were read. Message data never changes, so
-/// each part may be read from another view, also after a restart.
+/// Checks the data of the messages whose keys come after `after`, until `octets` bytes have been read. Message data never
+/// changes, so each step may use another view, even after a restart.
 pub fn verify_messages(
     view: &View,
     after: Option<&[u8]>,
@@ -47,7 +48,7 @@ pub fn verify_messages(
             let tenant = crate::key::tenant_of(&prefix).expect_or_default("a prefix begins with a tenant");
             let key = blob::blob(tenant, id);
             step.messages += 1;
-            // A small message takes time, too.
+            // Each message counts for at least one byte, because even an empty message takes time.
             step.octets += match object(view, tenant, id, 0)? {
                 Some(_) => OBJECT_RECORD_OCTETS,
                 None => row.octets + 1,
@@ -55,10 +56,10 @@ pub fn verify_messages(
             match verify_blob(view, tenant, &row.blob(id)) {
                 Ok(()) => {}
                 Err(BlobError::Encryption(_)) => step.locked += 1,
-                Err(BlobError::Store(why @ StoreError::Unavailable(_))) => return Err(why),
-                Err(why) => found(Finding {
+                Err(BlobError::Store(error @ StoreError::Unavailable(_))) => return Err(error),
+                Err(error) => found(Finding {
                     key: Some(key.clone()),
-                    problem: format!("message data: {why}"),
+                    problem: format!("message data: {error}"),
                     is_damaged: false,
                 }),
             }
@@ -71,17 +72,18 @@ pub fn verify_messages(
     Ok(step)
 }
 
-/// Compares the data of a message with its checksum, one chunk at a time. The bucket is not asked: see
+/// Compares the data of a message with its checksum, one chunk at a time. Data in the S3 bucket is not downloaded: see
 /// [`verify_objects`](super::verify_objects).
 ///
 /// # Errors
-/// [`BlobError::Encryption`] only if nothing is wrong that can be seen without the key.
+/// Fails if the data is damaged, missing or unreadable. [`BlobError::Encryption`] is returned only if the checks that need no
+/// key have found nothing wrong.
 pub fn verify_blob(view: &View, tenant: TenantId, blob: &BlobRef) -> Result<(), BlobError> {
     let (found, locked) = read_blob(view, tenant, blob.id, Some(blob.chunks))?;
     if (found.octets, found.chunks) == (blob.octets, blob.chunks)
         && (locked.is_some() || blob.has_checksum(&found.checksum))
     {
-        return locked.map_or(Ok(()), |why| Err(why.into()));
+        return locked.map_or(Ok(()), |error| Err(error.into()));
     }
     Err(BlobError::Damaged {
         id: blob.id,
@@ -90,9 +92,11 @@ pub fn verify_blob(view: &View, tenant: TenantId, blob: &BlobRef) -> Result<(), 
     })
 }
 
-/// Computes size and checksum of a message's data, which has this many chunks, or all that there are. If some are in
-/// the bucket, the others are only decoded, and the result is what the record of the object says. If some cannot be decrypted, the
-/// checksum is unknown, and the reason is returned too.
+/// Computes the size and checksum of a message's data. `chunks` is its number of chunks; with `None`, all existing chunks are
+/// read.
+///
+/// If some chunks are in the S3 bucket, the local chunks are only decoded, and size and checksum come from the object's record.
+/// If some chunks cannot be decrypted, the checksum is unknown, and the reason is returned too.
 pub(crate) fn read_blob(
     view: &View,
     tenant: TenantId,
@@ -100,13 +104,18 @@ pub(crate) fn read_blob(
     mut chunks: Option<u32>,
 ) -> Result<(BlobRef, Option<EncryptionError>), BlobError> {
     let mut hasher = blake3::Hasher::new();
-    let (mut chunk, mut octets, mut recorded, mut locked) = (0, 0, None, None);
+    let mut chunk = 0;
+    let mut octets = 0;
+    let mut recorded = None;
+    let mut locked = None;
+
     while chunks.is_none_or(|chunks| chunk < chunks) {
         let Some(stored) = view.get(&blob::chunk(tenant, id, chunk))? else {
             if let Some(object) =
                 object(view, tenant, id, chunk)?.filter(|object| object.chunks().contains(&chunk))
             {
-                (chunk, chunks) = (object.chunks().end, Some(object.blob.chunks));
+                chunk = object.chunks().end;
+                chunks = Some(object.blob.chunks);
                 recorded = Some(object.blob.blob(id));
                 continue;
             }
@@ -115,19 +124,21 @@ pub(crate) fn read_blob(
             }
             return Err(BlobError::Missing { id, chunk });
         };
+
         octets += match view.open_chunk(tenant, id, chunk, &stored) {
             Ok(plain) => {
                 hasher.update(&plain);
                 plain.len()
             }
-            Err(BlobError::Encryption(why)) => {
-                locked = Some(why);
+            Err(BlobError::Encryption(error)) => {
+                locked = Some(error);
                 chunk::head(&stored).map_or(0, |(_, length)| length)
             }
-            Err(why) => return Err(why),
+            Err(error) => return Err(error),
         } as u64;
         chunk += 1;
     }
+
     let found = recorded.unwrap_or_else(|| BlobRef {
         id,
         octets,

@@ -15,8 +15,9 @@ use crate::{
 };
 
 impl StoreCheck<'_> {
-    /// A record that cannot be read is reported where its own table is checked.
-    fn domain_of_one_tenant(&mut self, key: &Key, tenant: TenantId, name: &DomainName) {
+    /// Reports a domain whose name is claimed by another tenant. An unreadable claim is skipped here, and reported when its own
+    /// table is checked.
+    fn check_domain_claim(&mut self, key: &Key, tenant: TenantId, name: &DomainName) {
         let Ok(Some(Claim { tenant: holder })) = undamaged(self.view, &directory::domain_name(name)) else {
             return;
         };
@@ -36,47 +37,47 @@ impl StoreCheck<'_> {
         self.report(Some(key), problem, false);
     }
 
-    pub(super) fn directory(&mut self) -> Result<(), Stop> {
-        self.each(&TENANTS, |check, _, tenant, (), row| {
+    pub(super) fn check_directory(&mut self) -> Result<(), Stop> {
+        self.check_table(&TENANTS, |check, _, tenant, (), row| {
             check.add("names of tenants", &directory::tenant_name(&row.name), &tenant, 1);
             check.count("tenants", &mailbox::tenant_state(tenant), 1);
             Ok(())
         })?;
-        self.each(&TENANT_NAMES, |check, key, _, _, row| {
+        self.check_table(&TENANT_NAMES, |check, key, _, _, row| {
             check.add("names of tenants", key, &row.tenant, -1);
             Ok(())
         })?;
-        self.each(&TENANT_STATES, |check, key, _, (), row| {
+        self.check_table(&TENANT_STATES, |check, key, _, (), row| {
             check.count("tenants", key, -1);
-            check.counter("numbers of accounts", key, row.accounts);
-            check.counter("numbers of domains", key, row.domains);
+            check.subtract_stored("numbers of accounts", key, row.accounts);
+            check.subtract_stored("numbers of domains", key, row.domains);
             check.add_usage("usages of tenants", key, row.usage, -1);
             Ok(())
         })?;
-        self.each(&DOMAINS, |check, key, tenant, name, row| {
+        self.check_table(&DOMAINS, |check, key, tenant, name, row| {
             check.expect(key, row.name == name, "the domain has another name");
             check.add("names of domains", &directory::domain_name(&name), &tenant, 1);
             check.count("numbers of domains", &mailbox::tenant_state(tenant), 1);
-            check.counter("numbers of addresses", key, row.addresses);
-            check.domain_of_one_tenant(key, tenant, &name);
+            check.subtract_stored("numbers of addresses", key, row.addresses);
+            check.check_domain_claim(key, tenant, &name);
             Ok(())
         })?;
-        self.each(&DOMAIN_NAMES, |check, key, _, _, row| {
+        self.check_table(&DOMAIN_NAMES, |check, key, _, _, row| {
             check.add("names of domains", key, &row.tenant, -1);
             Ok(())
         })?;
-        self.each(&ACCOUNTS, |check, _, tenant, id, row| {
+        self.check_table(&ACCOUNTS, |check, _, tenant, id, row| {
             let address = directory::address(tenant, &row.address.lookup_key());
             check.add("addresses of accounts", &address, &(id, &row.address), 1);
             check.count("accounts", &mailbox::account_state(tenant, id), 1);
             check.count("numbers of accounts", &mailbox::tenant_state(tenant), 1);
             Ok(())
         })?;
-        self.each(&DELETED_ACCOUNTS, |check, _, tenant, id, _| {
+        self.check_table(&DELETED_ACCOUNTS, |check, _, tenant, id, _| {
             check.count("accounts", &mailbox::account_state(tenant, id), 1);
             Ok(())
         })?;
-        self.each(&ADDRESSES, |check, key, tenant, lookup_key, row| {
+        self.check_table(&ADDRESSES, |check, key, tenant, lookup_key, row| {
             let is_same = row.address.lookup_key() == lookup_key;
             check.expect(key, is_same, "the address is another one");
             if let Some(name) = row.address.domain().name() {

@@ -26,30 +26,30 @@ use crate::{
 
 const DELETED: &str = "numbers of messages with \\Deleted";
 
-/// The mailbox that a message belongs to.
+/// The facts about a mailbox that are needed to check its messages.
 #[derive(Clone, Copy)]
 pub(super) struct Owner {
     key: MailboxKey,
-    /// `None` if the mailbox was deleted.
+    /// The counters of the mailbox; `None` if the mailbox was deleted.
     state: Option<MailboxState>,
-    /// How many keywords it has.
+    /// The number of keywords that the mailbox knows.
     keywords: usize,
-    /// The next document id of the account.
+    /// The next document id that the mailbox's account will assign.
     next_document: DocumentId,
-    /// The MODSEQ of the last message at append.
+    /// The MODSEQ with which the previously checked message was appended.
     newest: ModSeq,
 }
 
 impl StoreCheck<'_> {
-    pub(super) fn mailboxes(&mut self) -> Result<(), Stop> {
-        self.each(&ACCOUNT_STATES, |check, key, tenant, _, row| {
+    pub(super) fn check_mailboxes(&mut self) -> Result<(), Stop> {
+        self.check_table(&ACCOUNT_STATES, |check, key, tenant, _, row| {
             check.count("accounts", key, -1);
-            check.counter("numbers of mailboxes", key, row.mailboxes);
+            check.subtract_stored("numbers of mailboxes", key, row.mailboxes);
             check.add_usage("usages of accounts", key, row.usage, -1);
             check.add_usage("usages of tenants", &mailbox::tenant_state(tenant), row.usage, 1);
             Ok(())
         })?;
-        self.each(&NAMES, |check, key, tenant, (account, _), row| {
+        self.check_table(&NAMES, |check, key, tenant, (account, _), row| {
             check.add("names of mailboxes", key, &row.mailbox, -1);
             check.count(
                 "numbers of mailboxes",
@@ -58,7 +58,7 @@ impl StoreCheck<'_> {
             );
             Ok(())
         })?;
-        self.each(&MAILBOXES, |check, key, tenant, id, row| {
+        self.check_table(&MAILBOXES, |check, key, tenant, id, row| {
             let keys = MailboxKey::new(tenant, row.owner, id);
             check.expect(key, keys.mailbox() == *key, "the mailbox has another owner");
             check.add(
@@ -70,12 +70,12 @@ impl StoreCheck<'_> {
             check.count("mailboxes", &keys.state(), 1);
             Ok(())
         })?;
-        self.each(&STATES, |check, key, tenant, _, row| {
+        self.check_table(&STATES, |check, key, tenant, _, row| {
             let account_key = mailbox::account_state(tenant, row.owner);
             check.count("mailboxes", key, -1);
-            check.counter("numbers of unseen messages", key, row.unseen);
-            check.counter(DELETED, key, row.deleted);
-            check.counter("numbers of expunged messages", key, row.vanished);
+            check.subtract_stored("numbers of unseen messages", key, row.unseen);
+            check.subtract_stored(DELETED, key, row.deleted);
+            check.subtract_stored("numbers of expunged messages", key, row.vanished);
             check.add_usage("usages of mailboxes", key, row.usage, -1);
             check.add_usage("usages of accounts", &account_key, row.usage, 1);
             if let Some(account) = undamaged::<AccountState>(check.view, &account_key)? {
@@ -85,45 +85,47 @@ impl StoreCheck<'_> {
             }
             Ok(())
         })?;
-        self.each(&KEYWORDS, |check, key, tenant, _, _| {
+        self.check_table(&KEYWORDS, |check, key, tenant, _, _| {
             let is_there = check
-                .owner(tenant, key)?
+                .find_mailbox(tenant, key)?
                 .is_some_and(|owner| owner.state.is_some());
             check.expect(key, is_there, "the mailbox does not exist");
             Ok(())
         })?;
-        self.each(&TOMBSTONES, |check, key, _, _, row| {
-            check.counter("numbers of deleted messages", key, row.messages);
-            check.counter("numbers of expunged messages", key, row.vanished);
+        self.check_table(&TOMBSTONES, |check, key, _, _, row| {
+            check.subtract_stored("numbers of deleted messages", key, row.messages);
+            check.subtract_stored("numbers of expunged messages", key, row.vanished);
             Ok(())
         })
     }
 
-    pub(super) fn properties(&mut self) -> Result<(), Stop> {
-        self.scripts()?;
-        self.each(&SUBSCRIPTIONS, |check, key, _, _, _| {
-            check.belongs(key, &ACCOUNT_STATES)
+    pub(super) fn check_properties(&mut self) -> Result<(), Stop> {
+        self.check_scripts()?;
+        self.check_table(&SUBSCRIPTIONS, |check, key, _, _, _| {
+            check.require_owner(key, &ACCOUNT_STATES)
         })?;
-        self.each(&PROFILES, |check, key, _, _, _| {
-            check.belongs(key, &ACCOUNT_STATES)
+        self.check_table(&PROFILES, |check, key, _, _, _| {
+            check.require_owner(key, &ACCOUNT_STATES)
         })?;
-        self.each(&ACCOUNT_METADATA, |check, key, _, _, _| {
-            check.belongs(key, &ACCOUNT_STATES)
+        self.check_table(&ACCOUNT_METADATA, |check, key, _, _, _| {
+            check.require_owner(key, &ACCOUNT_STATES)
         })?;
-        self.each(&MAILBOX_METADATA, |check, key, _, _, _| {
-            check.belongs(key, &STATES)
+        self.check_table(&MAILBOX_METADATA, |check, key, _, _, _| {
+            check.require_owner(key, &STATES)
         })?;
-        self.each(&RECENT_MARKS, |check, key, _, _, _| check.belongs(key, &STATES))?;
-        // Entries for deleted accounts and mailboxes may be left in both tables.
-        self.each(&ACLS, |check, key, tenant, _, row| {
+        self.check_table(&RECENT_MARKS, |check, key, _, _, _| {
+            check.require_owner(key, &STATES)
+        })?;
+        // Entries for deleted accounts and mailboxes may be left in both `ACLS` and `SHARED`, so they are not counted.
+        self.check_table(&ACLS, |check, key, tenant, _, row| {
             for grantee in row.0.into_keys() {
                 if grantee == ANYONE || check.view.has(&mailbox::account_state(tenant, grantee))? {
                     check.add("indexes of shared mailboxes", key, &grantee, 1);
                 }
             }
-            check.belongs(key, &STATES)
+            check.require_owner(key, &STATES)
         })?;
-        self.each(&SHARED, |check, key, tenant, grantee, row| {
+        self.check_table(&SHARED, |check, key, tenant, grantee, row| {
             for (owner, id) in row.0 {
                 let keys = MailboxKey::new(tenant, owner, id);
                 if check.view.has(&keys.state())? {
@@ -133,44 +135,45 @@ impl StoreCheck<'_> {
             if grantee == ANYONE {
                 return Ok(());
             }
-            check.belongs(key, &ACCOUNT_STATES)
+            check.require_owner(key, &ACCOUNT_STATES)
         })
     }
 
-    fn scripts(&mut self) -> Result<(), Stop> {
-        self.each(&MAIL_RULES, |check, key, _, _, _| {
-            check.belongs(key, &ACCOUNT_STATES)
+    fn check_scripts(&mut self) -> Result<(), Stop> {
+        self.check_table(&MAIL_RULES, |check, key, _, _, _| {
+            check.require_owner(key, &ACCOUNT_STATES)
         })?;
-        self.each(&SCRIPT_LISTS, |check, key, _, _, row| {
+        self.check_table(&SCRIPT_LISTS, |check, key, _, _, row| {
             row.names
                 .iter()
                 .for_each(|name| check.add("lists of scripts", key, name, 1));
-            check.belongs(key, &ACCOUNT_STATES)
+            check.require_owner(key, &ACCOUNT_STATES)
         })?;
-        self.each(&SCRIPTS, |check, _, tenant, (account, name), _| {
+        self.check_table(&SCRIPTS, |check, _, tenant, (account, name), _| {
             check.add("lists of scripts", &script::list(tenant, account), &name, -1);
             Ok(())
         })
     }
 
-    /// Checks that the id of a record has a record in another table.
-    pub(super) fn belongs(&mut self, key: &Key, owners: &TableId) -> Result<(), Stop> {
+    /// Reports a record whose account or mailbox has no record in the table `owners`.
+    pub(super) fn require_owner(&mut self, key: &Key, owners: &TableId) -> Result<(), Stop> {
         let exists = self.view.has(&owners.sibling(key))?;
         self.expect(key, exists, "its account or mailbox does not exist");
         Ok(())
     }
 
-    pub(super) fn message(
+    pub(super) fn check_message(
         &mut self,
         key: &Key,
         tenant: TenantId,
         (_, uid): (MailboxId, Uid),
         row: MailboxMessage,
     ) -> Result<(), Stop> {
-        self.refer(tenant, row.blob());
-        let Some(owner) = self.owner(tenant, key)? else {
+        self.count_reference(tenant, row.blob());
+        let Some(owner) = self.find_mailbox(tenant, key)? else {
             return Ok(());
         };
+
         let summary_key = owner.key.summary(uid);
         self.count("summaries of messages", &summary_key, 1);
         let summary: Option<MessageSummary> = undamaged(self.view, &summary_key)?;
@@ -179,11 +182,14 @@ impl StoreCheck<'_> {
             let size = blob.octets.saturating_add(summary.prefix.len() as u64);
             self.expect(key, row.size == size, "the message has another size");
         }
+
         if row.modseq != row.appended {
             let entry = owner.key.changed(row.modseq, uid);
             self.count("entries of the index of changed messages", &entry, 1);
         }
-        // A mirror may add a message below others, and then raises the floor to its MODSEQ.
+
+        // The MODSEQ at append normally grows with the UID. The exception is a mirrored mailbox, which may add a message with a
+        // lower UID, and then raises `vanished_floor` to that message's MODSEQ.
         let was_placed = owner
             .state
             .is_none_or(|state| owner.newest <= state.vanished_floor);
@@ -193,6 +199,7 @@ impl StoreCheck<'_> {
             newest: row.appended,
             ..owner
         });
+
         let Some(state) = owner.state else {
             self.count("numbers of deleted messages", &owner.key.tombstone(), 1);
             return Ok(());
@@ -207,7 +214,8 @@ impl StoreCheck<'_> {
         self.expect(key, is_numbered, "the message has an unknown keyword");
         let is_counted = row.document < owner.next_document;
         self.expect(key, is_counted, "the document id is ahead of the account's");
-        let (unseen, deleted) = (row.flags.system.unseen(), row.flags.system.deleted());
+        let unseen = row.flags.system.unseen();
+        let deleted = row.flags.system.deleted();
         self.count("numbers of unseen messages", &owner.key.state(), unseen.into());
         self.count(DELETED, &owner.key.state(), deleted.into());
         self.add_usage(
@@ -219,16 +227,16 @@ impl StoreCheck<'_> {
         Ok(())
     }
 
-    pub(super) fn message_indexes(&mut self) -> Result<(), Stop> {
-        self.each(&SUMMARIES, |check, key, _, _, _| {
+    pub(super) fn check_message_indexes(&mut self) -> Result<(), Stop> {
+        self.check_table(&SUMMARIES, |check, key, _, _, _| {
             check.count("summaries of messages", key, -1);
             Ok(())
         })?;
-        self.each(&CHANGED, |check, key, _, _, _| {
+        self.check_table(&CHANGED, |check, key, _, _, _| {
             check.count("entries of the index of changed messages", key, -1);
             Ok(())
         })?;
-        self.each(&VANISHED, |check, key, tenant, _, row| {
+        self.check_table(&VANISHED, |check, key, tenant, _, row| {
             let mut last = Uid::default();
             let is_ascending = row.runs.iter().all(|&(first, end)| {
                 let is_next = last < first && first <= end;
@@ -236,7 +244,7 @@ impl StoreCheck<'_> {
                 is_next
             });
             check.expect(key, is_ascending, "the UIDs are not in order");
-            if let Some(Owner { key, state, .. }) = check.owner(tenant, key)? {
+            if let Some(Owner { key, state, .. }) = check.find_mailbox(tenant, key)? {
                 let counter = if state.is_some() {
                     key.state()
                 } else {
@@ -248,8 +256,9 @@ impl StoreCheck<'_> {
         })
     }
 
-    /// The mailbox of a record whose key begins with one.
-    fn owner(&mut self, tenant: TenantId, key: &Key) -> Result<Option<Owner>, Stop> {
+    /// Looks up the mailbox of a record whose key begins with a mailbox id, and reports the record if that mailbox does not
+    /// exist.
+    fn find_mailbox(&mut self, tenant: TenantId, key: &Key) -> Result<Option<Owner>, Stop> {
         let state_key = STATES.sibling(key);
         let Some((_, id)) = STATES.parse(&state_key.bytes) else {
             return Ok(None);
@@ -260,6 +269,7 @@ impl StoreCheck<'_> {
         {
             return Ok(Some(owner));
         }
+
         let state: Option<MailboxState> = undamaged(self.view, &state_key)?;
         let account = match state {
             Some(state) => Some(state.owner),
@@ -271,6 +281,7 @@ impl StoreCheck<'_> {
             self.mailbox = None;
             return Ok(None);
         };
+
         let keywords: Option<Keywords> = undamaged(self.view, &KEYWORDS.sibling(key))?;
         let counters: Option<AccountState> = undamaged(self.view, &mailbox::account_state(tenant, account))?;
         self.mailbox = Some(Owner {

@@ -1,4 +1,4 @@
-//! Checks the spool, and the references to message data.
+//! Checks the mail queue (spool), and the references to message data.
 
 use message::id::{BlobId, TenantId};
 
@@ -16,14 +16,14 @@ use crate::{
 const REFERENCES: &str = "references to message data";
 
 impl StoreCheck<'_> {
-    pub(super) fn spool(&mut self) -> Result<(), Stop> {
-        self.each(&spool::MESSAGES, |check, key, tenant, id, row| {
-            check.refer(tenant, row.blob(id));
-            check.counter("numbers of pending recipients", key, row.pending);
+    pub(super) fn check_spool(&mut self) -> Result<(), Stop> {
+        self.check_table(&spool::MESSAGES, |check, key, tenant, id, row| {
+            check.count_reference(tenant, row.blob(id));
+            check.subtract_stored("numbers of pending recipients", key, row.pending);
             check.expect(key, row.pending > 0, "the message has no pending recipient");
             Ok(())
         })?;
-        self.each(&RECIPIENTS, |check, key, tenant, (id, number), row| {
+        self.check_table(&RECIPIENTS, |check, key, tenant, (id, number), row| {
             let message_key = spool::message(tenant, id);
             check.count("numbers of pending recipients", &message_key, 1);
             let Some(message) = undamaged::<SpoolMessage>(check.view, &message_key)? else {
@@ -36,24 +36,25 @@ impl StoreCheck<'_> {
             }
             Ok(())
         })?;
-        self.each(&DUE, |check, key, _, _, _| {
+        self.check_table(&DUE, |check, key, _, _, _| {
             check.count("entries of the due index", key, -1);
             Ok(())
         })
     }
 
-    pub(super) fn blobs(&mut self) -> Result<(), Stop> {
-        self.each(&BLOBS, |check, key, tenant, id, row| {
+    pub(super) fn check_blobs(&mut self) -> Result<(), Stop> {
+        self.check_table(&BLOBS, |check, key, tenant, id, row| {
             check.summary.messages += 1;
-            check.counter(REFERENCES, key, row.refs);
+            check.subtract_stored(REFERENCES, key, row.refs);
             check.add_chunks(tenant, id, 0..row.chunks);
             Ok(())
         })?;
-        self.each(&BLOB_TOMBSTONES, |check, _, tenant, id, row| {
+        self.check_table(&BLOB_TOMBSTONES, |check, _, tenant, id, row| {
             check.add_chunks(tenant, id, row.next..row.chunks);
             Ok(())
         })?;
-        // Blobs that are being written.
+
+        // The chunks of blobs that are still being written are accounted for by their upload markers.
         self.tables.insert(*UPLOADS);
         for key in UPLOADS.keys(self.view)? {
             self.count_record()?;
@@ -61,6 +62,7 @@ impl StoreCheck<'_> {
                 self.count("chunks", &chunk?, 1);
             }
         }
+
         self.tables.insert(*CHUNKS);
         for key in CHUNKS.keys(self.view)? {
             self.count_record()?;
@@ -75,8 +77,8 @@ impl StoreCheck<'_> {
         }
     }
 
-    /// Counts a reference to a blob.
-    pub(super) fn refer(&mut self, tenant: TenantId, blob: BlobId) {
+    /// Counts one reference to a blob, to be compared with the reference count in the blob's record.
+    pub(super) fn count_reference(&mut self, tenant: TenantId, blob: BlobId) {
         self.count(REFERENCES, &blob::blob(tenant, blob), 1);
     }
 }

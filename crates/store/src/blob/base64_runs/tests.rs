@@ -27,7 +27,7 @@ fn with_attachment(attachment: &[u8]) -> Vec<u8> {
     [head, attachment, b"\r\n--boundary--\r\n"].concat()
 }
 
-/// Checks that the bytes come back, and returns the width and the lines of each run.
+/// Checks that packing and unpacking restore `raw`, and returns the width and the number of lines of each run.
 fn runs_of(raw: &[u8]) -> Vec<(usize, usize)> {
     let Some(packed) = pack(raw, 1) else {
         return Vec::new();
@@ -114,7 +114,7 @@ fn any_byte_anywhere_in_a_line_comes_back() {
     let raw = lines(&noise(57 * 60), 76, "\r\n");
     for byte in 0..=u8::MAX {
         for column in [0, 1, 31, 32, 74, 75, 76, 77] {
-            // The second is the last line of a block, where the decoder would accept padding.
+            // Line 52 is the last line of a block, where the decoder would accept padding.
             for line in [20, 52] {
                 let mut changed = raw.clone();
                 changed[line * 78 + column] = byte;

@@ -1,10 +1,9 @@
 //! Makes writers wait for the engine's worker thread before its queue is full.
 //!
-//! After each batch, a keyspace with a full memtable asks the worker for a rotation, through a queue of 1,000
-//! slots. When the worker rotates, it puts a flush into the same queue and waits for a slot. If 1,000
-//! batches were written during a long compaction, it waits for itself for ever, and memtables and journal
-//! grow until the memory is used up (fjall 3.1.13, pull request 323). So the requests are counted here, and
-//! writers wait in time.
+//! After each batch, a keyspace with a full memtable asks the worker to rotate the memtable, through a queue of 1,000 slots.
+//! When the worker rotates, it puts a flush into the same queue and waits for a free slot. If 1,000 batches were written during
+//! a long compaction, the worker deadlocks on its own queue, and memtables and journal grow until the memory is used up (fjall
+//! 3.1.13, pull request 323). So this module counts the requests, and makes writers wait before the queue is full.
 
 use std::{
     sync::atomic::{
@@ -21,21 +20,21 @@ use crate::{
     key::Keyspace,
 };
 
-/// Requests that may be in the worker's queue, which has 1,000 slots.
+/// The most rotation requests allowed in the worker's queue, which has 1,000 slots.
 const MAX_REQUESTS: usize = 512;
-/// With this many requests, or an oversized memtable, the worker is assumed to be busy, and full memtables
-/// are sealed here.
+/// With this many requests, or an oversized memtable, the worker is assumed to be busy, and the writer itself seals full
+/// memtables.
 const BUSY_REQUESTS: usize = 64;
-/// How many sealed memtables a keyspace may have; with four the engine makes writers sleep.
+/// How many sealed memtables a keyspace may have. With four, fjall would make writers sleep.
 const MAX_SEALED: usize = 2;
-/// A memtable may grow to this many times its size; then writers wait.
+/// Writers wait when a memtable has grown to this multiple of its configured size.
 const MAX_GROWTH: u64 = 2;
-/// How often a waiting writer checks.
+/// The interval at which a waiting writer checks whether it may continue.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Longer waits are logged.
+/// A writer that waits longer than this logs a warning.
 const LONG_WAIT: Duration = Duration::from_secs(1);
 
-/// Counts the requests to the worker.
+/// Counts the rotation requests that may be in the queue of fjall's worker thread.
 #[derive(Debug, Default)]
 pub(super) struct Backpressure {
     requests: AtomicUsize,
@@ -43,7 +42,7 @@ pub(super) struct Backpressure {
 }
 
 impl Backpressure {
-    /// Waits at most `limit` until a batch may be written; says whether it may.
+    /// Waits at most `limit` until a batch may be written. Returns false on a timeout.
     pub(super) fn wait(
         &self,
         database: &Database,
@@ -53,10 +52,11 @@ impl Backpressure {
         if self.requests.load(Acquire) < BUSY_REQUESTS && !keyspaces.any_oversized() {
             return Ok(true);
         }
+
         let began = Instant::now();
         let mut is_logged = false;
         while !self.make_room(database, keyspaces)? {
-            // Writes nothing, but fails if the engine has failed.
+            // `persist` writes nothing here, but fails if the database has failed, which ends the wait.
             database.persist(PersistMode::Buffer)?;
             if began.elapsed() >= limit {
                 return Ok(false);
@@ -68,6 +68,7 @@ impl Backpressure {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+
         self.waiting.store(false, Release);
         if is_logged {
             tracing::warn!(waited = ?began.elapsed(), "commits continue");
@@ -75,8 +76,8 @@ impl Backpressure {
         Ok(true)
     }
 
-    /// Counts the requests that a batch may have caused.
-    pub(super) fn written(&self, keyspaces: &Keyspaces) {
+    /// Counts the rotation requests that the batch just written may have caused: one for each full memtable.
+    pub(super) fn count_requests(&self, keyspaces: &Keyspaces) {
         let full = Keyspace::ALL
             .iter()
             .filter(|&&space| keyspaces.is_full(space))
@@ -92,14 +93,16 @@ impl Backpressure {
         self.waiting.load(Acquire)
     }
 
+    /// Seals full memtables in place of the busy worker. Returns whether the next batch may be written.
     fn make_room(&self, database: &Database, keyspaces: &Keyspaces) -> Result<bool, fjall::Error> {
         for space in Keyspace::ALL {
-            if keyspaces.is_full(space) && keyspaces.sealed(space) < MAX_SEALED {
+            if keyspaces.is_full(space) && keyspaces.sealed_memtables(space) < MAX_SEALED {
                 keyspaces.of(space).rotate_memtable()?;
             }
         }
-        // Flushes are queued behind the requests that cause them. If none is left and no memtable is full,
-        // the worker has read all requests.
+
+        // Flushes are queued behind the requests that cause them. If no flush is left and no memtable is full, the worker has
+        // read all requests.
         let full = Keyspace::ALL.iter().any(|&space| keyspaces.is_full(space));
         if !full && database.outstanding_flushes() == 0 {
             self.requests.store(0, Release);
@@ -110,7 +113,7 @@ impl Backpressure {
 }
 
 impl Keyspaces {
-    /// Whether a memtable is larger than allowed.
+    /// Whether any keyspace's memtable has grown beyond `MAX_GROWTH` times its configured size.
     fn any_oversized(&self) -> bool {
         Keyspace::ALL
             .iter()

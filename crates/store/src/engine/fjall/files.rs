@@ -1,8 +1,8 @@
-//! Reads the files of a database that fjall may refuse to open: table by table and block by block.
+//! Reads the files of a database that fjall may refuse to open, table by table and block by block.
 //!
-//! Nothing is written. Damaged parts are reported and skipped. If the newest version of a record is lost, an
-//! older one may be read instead, also of a record that was deleted. The formats are those of fjall 3.1 and
-//! lsm-tree 3.1; `lsm-tree` reads the tables.
+//! This module writes nothing. Damaged parts are reported and skipped. If the newest version of a record is lost, an older
+//! version may be read instead, even of a record that was deleted. The file formats are those of fjall 3.1 and lsm-tree 3.1;
+//! the crate `lsm-tree` reads the tables.
 
 use std::{
     fs::{self, File},
@@ -25,11 +25,12 @@ use crate::{
     key::{Key, Keyspace},
 };
 
-/// Open files, and octets of cached blocks.
+/// The most table files that are kept open at a time.
 const OPEN_FILES: usize = 256;
+/// The size in bytes of the cache for blocks of tables.
 const CACHE_OCTETS: u64 = 8 << 20;
 
-/// Shared by the readers of all tables.
+/// The caches that the readers of all tables share.
 struct ScanState {
     cache: Arc<Cache>,
     files: Arc<DescriptorTable>,
@@ -37,8 +38,8 @@ struct ScanState {
 
 type TableRows<'l> = Box<dyn Iterator<Item = lsm_tree::Result<InternalValue>> + 'l>;
 
-/// Gives every record of a database to `each`: first those of the tables, then the changes in the journals.
-/// `lost` is told what cannot be read.
+/// Passes every record of a database to `each`: first the records in the tables, then the changes in the journals. `lost` is
+/// called with a description of each part that cannot be read.
 pub(crate) fn read(
     dir: &Path,
     mut each: impl FnMut(Write) -> Result<(), StoreError>,
@@ -50,7 +51,7 @@ pub(crate) fn read(
     read_journals(dir, &mut each, lost)
 }
 
-/// Gives the wanted records in the tables of one keyspace to `each`. The journals may have later changes of those records.
+/// Passes the wanted records in the tables of one keyspace to `each`. The journals may have later changes of those records.
 pub(crate) fn read_tables(
     dir: &Path,
     space: Keyspace,
@@ -62,19 +63,21 @@ pub(crate) fn read_tables(
         cache: Arc::new(Cache::with_capacity_bytes(CACHE_OCTETS)),
         files: Arc::new(DescriptorTable::new(OPEN_FILES)),
     };
-    // See `journal::keyspace`.
+    // fjall numbers keyspaces from 1, in the order of their creation. `journal::keyspace` is the inverse.
     let number = 1 + Keyspace::ALL.iter().take_while(|other| **other != space).count() as u64;
     let dir = dir.join("keyspaces").join(number.to_string());
-    let tables = tables(&dir, lost).into_iter();
-    let rows: Vec<_> = tables.map(|path| rows(path, number, &shared, lost)).collect();
+    let tables = find_tables(&dir, lost).into_iter();
+    let rows: Vec<_> = tables
+        .map(|path| read_intact_rows(path, number, &shared, lost))
+        .collect();
 
     let mut last = None;
     for row in Merger::new(rows) {
-        // Errors were reported and passed over where they occurred.
+        // No error should arrive here: `read_intact_rows` has reported and skipped damaged rows.
         let Ok(InternalValue { key: stored, value }) = row else {
             break;
         };
-        // The newest version of a key comes first.
+        // The newest version of a key comes first, so further versions are skipped.
         if last.replace(stored.user_key.clone()).as_ref() == Some(&stored.user_key) {
             continue;
         }
@@ -85,18 +88,18 @@ pub(crate) fn read_tables(
 
         let value = match stored.value_type {
             ValueType::Value => Ok(Bytes::from(value)),
-            ValueType::Indirection => separated(&dir, &stored.user_key, &value),
+            ValueType::Indirection => read_separated_value(&dir, &stored.user_key, &value),
             ValueType::Tombstone | ValueType::WeakTombstone => continue,
         };
         match value {
             Ok(value) => each((key, Some(value)))?,
-            Err(why) => lost(format!("data of a message in {}: {why}", dir.display())),
+            Err(error) => lost(format!("data of a message in {}: {error}", dir.display())),
         }
     }
     Ok(())
 }
 
-/// Gives the changes in the journals to `each`, the oldest first.
+/// Passes the changes in the journals to `each`, the oldest first.
 pub(crate) fn read_journals(
     dir: &Path,
     each: &mut impl FnMut(Write) -> Result<(), StoreError>,
@@ -105,13 +108,13 @@ pub(crate) fn read_journals(
     journal::salvage(dir, each, lost)
 }
 
-/// The tables of a keyspace: those that its newest version lists, or all that are there.
-fn tables(dir: &Path, lost: &dyn Fn(String)) -> Vec<PathBuf> {
+/// The paths of a keyspace's tables: the tables in its current version file or, if that is unreadable, all files in its folder.
+fn find_tables(dir: &Path, lost: &dyn Fn(String)) -> Vec<PathBuf> {
     let folder = dir.join("tables");
-    let listed = listed(dir).or_else(|why| {
+    let listed = read_table_list(dir).or_else(|error| {
         let dir = dir.display();
         lost(format!(
-            "the list of tables in {dir}: {why}; deleted records may be back"
+            "the list of tables in {dir}: {error}; deleted records may be back"
         ));
         numbers(&folder, "")
     });
@@ -119,7 +122,8 @@ fn tables(dir: &Path, lost: &dyn Fn(String)) -> Vec<PathBuf> {
     numbers.map(|number| folder.join(number.to_string())).collect()
 }
 
-fn listed(dir: &Path) -> io::Result<Vec<u64>> {
+/// Reads the numbers of a keyspace's tables from the version file that the file `current` names.
+fn read_table_list(dir: &Path) -> io::Result<Vec<u64>> {
     let mut current = File::open(dir.join("current"))?;
     let path = dir.join(format!("v{}", u64::from_le_bytes(take(&mut current)?)));
     let reader = sfa::Reader::new(&path).map_err(io::Error::other)?;
@@ -127,8 +131,10 @@ fn listed(dir: &Path) -> io::Result<Vec<u64>> {
         .toc()
         .section(b"tables")
         .ok_or(io::ErrorKind::InvalidData)?;
+
     let octets = fs::read(&path)?;
     let mut tables = octets.get(tables.pos() as usize..).unwrap_or_default();
+
     let mut listed = Vec::new();
     let [levels] = take(&mut tables)?;
     for _ in 0..levels {
@@ -136,7 +142,7 @@ fn listed(dir: &Path) -> io::Result<Vec<u64>> {
         for _ in 0..runs {
             for _ in 0..u32::from_le_bytes(take(&mut tables)?) {
                 listed.push(u64::from_le_bytes(take(&mut tables)?));
-                // The checksum with its kind, and a sequence number that is 0 here.
+                // Skip the table's checksum with its type (17 bytes), and a sequence number (8 bytes) that is always 0 here.
                 take::<25>(&mut tables)?;
             }
         }
@@ -144,14 +150,20 @@ fn listed(dir: &Path) -> io::Result<Vec<u64>> {
     Ok(listed)
 }
 
-/// The rows in the intact blocks of a table.
-fn rows<'l>(path: PathBuf, keyspace: u64, shared: &ScanState, lost: &'l dyn Fn(String)) -> TableRows<'l> {
+/// Iterates over the rows in the intact blocks of a table file, and reports damaged blocks to `lost`.
+fn read_intact_rows<'l>(
+    path: PathBuf,
+    keyspace: u64,
+    shared: &ScanState,
+    lost: &'l dyn Fn(String),
+) -> TableRows<'l> {
     let recover = || {
-        let (checksum, cache) = (Checksum::from_raw(0), Arc::clone(&shared.cache));
+        let checksum = Checksum::from_raw(0);
+        let cache = Arc::clone(&shared.cache);
         let files = Some(Arc::clone(&shared.files));
         Table::recover(path.clone(), checksum, 0, keyspace, cache, files, false, true)
     };
-    // lsm-tree panics on some damaged files.
+    // lsm-tree panics on some damaged files, so the panic is caught.
     if let Ok(Ok(table)) = catch_unwind(AssertUnwindSafe(recover)) {
         let is_intact = move |row: &lsm_tree::Result<_>| {
             if row.is_err() {
@@ -161,28 +173,31 @@ fn rows<'l>(path: PathBuf, keyspace: u64, shared: &ScanState, lost: &'l dyn Fn(S
         };
         return Box::new(table.iter().filter(is_intact));
     }
+
     lost(format!(
         "records in {}, after the first damaged one",
         path.display()
     ));
-    // The blocks follow each other; the lost index is behind them.
+    // The table's index is lost. It lies behind the data blocks, which can still be scanned in sequence from the start of the
+    // file.
     match Scanner::new(&path, usize::MAX, CompressionType::None, 0) {
         Ok(rows) => Box::new(rows.take_while(Result::is_ok)),
         Err(_) => Box::new(std::iter::empty()),
     }
 }
 
-/// The place of a value in a file of values, as its table has it: offset, file, octets there and in memory.
-pub(super) fn place(value: &[u8]) -> io::Result<(u64, u64, u32, u32)> {
+/// Decodes the pointer that a table holds for a value in a value file. Returns the offset, the file number, the length on disk
+/// and the length in memory.
+pub(super) fn decode_pointer(value: &[u8]) -> io::Result<(u64, u64, u32, u32)> {
     postcard::from_bytes(value).map_err(io::Error::other)
 }
 
-/// A value in a file of values. These are chunks of messages, which have their own checksums.
-fn separated(dir: &Path, key: &[u8], place: &[u8]) -> io::Result<Bytes> {
-    /// Magic, checksum (16), sequence number (8), lengths of the key (2) and of the value (4, 4); then the
-    /// key.
+/// Reads a value from a value file, without verifying fjall's checksum: chunks of messages have their own checksums.
+fn read_separated_value(dir: &Path, key: &[u8], place: &[u8]) -> io::Result<Bytes> {
+    /// The size of a value's header: magic (4), checksum (16), sequence number (8), length of the key (2), and two lengths of
+    /// the value (4 each). The key follows the header.
     const HEAD_OCTETS: u64 = 38;
-    let (offset, file, octets, _) = self::place(place)?;
+    let (offset, file, octets, _) = self::decode_pointer(place)?;
     let path = dir.join("blobs").join(file.to_string());
     let mut value = vec![0; octets as usize];
     File::open(path)?.read_exact_at(&mut value, offset + HEAD_OCTETS + key.len() as u64)?;

@@ -1,7 +1,8 @@
-//! Disk space that is allocated ahead of the journal's end.
+//! Headroom: disk space that is preallocated behind the end of the journal.
 //!
-//! No other program can take it, so deletions can be written on a full disk. And a batch without room is refused before
-//! fjall fails on it. File systems that copy on write keep no such promise; there the write fails, and `recovery` mends that.
+//! No other program can take this space, so deletions can be written even on a full disk. Also, a batch that does not fit is
+//! refused before fjall fails on it. Copy-on-write file systems do not honour preallocation; there the write fails, and the
+//! module `recovery` repairs the database.
 
 use std::{
     fs::File,
@@ -19,11 +20,11 @@ use crate::{disk, engine::StoreError, space::SpaceGauge};
 
 pub(super) struct Headroom {
     dir: PathBuf,
-    /// The journal in which space was allocated last.
+    /// The journal file in which space was last preallocated.
     journal: Option<PathBuf>,
-    /// The offset at which that space ends.
+    /// The offset in the journal at which the preallocated space ends.
     allocated_to: u64,
-    /// Bytes of that space that are unused.
+    /// The bytes of preallocated space that are still unused.
     left: u64,
 }
 
@@ -37,10 +38,10 @@ impl Headroom {
         }
     }
 
-    /// Takes the space for a batch.
+    /// Takes `bytes` of preallocated space for a batch, allocating more if necessary.
     ///
     /// # Errors
-    /// [`StoreError::Full`]
+    /// Returns [`StoreError::Full`] if the disk has no room for the batch.
     pub(super) fn take(&mut self, bytes: u64, gauge: &SpaceGauge) -> Result<(), StoreError> {
         if !self.refill(bytes, gauge) && self.left < bytes && !self.allocate(bytes) {
             return Err(StoreError::Full);
@@ -50,7 +51,7 @@ impl Headroom {
         Ok(())
     }
 
-    /// Moves to a journal that fjall has begun, and allocates what is missing.
+    /// Switches to the newest journal if fjall has begun another one, and tops up the preallocated space.
     pub(super) fn renew(&mut self, gauge: &SpaceGauge) {
         if self.journal.is_some() && journal::newest(&self.dir).ok() != self.journal {
             self.journal = None;
@@ -59,19 +60,20 @@ impl Headroom {
         self.refill(0, gauge);
     }
 
-    /// Says whether most of the headroom is left after so many bytes.
+    /// Tops up the headroom if less than three quarters of it would be left after writing `bytes`. Returns false if the disk is
+    /// too full for that.
     fn refill(&mut self, bytes: u64, gauge: &SpaceGauge) -> bool {
         let wanted = gauge.headroom_bytes();
         if self.left >= bytes + wanted / 4 * 3 || self.allocate(bytes + wanted) {
             return true;
         }
 
-        // New mail is refused from now on, which leaves the rest for deletions.
+        // Measuring the low free space makes the store refuse new mail, which leaves the remaining headroom for deletions.
         gauge.measure();
         false
     }
 
-    /// Extends what is left to so many bytes. Says whether the disk has room.
+    /// Grows the unused preallocated space to `bytes`. Returns false if the disk is full.
     fn allocate(&mut self, bytes: u64) -> bool {
         match self.extend_to(bytes) {
             Ok(()) => {}
@@ -90,7 +92,8 @@ impl Headroom {
         let path = journal::newest(&self.dir)?;
         let file = File::options().write(true).open(&path)?;
         if self.journal.as_ref() != Some(&path) {
-            // A new journal is one large hole that fills from its start. To one that was replayed, fjall appends.
+            // Find the end of the written data. A new journal is one large hole that fills from its start, while fjall appends
+            // to the end of a journal that was replayed.
             self.allocated_to = match seek(&file, SeekFrom::Hole(0)) {
                 Err(Errno::NXIO) => 0,
                 end => end?,

@@ -1,9 +1,11 @@
-//! Reads the journals of fjall 3 (`journal/entry.rs`), for three purposes.
+//! Parses the journals of fjall 3 (its `journal/entry.rs`): to check them at a start, to salvage data, and to recover from a
+//! full disk.
 //!
-//! Before a start they are checked. A crash leaves batches at the end that were never synced, and any page of
-//! them may be missing. fjall would refuse one with a wrong checksum, and drop everything after one that it
-//! cannot parse. So it is decided here what was never synced and is removed, and what is damage and is
-//! refused. Salvage reads whatever changes are intact. And a batch that has failed on a full disk is cut off.
+//! A crash leaves batches at the end of the journal that were never synced, and any page of them may be missing ("torn"). fjall
+//! would refuse a batch with a wrong checksum, and drop everything after a batch that it cannot parse. So before a start, this
+//! module decides which data was never synced and is removed, and which is damaged and stops the start.
+//!
+//! Salvage reads all changes that are still intact. Recovery cuts off a batch whose write has failed on a full disk.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -23,28 +25,30 @@ use crate::{
     sequence,
 };
 
-/// The end of a batch.
+/// The magic bytes that end each batch in a journal.
 const TRAILER: [u8; 4] = *b"FJL\x03";
 
-/// The bytes of a batch besides its items, and of an item besides its key and value.
+/// The bytes that a batch takes in a journal, in addition to its items.
 const BATCH_FRAME: usize = 26;
+/// The bytes that an item takes in a journal, in addition to its key and value.
 const ITEM_FRAME: usize = 21;
 
-/// How much the number of a batch may exceed the one before. Only flushes and compactions use those between.
+/// The largest plausible gap between the numbers of two consecutive batches. Only flushes and compactions use the numbers
+/// between.
 const MAX_STEP: u64 = 1 << 31;
 
-/// No store reaches this number of a batch. At twice as much, the engine panics on every write.
+/// No real store reaches this batch number, so a higher number means damage. At twice this number, fjall panics on every write.
 const MAX_NUMBER: u64 = 1 << 62;
 
-/// The name of a copy of a torn journal; see [`Journals::repair`].
+/// The file name for the copy of a torn journal that [`Journals::repair`] keeps.
 const COPY: &str = "torn-journal";
 
-/// A batch of changes.
+/// One atomic batch of changes, as parsed from a journal.
 struct Batch<'j> {
-    /// Grows from batch to batch.
+    /// fjall's sequence number for the batch, which grows from batch to batch.
     number: u64,
     items: Vec<Item<'j>>,
-    /// Whether its checksum is correct.
+    /// Whether the batch's checksum is correct.
     is_intact: bool,
 }
 
@@ -56,34 +60,41 @@ struct Item<'j> {
 }
 
 impl<'j> Batch<'j> {
-    /// Takes a batch from the front of a journal: a tag, the number of items (4) and the batch's number (8);
-    /// the items; a tag, their checksum (8) and the trailer.
+    /// Parses a batch from the front of `rest`, and advances `rest`. The layout, with sizes in bytes: the tag 1, the number of
+    /// items (4) and the batch's number (8); the items; the tag 3, the checksum of the items (8) and the trailer.
     fn take(rest: &mut &'j [u8]) -> Option<Self> {
         let [1, c0, c1, c2, c3] = take(rest).ok()? else {
             return None;
         };
         let number = u64::from_le_bytes(take(rest).ok()?);
-        let (begin, mut items) = (*rest, Vec::new());
+
+        let begin = *rest;
+        let mut items = Vec::new();
         for _ in 0..u32::from_le_bytes([c0, c1, c2, c3]) {
             items.push(Item::take(rest)?);
         }
         let checksum = xxh3_64(begin.get(..begin.len() - rest.len())?);
+
         let [3] = take(rest).ok()? else { return None };
         let is_intact = u64::from_le_bytes(take(rest).ok()?) == checksum;
-        (take(rest).ok()? == TRAILER).then_some(Self {
+        if take(rest).ok()? != TRAILER {
+            return None;
+        }
+        Some(Self {
             number,
             items,
             is_intact,
         })
     }
 
-    /// Whether its number, which the checksum does not cover, can be the one after `last`.
+    /// Whether the batch's number is plausible after the previous batch's number `last`. The checksum does not cover the
+    /// number.
     fn follows(&self, last: Option<u64>) -> bool {
         let numbers = last.map_or(0..MAX_NUMBER, |last| last + 1..last + MAX_STEP);
         numbers.contains(&self.number)
     }
 
-    /// The newest command in it; a batch of chunks alone has none.
+    /// The sequence number of the newest command in the batch; `None` if the batch has only chunks of messages.
     fn command(&self) -> Option<u64> {
         let record = self.items.iter().rev().find(|item| item.key == sequence::KEY)?;
         sequence::decode(record.value.map(Bytes::copy_from_slice)).ok()
@@ -91,8 +102,9 @@ impl<'j> Batch<'j> {
 }
 
 impl<'j> Item<'j> {
-    /// A tag, the kind of change, compression, keyspace (8), lengths of the key (2) and of the value (4, and
-    /// 4 before compression, which is not used); key and value.
+    /// Parses an item from the front of `rest`. The layout, with sizes in bytes: the tag 2, the kind of change, the
+    /// compression, the keyspace (8), the length of the key (2), and the length of the value both after and before compression
+    /// (4 each, and equal because compression is off); then key and value.
     fn take(rest: &mut &'j [u8]) -> Option<Self> {
         let [2, kind, 0] = take(rest).ok()? else {
             return None;
@@ -103,6 +115,7 @@ impl<'j> Item<'j> {
         if u32::from_le_bytes(take(rest).ok()?) != value {
             return None;
         }
+
         let key = rest.split_off(..usize::from(key))?;
         let value = rest.split_off(..value as usize)?;
         Some(Self {
@@ -119,18 +132,18 @@ impl<'j> Item<'j> {
     }
 }
 
-/// fjall numbers keyspaces as they are created, from 1 on; 0 is its own.
+/// The keyspace with this number. fjall numbers keyspaces from 1 in the order of their creation; 0 is fjall's own.
 fn keyspace(number: u64) -> Option<Keyspace> {
     let index = usize::try_from(number).ok()?.checked_sub(1)?;
     Keyspace::ALL.get(index).copied()
 }
 
-/// The journals of a store.
+/// The result of checking the journals of a store.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Journals {
-    /// The newest command in them.
+    /// The sequence number of the newest command in the intact part of the journals.
     pub(crate) newest: Option<u64>,
-    /// Data that was synced and is damaged: no crash does that.
+    /// Describes damage to data that was already synced, which no crash can cause.
     pub(crate) damage: Option<String>,
     all: Vec<Journal>,
 }
@@ -138,34 +151,46 @@ pub(crate) struct Journals {
 #[derive(Debug, PartialEq, Eq)]
 struct Journal {
     path: PathBuf,
-    /// Octets of the intact batches at its beginning.
+    /// The length in bytes of the intact batches at the beginning of the journal.
     intact: u64,
-    /// Octets up to the preallocated zeros at its end.
+    /// The length in bytes of the journal without the preallocated zeros at its end.
     written: u64,
 }
 
 impl Journals {
     /// Checks all journals, the oldest first, without changing them.
+    ///
+    /// A batch is torn if its checksum or its number is wrong, and everything after it is discarded with it. That is harmless
+    /// if the batch was never synced. If later data proves that a sync had covered the batch, the result has `damage` set.
     pub(crate) fn check(dir: &Path) -> io::Result<Self> {
         let mut found = Self::default();
         let mut last = None;
         for path in journals(dir)? {
             let octets = read(&path)?;
-            // The engine syncs a journal before it writes to the next one.
+            // fjall syncs a journal before it writes to the next journal. So data here means that all earlier journals were
+            // synced.
             if !octets.is_empty() {
-                found.torn_is_damage();
+                found.mark_torn_as_damage();
             }
-            let (mut intact, mut commands, mut synced) = (0, 0, 0);
+
+            // Offsets in this journal: the end of the intact batches, the end of the last batch with commands, and the end of
+            // the data that is known to have been synced.
+            let mut intact = 0;
+            let mut commands = 0;
+            let mut synced = 0;
             let mut is_torn = false;
             let mut rest = octets.as_slice();
             while let Some(batch) = Batch::take(&mut rest) {
                 let at = octets.len() - rest.len();
-                // After commands the committer writes nothing until they are synced.
+
+                // After a batch with commands, the committer writes nothing until that batch is synced. So the existence of
+                // this batch proves the sync. A replica gives no such proof, because it syncs many batches at once.
                 synced = commands;
                 let is_replicated = batch.items.iter().any(|item| item.key == sequence::APPLIED_KEY);
                 if batch.command().is_some() && !is_replicated {
                     commands = at;
                 }
+
                 is_torn |= !batch.is_intact || !batch.follows(last);
                 if !is_torn {
                     intact = at;
@@ -173,13 +198,14 @@ impl Journals {
                     found.newest = found.newest.max(batch.command());
                 }
             }
+
             found.all.push(Journal {
                 path,
                 intact: intact as u64,
                 written: octets.len() as u64,
             });
             if intact < synced {
-                found.torn_is_damage();
+                found.mark_torn_as_damage();
             }
         }
         Ok(found)
@@ -189,10 +215,10 @@ impl Journals {
         self.all.is_empty()
     }
 
-    /// Removes what is torn, so that the engine finds only intact batches, and makes these durable.
+    /// Cuts off the torn part of each journal, so that fjall finds only intact batches, and makes those batches durable.
     ///
-    /// Without an intact command before it, only the engine can tell whether the torn part was durable. In
-    /// case it was, a copy stays for salvage until [`remove_copy`].
+    /// If no intact command precedes the torn part, only the opened engine can tell whether that part was durable. In case it
+    /// was, a copy of the journal is kept for salvage, until [`remove_copy`].
     pub(crate) fn repair(&self) -> io::Result<()> {
         for journal @ Journal { path, intact, .. } in &self.all {
             if self.newest.is_none() && journal.torn_octets() > 0 {
@@ -208,8 +234,8 @@ impl Journals {
         self.all.iter().map(Journal::torn_octets).sum()
     }
 
-    /// Something was written after a sync of all journals so far.
-    fn torn_is_damage(&mut self) {
+    /// Records that the torn data found so far is damage, because later writes prove that the data had been synced.
+    fn mark_torn_as_damage(&mut self) {
         let torn = self.all.iter().find(|journal| journal.torn_octets() > 0);
         self.damage = torn.map(|Journal { path, intact, .. }| {
             format!("{} is damaged after octet {intact}", path.display())
@@ -223,8 +249,8 @@ impl Journal {
     }
 }
 
-/// Removes the batches from number `failed` on from the journals of a closed database. Changes nothing and fails unless
-/// they are intact up to the batch `needed`.
+/// Cuts the batches numbered `failed` and higher from the journals of a closed database. Fails, without changing anything,
+/// unless the journals are intact up to the batch numbered `needed`.
 pub(super) fn cut(dir: &Path, failed: Option<u64>, needed: Option<u64>) -> io::Result<()> {
     let mut newest = None;
     let mut is_cut = false;
@@ -250,7 +276,8 @@ pub(super) fn cut(dir: &Path, failed: Option<u64>, needed: Option<u64>) -> io::R
 
     for (path, length) in lengths {
         let file = OpenOptions::new().write(true).open(path)?;
-        // Even a cut at the end would free the space that is allocated after it.
+        // Truncate only if necessary: even truncating to the current length would free the space that is preallocated behind
+        // the end.
         if file.metadata()?.len() != length {
             file.set_len(length)?;
         }
@@ -266,13 +293,13 @@ pub(super) fn check_durable(dir: &Path) -> io::Result<()> {
     disk::sync_dir(dir)
 }
 
-/// The bytes that a batch takes in a journal.
+/// The bytes that a batch of these writes will take in a journal.
 pub(super) fn size(writes: &[Write]) -> u64 {
     let item = |(key, value): &Write| ITEM_FRAME + key.bytes.len() + value.as_ref().map_or(0, Bytes::len);
     (BATCH_FRAME + writes.iter().map(item).sum::<usize>()) as u64
 }
 
-/// The bytes of all journals.
+/// The total size of all journal files, in bytes.
 pub(super) fn total_size(dir: &Path) -> io::Result<u64> {
     journals(dir)?
         .iter()
@@ -280,12 +307,13 @@ pub(super) fn total_size(dir: &Path) -> io::Result<u64> {
         .sum()
 }
 
-/// The journal that is written to.
+/// The path of the newest journal, to which fjall currently writes.
 pub(super) fn newest(dir: &Path) -> io::Result<PathBuf> {
     journals(dir)?.pop().ok_or_else(|| ErrorKind::NotFound.into())
 }
 
-/// Removes the copy of a torn journal. This must precede new writes, or salvage would replace them with older ones.
+/// Removes the copy of a torn journal. This must happen before new writes, or salvage would replace new records with older ones
+/// from the copy.
 pub(crate) fn remove_copy(dir: &Path) -> io::Result<()> {
     match fs::remove_file(dir.join(COPY)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -293,23 +321,24 @@ pub(crate) fn remove_copy(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Gives every change in the journals to `each`, skipping damaged parts.
+/// Passes every change in the journals to `each`, skipping damaged parts and reporting them to `lost`.
 ///
-/// Checksums are not compared: records and chunks have their own, and one damaged record must not cost the
-/// others of its batch.
+/// The checksums of batches are ignored. Records and chunks have their own checksums, and one damaged record must not cost the
+/// other records of its batch.
 pub(super) fn salvage(
     dir: &Path,
     each: &mut impl FnMut(Write) -> Result<(), StoreError>,
     lost: &dyn Fn(String),
 ) -> Result<(), StoreError> {
     let journals =
-        journals(dir).map_err(|why| StoreError::Unreadable(format!("{}: {why}", dir.display())))?;
+        journals(dir).map_err(|error| StoreError::Unreadable(format!("{}: {error}", dir.display())))?;
     let copy = Some(dir.join(COPY)).filter(|copy| copy.exists());
     for path in journals.into_iter().chain(copy) {
-        let octets = read(&path).unwrap_or_else(|why| {
-            lost(format!("the changes in {}: {why}", path.display()));
+        let octets = read(&path).unwrap_or_else(|error| {
+            lost(format!("the changes in {}: {error}", path.display()));
             Vec::new()
         });
+
         let mut rest = octets.as_slice();
         while !rest.is_empty() {
             let mut next = rest;
@@ -320,6 +349,7 @@ pub(super) fn salvage(
                     .filter_map(Item::write)
                     .try_for_each(&mut *each)?;
             } else {
+                // Skip to the end of the damaged batch, by searching for its trailer.
                 let trailer = rest.windows(TRAILER.len()).position(|octets| octets == TRAILER);
                 next = trailer
                     .and_then(|at| rest.get(at + TRAILER.len()..))
@@ -333,7 +363,7 @@ pub(super) fn salvage(
     Ok(())
 }
 
-/// Has Linux start to write the dirty pages of the newest journal, without waiting for them. posix_fadvise(2)
+/// Asks Linux to start writing the dirty pages of the newest journal, without waiting for them. See posix_fadvise(2).
 pub(super) fn start_writeback(dir: &Path) -> io::Result<()> {
     if let Some(newest) = journals(dir)?.last() {
         rustix::fs::fadvise(File::open(newest)?, 0, None, rustix::fs::Advice::DontNeed)?;
@@ -353,20 +383,22 @@ fn journals(dir: &Path) -> io::Result<Vec<PathBuf>> {
     }
 }
 
-/// Reads a journal up to the preallocated zeros. No batch ends with a zero.
+/// Reads a journal without the preallocated zeros at its end. This cuts no data, because no batch ends with a zero byte.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
-    // Most of the zeros are a hole, which is not read.
+    // Most of the zeros are a hole in a sparse file. Find the end of the last data, so that the hole is not read.
     let mut end = 0;
     while let Ok(data) = seek(&file, SeekFrom::Data(end)) {
         end = seek(&file, SeekFrom::Hole(data))?;
     }
+
     let mut octets = vec![0; end.min(fs::metadata(path)?.len()) as usize];
     file.read_exact_at(&mut octets, 0)?;
-    // By blocks, because there may be megabytes of zeros.
+    // Trim whole blocks first, because there may be megabytes of zeros.
     while octets.ends_with(&[0; 4096]) {
         octets.truncate(octets.len() - 4096);
     }
+
     let written = octets
         .iter()
         .rposition(|&octet| octet != 0)
@@ -375,13 +407,17 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(octets)
 }
 
-/// The numbers of files that are named `<number><ending>`, in order.
+/// The numbers of the files in `dir` that are named `<number><ending>`, in ascending order.
 pub(super) fn numbers(dir: &Path, ending: &str) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(dir)? {
         let name = entry?.file_name();
         let number = name.to_str().and_then(|name| name.strip_suffix(ending));
-        numbers.extend(number.and_then(|number| number.parse::<u64>().ok()));
+        if let Some(number) = number
+            && let Ok(number) = number.parse::<u64>()
+        {
+            numbers.push(number);
+        }
     }
     numbers.sort_unstable();
     Ok(numbers)
@@ -407,7 +443,7 @@ mod tests {
         [item.as_slice(), key, value].concat()
     }
 
-    /// A batch as fjall writes it.
+    /// Encodes a batch as fjall writes it.
     fn batch(number: u64, items: &[Vec<u8>]) -> Vec<u8> {
         let mut batch = vec![1];
         batch.extend_from_slice(&(items.len() as u32).to_le_bytes());
@@ -419,7 +455,8 @@ mod tests {
         batch
     }
 
-    /// A batch with one command, a message that quotes the record of another, and number `10 * command`.
+    /// Encodes a batch numbered `10 * command`, with one command. Its message text quotes the sequence record of another
+    /// command, which must not mislead the parser.
     fn command(command: u64) -> Vec<u8> {
         let sequence = |command| sequence::write(command).1.unwrap();
         let body = [sequence::KEY, &sequence(command + 1000), &[7; 300]].concat();
@@ -436,7 +473,8 @@ mod tests {
         batch
     }
 
-    /// The newest command, the torn octets of each journal, and whether that is damage.
+    /// Checks and repairs these journals. Returns the newest command, the torn bytes of each journal, and whether damage was
+    /// found.
     fn check(journals: &[&[Vec<u8>]]) -> (Option<u64>, Vec<u64>, bool) {
         let dir = tempfile::tempdir().unwrap();
         for (number, batches) in journals.iter().enumerate() {
@@ -488,7 +526,7 @@ mod tests {
             (&[&[command(3), torn(chunk(31)), torn(command(4))]], false),
             (&[&[command(3), torn(command(4)), chunk(41)]], true),
             (&[&[command(3), torn(chunk(31)), command(4), command(5)]], true),
-            // A journal is synced before the next one has anything in it.
+            // A journal is synced before anything is written to the next journal.
             (&[&[command(3), torn(command(4))], &[]], false),
             (&[&[command(3), torn(chunk(31))], &[chunk(32)]], true),
             // The number of a batch has no checksum.

@@ -1,7 +1,7 @@
 //! The engine of a data directory: a fjall database that survives a full disk.
 //!
 //! After one failed write, flush or compaction, fjall refuses all writes. So the database is closed, the failed batch is
-//! removed from the journal, and the database is opened again. Reads go on all the time.
+//! removed from the journal, and the database is opened again. Reads keep working throughout.
 //!
 //! | the database is | writes |
 //! |---|---|
@@ -9,8 +9,8 @@
 //! | closed | fail with [`StoreError::Full`] |
 //! | open without its worker, until there is room for a flush | succeed while the journal has room, and stay in memory |
 //!
-//! Other failures, and any doubt about what is durable, are [`StoreError::Poisoned`]. A kill at any step leaves what a
-//! kill during a write leaves.
+//! Other failures, and any doubt about which data is durable, give [`StoreError::Poisoned`]. If the process is killed during a
+//! recovery, the files are in a state that a kill during a normal write could also leave.
 
 use std::{
     fmt::Display,
@@ -37,18 +37,19 @@ use crate::{
     space::{Space, SpaceGauge},
 };
 
-/// How often the database is looked after while nobody writes, and the least time between two openings.
+/// How often the recovery thread checks the database, and the minimum time between two attempts to reopen the database.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How often the end of other threads' work is checked.
+/// The interval at which closing checks whether other threads have stopped using the database.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Failures that follow each other within this time are taken to have one cause.
+/// Failures that follow each other within this time are assumed to have the same cause.
 const SAME_CAUSE: Duration = Duration::from_secs(10 * 60);
-/// fjall does not say why its worker has failed. After so many failures on a disk with room, space is not the cause.
+/// fjall does not say why its worker has failed. After this many failures on a disk with free space, the store concludes that
+/// lack of space is not the cause, and gives up.
 const MAX_UNEXPLAINED: u32 = 3;
 
 pub(crate) struct RecoveringEngine {
     shared: Arc<Shared>,
-    /// The thread that looks after the database, which ends when the sender is dropped.
+    /// The recovery thread, and a sender whose drop ends that thread.
     watcher: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
 }
 
@@ -56,28 +57,29 @@ struct Shared {
     dir: PathBuf,
     cache_bytes: u64,
     gauge: Arc<SpaceGauge>,
-    /// Locked for writing only to exchange what is in it.
+    /// The open database. The write lock is held only briefly, to swap the contents.
     current: RwLock<Current>,
     /// Held while a batch is written, and while the database is closed or opened.
     writer: Mutex<Writer>,
 }
 
 struct Current {
-    /// Absent while the database is closed.
+    /// `None` while the database is closed.
     engine: Option<Arc<FjallEngine>>,
     trees: Arc<Trees>,
-    /// Those of the databases that were closed.
+    /// The compactions of earlier openings of the database, which have been closed since.
     compactions: Compactions,
 }
 
 struct Writer {
     headroom: Headroom,
-    /// Readers of the closed database that may use files which a compaction has replaced.
+    /// Tracks the readers of the closed database, which may still use files that a compaction has replaced.
     old_readers: Weak<Trees>,
     next_opening: Instant,
     last_failure: Instant,
     unexplained_failures: u32,
-    /// The free bytes with which the worker was last started on a nearly full disk. It gets twice as much the next time.
+    /// The free bytes with which fjall's worker was last started on a nearly full disk. The next attempt waits for twice as
+    /// much.
     tried_with: u64,
     fatal: Option<StoreError>,
 }
@@ -116,9 +118,9 @@ impl RecoveringEngine {
         })
     }
 
-    /// The database, for work that needs its worker.
+    /// Returns the open database for a flush or a compaction. Fails if its worker thread is paused for lack of space.
     fn with_worker(&self) -> Result<Arc<FjallEngine>, StoreError> {
-        let engine = self.shared.writable(&mut self.shared.writer.lock());
+        let engine = self.shared.ensure_writable(&mut self.shared.writer.lock());
         match engine {
             Ok(engine) if engine.worker == Worker::Running => Ok(engine),
             Ok(_) | Err(StoreError::Full) => Err(StoreError::Uncompacted(
@@ -133,7 +135,7 @@ impl Drop for RecoveringEngine {
     fn drop(&mut self) {
         if let Some((stop, thread)) = self.watcher.take() {
             drop(stop);
-            // A panic was reported when it happened.
+            // The result of the join is ignored, because a panic of the thread was reported when it happened.
             drop(thread.join());
         }
     }
@@ -147,7 +149,7 @@ impl Engine for RecoveringEngine {
     fn write(&self, group: Group) -> Result<(), StoreError> {
         let shared = &self.shared;
         let writer = &mut *shared.writer.lock();
-        let engine = shared.writable(writer)?;
+        let engine = shared.ensure_writable(writer)?;
         if engine.would_wait_for_ever() {
             return Err(StoreError::Full);
         }
@@ -174,7 +176,8 @@ impl Engine for RecoveringEngine {
     fn wait_for_room(&self, limit: Duration) -> Result<bool, StoreError> {
         match self.shared.engine().map(|engine| engine.wait_for_room(limit)) {
             Some(Ok(has_room)) => Ok(has_room),
-            // There is no compaction to wait for. The next write deals with the failure.
+            // The database is closed or has failed, so there is no compaction to wait for. The next write deals with the
+            // failure.
             Some(Err(_)) | None => Ok(true),
         }
     }
@@ -204,7 +207,7 @@ impl Engine for RecoveringEngine {
         room: &dyn Fn() -> u64,
         watch: &mut dyn FnMut(Keyspace) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StoreError> {
-        // The database is not held during `watch`, which may wait for a write that closes it.
+        // No reference to the database is held during `watch`, which may wait for a write that needs to close the database.
         reclaim_in_steps(watch, &|space| self.with_worker()?.reclaim_step(space, room))
     }
 
@@ -232,21 +235,21 @@ impl Engine for RecoveringEngine {
 }
 
 impl Shared {
-    /// Recovery cannot wait for a write: the files of a failed compaction fill the disk until the next opening, and no
-    /// mail comes while it is full.
+    /// The loop of the recovery thread. Recovery cannot be left to the next write: the files of a failed compaction fill the
+    /// disk until the database is reopened, and no mail is accepted while the disk is full.
     fn watch(&self, stopped: &mpsc::Receiver<()>) {
         while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let writer = &mut *self.writer.lock();
 
             let round = catch_unwind(AssertUnwindSafe(|| {
-                // The next write reports an error.
-                if self.writable(writer).is_ok() {
+                // An error is ignored here, because the next write reports it.
+                if self.ensure_writable(writer).is_ok() {
                     writer.headroom.renew(&self.gauge);
                 }
             }));
 
             // A recovery that has stopped halfway may have left a failed batch in the journal. So the next write must not
-            // reopen the database: it poisons the store, which ends the process.
+            // reopen the database; instead it poisons the store, which ends the process.
             if round.is_err() {
                 writer.give_up("the recovery thread panicked");
             }
@@ -257,8 +260,9 @@ impl Shared {
         self.current.read().engine.clone()
     }
 
-    /// Takes the steps of a recovery that are possible now, and returns the open database.
-    fn writable(&self, writer: &mut Writer) -> Result<Arc<FjallEngine>, StoreError> {
+    /// Returns the database, ready for writes. If it has failed or is closed, first takes the steps of recovery that are
+    /// possible now.
+    fn ensure_writable(&self, writer: &mut Writer) -> Result<Arc<FjallEngine>, StoreError> {
         if let Some(error) = &writer.fatal {
             return Err(error.clone());
         }
@@ -269,6 +273,7 @@ impl Shared {
                 self.close_failed(writer, &error)?;
             } else if engine.worker == Worker::Paused && writer.may_open() && self.has_room_for_worker(writer)
             {
+                // There is space again: close the database, to reopen it with its worker thread.
                 drop(engine);
                 self.close(writer)?;
             } else {
@@ -285,7 +290,7 @@ impl Shared {
         free > unflushed && (free / 2 > writer.tried_with || self.gauge.space(0) == Space::Enough)
     }
 
-    /// Closes a database that has failed, if a full disk can be the cause.
+    /// Closes a database that has failed, if a full disk may be the cause. Any other failure poisons the store.
     fn close_failed(&self, writer: &mut Writer, error: &fjall::Error) -> Result<(), StoreError> {
         if !is_full(error) && !matches!(error, fjall::Error::Poisoned) {
             return Err(writer.give_up(error));
@@ -301,7 +306,7 @@ impl Shared {
         self.close(writer)
     }
 
-    /// Afterwards the journals have, durably, just the batches that were written without an error.
+    /// Closes the database. Afterwards the journals durably hold exactly the batches that were written without an error.
     fn close(&self, writer: &mut Writer) -> Result<(), StoreError> {
         let mut current = self.current.write();
         current.compactions = current.all_compactions();
@@ -315,7 +320,8 @@ impl Shared {
         let worker = engine.worker;
         let failed_batch = *engine.failed_batch.lock();
 
-        // This ends the worker. It may also write the rest of the failed batch, so that is removed afterwards.
+        // Dropping the engine ends fjall's worker. It may also write the rest of the failed batch, so that batch is cut off
+        // only afterwards.
         drop(engine);
 
         if worker == Worker::Running {
@@ -326,19 +332,21 @@ impl Shared {
         let cut = journal::cut(&self.dir, failed_batch, trees.newest_unflushed());
         cut.map_err(|error| writer.give_up(error))?;
 
-        // The cut has freed the headroom. Take it back before another program does.
+        // Truncating the journal has freed its preallocated space. Allocate that space again before another program takes it.
         writer.headroom = Headroom::new(&self.dir);
         writer.headroom.renew(&self.gauge);
 
         journal::check_durable(&self.dir).map_err(|error| writer.give_up(error))
     }
 
+    /// Reopens the database: with its worker thread if the disk has room for a flush, and otherwise without.
     fn open(&self, writer: &mut Writer) -> Result<Arc<FjallEngine>, StoreError> {
         if !writer.may_open() {
             return Err(StoreError::Full);
         }
 
-        // The old trees would delete these files when they are dropped. By then, new files may have the same names.
+        // Delete the files that compactions have replaced now. The old trees would delete them when dropped, and by then new
+        // files may have the same names.
         let old = Arc::clone(&self.current.read().trees);
         old.delete_replaced_files()
             .map_err(|error| writer.give_up(error))?;
@@ -389,7 +397,8 @@ impl Current {
 }
 
 impl Writer {
-    /// An opening deletes the files that compactions have replaced, so it waits for their readers.
+    /// Whether the database may be reopened now. Opening deletes the files that compactions have replaced, so it waits for
+    /// their readers.
     fn may_open(&self) -> bool {
         self.old_readers.strong_count() == 0 && Instant::now() >= self.next_opening
     }
@@ -408,12 +417,14 @@ impl Writer {
         }
     }
 
-    fn give_up(&mut self, why: impl Display) -> StoreError {
-        self.fatal.insert(StoreError::Poisoned(why.to_string())).clone()
+    fn give_up(&mut self, reason: impl Display) -> StoreError {
+        self.fatal
+            .insert(StoreError::Poisoned(reason.to_string()))
+            .clone()
     }
 }
 
-/// They flush or compact, and notice the failure at their next step.
+/// Waits until no other thread holds the engine. Such threads flush or compact, and notice the failure at their next step.
 fn wait_for_other_users(mut shared: Arc<FjallEngine>) -> FjallEngine {
     loop {
         match Arc::try_unwrap(shared) {

@@ -1,10 +1,8 @@
-//! Copies live values out of files of values that are mostly garbage, so that the next compaction removes the
-//! files.
+//! Copies the live values out of value files that hold much garbage, so that the next compaction can delete the files.
 //!
-//! fjall can do this itself, but then any compaction copies the live part of all such files before it removes
-//! the first. With less free space than that the process ends, and the next start compacts again. So fjall is
-//! told not to ([`STALENESS`](super::STALENESS)), and a compaction filter copies as much as there is space
-//! for.
+//! fjall can do this itself, but then any compaction copies the live part of all such files before it deletes the first file.
+//! With less free space than that, the process ends, and the next start runs the same compaction again. So fjall's own copying
+//! is turned off ([`STALENESS`](super::STALENESS)), and a compaction filter copies only as much as there is space for.
 
 use std::{collections::HashSet, fs};
 
@@ -19,13 +17,14 @@ use lsm_tree::blob_tree::FragmentationMap;
 use super::{files, no_room};
 use crate::{engine::StoreError, key::Keyspace};
 
-/// A file is emptied when one part in so many is garbage.
+/// A value file is emptied when at least 1/`GARBAGE_PART` of its bytes is garbage.
 const GARBAGE_PART: u64 = 4;
 
-/// Octets that are copied at once: some seconds, in which flushes wait. A file has at most 64 MiB.
+/// The most bytes that one compaction copies. That takes some seconds, during which flushes wait. A value file has at most 64
+/// MiB.
 pub(super) const MAX_COPIED_OCTETS: u64 = 256 << 20;
 
-/// The files that the next compaction of a keyspace empties.
+/// Tracks which value files the next compaction of a keyspace empties.
 #[derive(Default)]
 pub(super) struct Relocation {
     next: Mutex<Option<Emptying>>,
@@ -33,17 +32,18 @@ pub(super) struct Relocation {
     emptied: Mutex<HashSet<u64>>,
 }
 
-/// fjall asks this of a compaction filter. No code that can panic runs under the locks.
+/// fjall requires compaction filters to be unwind safe. No code that can panic runs under the locks of a `Relocation`.
 impl std::panic::RefUnwindSafe for Relocation {}
 
-/// Files whose live values are copied.
+/// The value files whose live values one compaction copies, and the tree that they belong to.
 struct Emptying {
     tree: AnyTree,
     files: HashSet<u64>,
 }
 
 impl Relocation {
-    /// Chooses files with at most `room` octets of live values together, those with the fewest first.
+    /// Chooses the value files to empty, beginning with the files that have the least live data. Together they have at most
+    /// `room` bytes of live values.
     pub(super) fn choose(
         &self,
         space: Keyspace,
@@ -53,6 +53,7 @@ impl Relocation {
         let version = tree.current_version();
         let mut emptied = self.emptied.lock();
         emptied.retain(|&id| version.blob_files.contains_key(id));
+
         let mut files = Vec::new();
         for (&id, &garbage) in version.gc_stats().iter() {
             let Some(file) = version.blob_files.get(id).filter(|_| !emptied.contains(&id)) else {
@@ -60,13 +61,15 @@ impl Relocation {
             };
             let mut garbage_of_one = FragmentationMap::default();
             garbage_of_one.insert(id, garbage);
-            let known =
+            let metadata =
                 fs::metadata(file.path()).map_err(|error| StoreError::Uncompacted(error.to_string()))?;
-            let (octets, garbage) = (known.len(), garbage_of_one.stale_bytes());
+            let octets = metadata.len();
+            let garbage = garbage_of_one.stale_bytes();
             if garbage >= octets / GARBAGE_PART {
                 files.push((octets.saturating_sub(garbage), id));
             }
         }
+
         files.sort_unstable();
         let mut left = room.min(MAX_COPIED_OCTETS);
         let mut chosen = HashSet::new();
@@ -81,13 +84,13 @@ impl Relocation {
         Ok(chosen)
     }
 
-    /// The next compaction empties these files.
+    /// Makes the next compaction empty these value files.
     pub(super) fn begin(&self, tree: &AnyTree, files: HashSet<u64>) {
         let tree = tree.clone();
         *self.next.lock() = Some(Emptying { tree, files });
     }
 
-    /// After that compaction; if it succeeded, the files are not chosen again.
+    /// Called after the compaction that [`Self::begin`] prepared. If the compaction succeeded, its files are not chosen again.
     pub(super) fn end(&self, files: HashSet<u64>, is_done: bool) {
         *self.next.lock() = None;
         if is_done {
@@ -106,7 +109,7 @@ impl Factory for Relocation {
     }
 }
 
-/// The filter of one compaction.
+/// The compaction filter that rewrites the values in the chosen files. With `None`, it keeps every item unchanged.
 struct Copier(Option<Emptying>);
 
 impl CompactionFilter for Copier {
@@ -114,8 +117,8 @@ impl CompactionFilter for Copier {
         let Some(emptying) = self.0.as_ref().filter(|_| item.is_indirection()) else {
             return Ok(Verdict::Keep);
         };
-        // An error would end the compaction, and the process if it is the engine's own. A value that cannot
-        // be read stays in its file; `check store` finds it.
+        // Returning an error would end the compaction, and the process too if fjall started the compaction itself. So a value
+        // that cannot be read stays in its file, where `check store` finds it.
         Ok(match emptying.value(&item) {
             Ok(Some(value)) => Verdict::ReplaceValue(value),
             Ok(None) => Verdict::Keep,
@@ -128,11 +131,11 @@ impl CompactionFilter for Copier {
 }
 
 impl Emptying {
-    /// The value of an item, if it is in one of the files.
+    /// Reads the value of an item, if that value lies in one of the files that are being emptied.
     fn value(&self, item: &ItemAccessor<'_>) -> Result<Option<fjall::UserValue>, fjall::LsmError> {
-        // The item does not say in which file its value is.
+        // The item does not say which file holds its value, so look up its pointer in the tree.
         let entry = self.tree.get_internal_entry(item.key(), SeqNo::MAX)?;
-        let file = entry.and_then(|entry| files::place(&entry.value).ok());
+        let file = entry.and_then(|entry| files::decode_pointer(&entry.value).ok());
         file.filter(|(_, file, ..)| self.files.contains(file))
             .map(|_| item.value())
             .transpose()

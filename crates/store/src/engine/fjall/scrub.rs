@@ -1,4 +1,4 @@
-//! Removes all replaced and deleted values from journals, tables and files of values.
+//! Erases all replaced and deleted values from fjall's journals, tables and value files.
 
 use std::{collections::HashSet, fs, sync::Arc, thread, time::Duration};
 
@@ -13,14 +13,16 @@ use crate::{
     key::Keyspace,
 };
 
-/// More than a journal has room for.
+/// The most filler values written to force a new journal. Together they are larger than a journal.
 const MAX_FILLERS: usize = 80;
-/// The longest pause while a snapshot is waited for. That of a backup can last hours.
+/// The longest pause between two checks whether old snapshots are gone. The snapshot of a backup can last for hours.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
-/// The open database. It is asked for at each step, because a full disk closes it.
+/// Returns the open database. It is called anew at each step, because a full disk closes the database.
 type Current<'c> = &'c dyn Fn() -> Result<Arc<FjallEngine>, StoreError>;
 
+/// Rewrites the store's files in three steps: forces a new journal, compacts the tables of each keyspace, and replaces the
+/// value files that hold garbage. Between the steps it waits for older snapshots, which keep old values alive.
 pub(super) fn run(
     writer: &dyn Engine,
     engine: Current<'_>,
@@ -29,7 +31,7 @@ pub(super) fn run(
     let dir = engine()?.dir.clone();
     let old_journal = journal::newest(&dir).map_err(failed)?;
 
-    // fjall begins a new journal only at a flush that finds the old one full.
+    // fjall begins a new journal only at a flush that finds the old journal full, so fill it with dummy values.
     let filler = Bytes::from(vec![0xff; memtable_octets(Keyspace::Meta) as usize]);
     for _ in 0..MAX_FILLERS {
         if journal::newest(&dir).map_err(failed)? != old_journal {
@@ -38,16 +40,16 @@ pub(super) fn run(
         writer.write(Group::new(vec![(unused_key(), Some(filler.clone()))], false))?;
         engine()?.flush_keyspace(Keyspace::Meta)?;
     }
-    outlast_snapshots(engine)?;
+    wait_for_old_snapshots(engine)?;
 
     for space in Keyspace::ALL {
         engine()?.compact(space, room())?;
         let mut files = engine()?.files_with_garbage(space);
         while !files.is_empty() {
-            outlast_snapshots(engine)?;
+            wait_for_old_snapshots(engine)?;
             engine()?.replace_files(space, &mut files, room())?;
         }
-        outlast_snapshots(engine)?;
+        wait_for_old_snapshots(engine)?;
     }
 
     if old_journal.exists() {
@@ -56,8 +58,8 @@ pub(super) fn run(
     Ok(())
 }
 
-/// Waits until nobody reads an earlier state, and deletes the files that only such a reader needed.
-fn outlast_snapshots(engine: Current<'_>) -> Result<(), StoreError> {
+/// Waits until no snapshot from before this call is left, and deletes the files that only those snapshots needed.
+fn wait_for_old_snapshots(engine: Current<'_>) -> Result<(), StoreError> {
     let now = engine()?.database.seqno();
     let mut pause = Duration::from_millis(1);
     loop {
@@ -87,7 +89,7 @@ impl FjallEngine {
             .collect()
     }
 
-    /// Copies the live values out of as many of these files as there is room for, and takes those from the set.
+    /// Copies the live values out of as many of `files` as there is room for, and removes the replaced files from the set.
     fn replace_files(&self, space: Keyspace, files: &mut HashSet<u64>, room: u64) -> Result<(), StoreError> {
         let keyspace = self.keyspaces.of(space);
         let chosen = self.files_that_fit(space, files, room)?;
@@ -98,7 +100,7 @@ impl FjallEngine {
             compacted?;
         }
 
-        // A file is dropped by the compaction after the one that has emptied it.
+        // fjall deletes an emptied value file only in the next compaction, so compact once more.
         keyspace.major_compact().map_err(uncompacted)?;
         let version = keyspace.tree.current_version();
         let before = files.len();
@@ -115,7 +117,7 @@ impl FjallEngine {
         files: &HashSet<u64>,
         room: u64,
     ) -> Result<HashSet<u64>, StoreError> {
-        // The tables are written twice.
+        // `replace_files` compacts twice, so each compaction may use only half of the room.
         let room = self.keyspaces.room_beside_tables(space, room / 2)?;
         let version = self.keyspaces.of(space).tree.current_version();
 
@@ -137,6 +139,6 @@ impl FjallEngine {
     }
 }
 
-fn failed(why: impl std::fmt::Display) -> StoreError {
-    StoreError::Uncompacted(why.to_string())
+fn failed(reason: impl std::fmt::Display) -> StoreError {
+    StoreError::Uncompacted(reason.to_string())
 }

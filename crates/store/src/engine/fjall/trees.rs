@@ -1,5 +1,5 @@
-//! Reads. They use the trees of fjall's keyspaces, which hold neither its lock nor its journal. So they go on while the
-//! database is closed and opened again, and a snapshot outlives that.
+//! Reads from fjall. They go directly to the LSM trees of fjall's keyspaces, which hold neither the database's lock nor its
+//! journal. So reads keep working, and snapshots stay valid, while the database is closed and opened again.
 
 use std::{
     any::Any,
@@ -16,17 +16,18 @@ use crate::{
     prefetch::FileRange,
 };
 
-/// The trees of one opening of the database.
+/// The LSM trees of all keyspaces, from one opening of the database.
 pub(super) struct Trees {
-    /// In the order of [`Keyspace::ALL`].
+    /// One tree for each keyspace, in the order of [`Keyspace::ALL`].
     all: Vec<AnyTree>,
-    /// Keeps the next opening from deleting the files that these trees read.
+    /// Keeps the next opening of the database from deleting the files that these trees still read.
     successor: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
 struct TreesSnapshot {
     trees: Arc<Trees>,
-    /// Absent while the database is closed, because nothing changes then.
+    /// fjall's snapshot. `None` if the database was closed when the snapshot was taken, because a closed database does not
+    /// change.
     moment: Option<fjall::Snapshot>,
 }
 
@@ -38,7 +39,8 @@ impl Trees {
         })
     }
 
-    /// The same trees, with a count of readers of their own.
+    /// A new handle to the same trees with its own reference count, so that earlier readers can be counted apart from later
+    /// ones.
     pub(super) fn for_new_readers(&self) -> Arc<Self> {
         Self::new(self.all.clone())
     }
@@ -74,12 +76,12 @@ impl Trees {
         Keyspace::ALL.map(space_use).into()
     }
 
-    /// About the bytes that a flush of all memtables writes.
+    /// An estimate of the bytes that a flush of all memtables would write.
     pub(super) fn unflushed_bytes(&self) -> u64 {
         self.all.iter().map(AnyTree::version_memtable_size_sum).sum()
     }
 
-    /// The number of the newest batch that no table has.
+    /// The sequence number of the newest batch that is still only in a memtable and the journal, and not yet in a table.
     pub(super) fn newest_unflushed(&self) -> Option<SeqNo> {
         self.all
             .iter()
@@ -87,7 +89,8 @@ impl Trees {
             .max()
     }
 
-    /// Deletes the files that compactions have replaced. No snapshot of an open database may be left.
+    /// Deletes the files that compactions have replaced. The caller must ensure that no snapshot from when the database was
+    /// open is left.
     pub(super) fn delete_replaced_files(&self) -> lsm_tree::Result<()> {
         for tree in &self.all {
             let folder = &tree.tree_config().path;
@@ -96,8 +99,8 @@ impl Trees {
         Ok(())
     }
 
-    /// Keeps the files with which `next` has just been opened, for as long as these trees have a reader. That counts as a
-    /// reader of `next`.
+    /// Keeps the files with which `next` has just been opened, for as long as `self` has readers. Those readers then count as
+    /// readers of `next` too.
     pub(super) fn keep_files_of(&self, next: &Arc<Self>) {
         let first_version = |tree: &AnyTree| tree.get_version_history_lock().get_version_for_snapshot(0);
         let versions: Vec<_> = next.all.iter().map(first_version).collect();

@@ -1,5 +1,5 @@
-//! Finds and reads the values that lsm-tree stores apart from their keys. It offers neither, so this follows the format of its
-//! files, which its pinned version fixes.
+//! Locates and reads the large values that lsm-tree stores in value files, apart from their keys. lsm-tree has no API for
+//! either, so this module follows its file format, which is stable because the version of lsm-tree is pinned.
 
 use std::{fs::File, os::unix::fs::FileExt as _};
 
@@ -9,14 +9,16 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::prefetch::FileRange;
 
-/// A value is preceded by its key, and that by a header: 4 bytes that mark it, the checksum of key and value, and three numbers.
+/// The size of the header in a value file. The header has 4 magic bytes, the checksum of key and value, and three numbers. The
+/// key and the value follow it.
 const HEADER_BYTES: usize = 38;
 const CHECKSUM: std::ops::Range<usize> = 4..20;
 
-/// Larger values are read past fjall's cache, where they would displace the records. The kernel caches them anyway.
+/// Values larger than this bypass fjall's cache, where they would evict the records. The kernel's page cache holds them anyway.
 const MAX_CACHED_BYTES: u32 = 8 << 10;
 
-/// What an entry has in place of its value. postcard reads its variable-length integers.
+/// The pointer into a value file that a tree's entry has in place of a large value. postcard can decode its variable-length
+/// integers.
 #[derive(serde::Deserialize)]
 struct Pointer {
     offset: u64,
@@ -33,7 +35,7 @@ impl Pointer {
     }
 }
 
-/// Where the value of an entry is, with its header and key.
+/// The range in a value file that holds an entry's value, including header and key.
 pub(super) fn locate(tree: &AnyTree, entry: &InternalValue) -> Option<FileRange> {
     let Pointer { offset, file, length } = Pointer::of(entry)?;
     Some(FileRange {
@@ -43,8 +45,8 @@ pub(super) fn locate(tree: &AnyTree, entry: &InternalValue) -> Option<FileRange>
     })
 }
 
-/// The value of an entry, if it is large. After any failure the caller asks lsm-tree, which reports damage, and can still read a
-/// file that a compaction has just replaced.
+/// Reads an entry's value directly from its value file, if the value is large. Returns `None` after any failure. The caller
+/// then asks lsm-tree, which reports damage, and can still read a file that a compaction has just replaced.
 pub(super) fn read_large(tree: &AnyTree, entry: &InternalValue) -> Option<Bytes> {
     Pointer::of(entry).filter(|pointer| pointer.length > MAX_CACHED_BYTES)?;
     let range = locate(tree, entry)?;
@@ -57,7 +59,10 @@ pub(super) fn read_large(tree: &AnyTree, entry: &InternalValue) -> Option<Bytes>
     let key = &*entry.key.user_key;
     let (header, content) = stored.split_at_checked(HEADER_BYTES)?;
     let is_intact = content.starts_with(key) && *header.get(CHECKSUM)? == xxh3_128(content).to_le_bytes();
-    is_intact.then(|| Bytes::from(stored).slice(HEADER_BYTES + key.len()..))
+    if !is_intact {
+        return None;
+    }
+    Some(Bytes::from(stored).slice(HEADER_BYTES + key.len()..))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use crate::{
     key::Key,
 };
 
-/// How long anything here may take before it is taken for stuck.
+/// A wait in these tests that takes longer than this counts as a deadlock.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 fn key(space: Keyspace, n: u64) -> Key {
@@ -26,7 +26,7 @@ fn put(space: Keyspace, n: u64, octets: usize) -> Vec<Write> {
     vec![(key(space, n), Some(Bytes::from(vec![0x5a; octets])))]
 }
 
-/// Waits until something holds.
+/// Waits until the condition `holds` is true, and fails the test after `DEADLINE`.
 fn until(what: &str, holds: impl Fn() -> bool) {
     let began = Instant::now();
     while !holds() {
@@ -35,17 +35,17 @@ fn until(what: &str, holds: impl Fn() -> bool) {
     }
 }
 
-/// Octets in all memtables of a keyspace, by the engine's own account of them.
+/// The bytes in all memtables of a keyspace, as fjall counts them.
 fn held(engine: &FjallEngine, space: Keyspace) -> u64 {
     engine.keyspaces.of(space).tree.version_memtable_size_sum()
 }
 
-/// Holds the worker up in a flush, lets a writer run against it, and lets go; says how much was held in
-/// memory.
+/// Blocks fjall's worker in a flush, writes batches until the writer has to wait, and then unblocks the worker. Returns the
+/// bytes that were in memtables while the writer waited.
 fn with_blocked_worker(space: Keyspace, octets: usize, batches: u64) -> u64 {
     let dir = tempfile::tempdir().unwrap();
     let engine = Arc::new(FjallEngine::open(dir.path(), 1 << 20).unwrap());
-    // Whoever has this lock flushes this keyspace: the worker waits for it as it does for a long compaction.
+    // Holding a keyspace's flush lock blocks the worker, just as a long compaction would.
     let directory = engine.keyspaces.of(Keyspace::Directory).clone();
     let lock = directory.tree.get_flush_lock();
     let group = Group::new(put(Keyspace::Directory, 0, 10), false);
@@ -73,9 +73,9 @@ fn with_blocked_worker(space: Keyspace, octets: usize, batches: u64) -> u64 {
     over.recv_timeout(DEADLINE).expect("the writer is stuck");
     writer.join().unwrap();
     until("the worker has read everything", || {
-        engine.database.outstanding_flushes() == 0 && engine.keyspaces.sealed(space) == 0
+        engine.database.outstanding_flushes() == 0 && engine.keyspaces.sealed_memtables(space) == 0
     });
-    // The worker still runs.
+    // Check that the worker is still alive, and that no write was lost.
     engine.compact(space, u64::MAX).unwrap();
     for n in 0..batches {
         assert_eq!(
@@ -88,7 +88,7 @@ fn with_blocked_worker(space: Keyspace, octets: usize, batches: u64) -> u64 {
 
 #[test]
 fn many_small_batches_do_not_deadlock_a_busy_worker() {
-    // The first fills the memtables of the keyspace, the others ask for a rotation each.
+    // The first batches fill the memtables of the keyspace, and each later batch requests a rotation.
     let most = with_blocked_worker(Keyspace::Meta, 3_000, 5_000);
     assert!(most > 2 << 20, "{most}: memtables were not sealed in its place");
 }
