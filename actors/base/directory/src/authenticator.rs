@@ -80,9 +80,9 @@ pub enum Msg {
     Admitted(AdmittedAttempt),
     /// From the actor's own task: a password has been checked, by hashing or by an LDAP bind.
     Hashed(HashedAttempt),
-    /// A SASL exchange has succeeded.
+    /// Reports a successful SASL exchange, so that the throttle remembers the client.
     Succeeded(LoginAttempt),
-    /// A SASL exchange has failed.
+    /// Reports a failed SASL exchange, so that the throttle counts the failure.
     Failed {
         /// The login attempt whose failure is counted.
         attempt: LoginAttempt,
@@ -152,7 +152,7 @@ pub enum VerifierResult {
 /// Arguments of the authenticator.
 #[derive(Clone)]
 pub struct Args {
-    /// The clock of the process.
+    /// The clock by which failed logins, cached passwords and app passwords expire.
     pub clock: Clock,
     /// The directory in which accounts and password hashes are looked up.
     pub directory: Directory,

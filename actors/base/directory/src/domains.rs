@@ -180,7 +180,7 @@ pub struct DomainDetails {
     catch_all: Option<String>,
     /// The main domain, if this domain is an alias domain.
     alias_of: Option<String>,
-    /// The first 1000 addresses.
+    /// The first 1000 addresses of the domain.
     addresses: Vec<AddressRow>,
 }
 

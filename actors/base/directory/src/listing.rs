@@ -20,7 +20,7 @@ use store::{
 pub(crate) use self::source::AddressSource;
 use super::tenants::listed;
 
-/// The options of a list.
+/// The options that filter and page the result of a list command.
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct Listing {
     /// Only of this tenant

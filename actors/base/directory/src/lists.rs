@@ -52,7 +52,7 @@ pub struct ListPost<'p> {
     pub screening: &'p Screening,
 }
 
-/// What happens to a post.
+/// Whether a post to a mailing list is distributed, held or refused.
 pub enum PostVerdict {
     /// The post is sent to the members.
     Distribute,

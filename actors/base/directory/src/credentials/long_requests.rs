@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::{CredentialRef, Ended, Purpose};
 use crate::Directory;
 
-/// How often work that waits for another server checks its credential.
+/// How often a request checks its credential while the request waits, such as for the other server of an import.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The credential of a long-running request, together with the directory and clock that are needed to check it.

@@ -60,24 +60,25 @@ impl From<CollectionAccess> for AccessLevel {
     }
 }
 
-/// The fields of a request that restrict an app password or a token. With any of them, it may do only what they name.
+/// The fields of a request that restrict an app password or a token. If any of these fields is given, the credential may do only
+/// what the fields allow.
 #[derive(Default, Deserialize, JsonSchema)]
 pub struct RestrictionOptions {
-    /// Restrict it: it reads all folders, or those of --folder, and changes nothing in them
+    /// Restrict the password or token: it reads all folders, or those of --folder, and changes nothing in them
     #[serde(default)]
     read_only: bool,
-    /// Restrict it: it reads, adds, flags, moves and deletes mail in this folder, without subfolders; may be repeated
+    /// Restrict the password or token: it reads, adds, flags, moves and deletes mail in this folder, without subfolders; may be repeated
     #[serde(default)]
     folder: Vec<String>,
-    /// Restrict it: it adds messages to Drafts, without reading those that are there
+    /// Restrict the password or token: it adds messages to Drafts, without reading those that are there
     #[serde(default)]
     drafts: bool,
-    /// Restrict it: it sends from this address; may be repeated
+    /// Restrict the password or token: it sends from this address; may be repeated
     #[serde(default)]
     send_from: Vec<Arg<EmailAddress>>,
-    /// Restrict it: it has this access to calendars and tasks
+    /// Restrict the password or token: it has this access to calendars and tasks
     calendars: Option<CollectionAccess>,
-    /// Restrict it: it has this access to contacts
+    /// Restrict the password or token: it has this access to contacts
     contacts: Option<CollectionAccess>,
 }
 
@@ -104,12 +105,12 @@ impl From<McpScopeName> for McpScope {
     }
 }
 
-/// The fields of a request that restrict a token, or make it one for MCP.
+/// The fields of a request that restrict a token, or make a token for an AI assistant (MCP).
 #[derive(Deserialize, JsonSchema)]
 pub struct TokenRestrictionOptions {
     #[serde(flatten)]
     common: RestrictionOptions,
-    /// Make it a token for an AI assistant, which opens only /mcp, with these tools; may be repeated
+    /// Make a token for an AI assistant, which opens only /mcp, with these tools; may be repeated
     #[serde(default)]
     mcp: Vec<McpScopeName>,
     /// With --mcp read: the assistant reads all folders, not only those of --folder

@@ -37,7 +37,7 @@ enum ListPolicy {
     Moderated,
 }
 
-/// The settings that can be given.
+/// The settings of a mailing list that a request can give.
 #[derive(Deserialize, JsonSchema)]
 struct ListOptions {
     /// Who may post (at first: members)

@@ -18,15 +18,16 @@ use crate::{
 /// What a restricted app password or token may do.
 #[derive(Default, Serialize, JsonSchema)]
 pub struct RestrictionDetails {
-    /// Whether it reads every folder.
+    /// Whether the credential may read every folder.
     all_folders: bool,
-    /// The folders that it only reads. Deleted ones are left out. Callers who may not read the account's mail get ids, not names.
+    /// The folders that the credential may only read. Deleted folders are left out. Callers who may not read the account's mail get
+    /// ids, not names.
     read: Vec<String>,
-    /// The folders whose messages it also changes.
+    /// The folders whose messages the credential may also change.
     write: Vec<String>,
-    /// Whether it adds messages to Drafts.
+    /// Whether the credential may add messages to Drafts.
     drafts: bool,
-    /// The addresses from which it sends.
+    /// The addresses from which the credential may send.
     send_from: Vec<String>,
     calendars: Option<CollectionAccess>,
     contacts: Option<CollectionAccess>,
@@ -34,9 +35,10 @@ pub struct RestrictionDetails {
     mcp: Vec<&'static str>,
     /// Whether the record of the restriction is lost. The credential then opens nothing.
     damaged: bool,
-    /// How many of its folders were deleted. A folder that is created again or recovered is another one, and stays closed.
+    /// How many of the restriction's folders were deleted. A folder that is created again or recovered has a new id, and stays closed
+    /// to the credential.
     deleted_folders: usize,
-    /// The addresses that it names, but from which the account may no longer send. They are not in `send_from`.
+    /// The addresses that the restriction names, but from which the account may no longer send. They are not in `send_from`.
     lost_senders: Vec<String>,
 }
 

@@ -189,7 +189,7 @@ fn split_words(text: &str) -> Vec<String> {
 
 fn indexed_words(address: &EmailAddress, name: &str) -> Vec<String> {
     let mut all = split_words(&format!(".{}.{name}.", address.local().folded()));
-    // The domain counts as one word, which saves postings.
+    // Index the whole domain as one word, so that each address needs fewer entries in the inverted index.
     if let Some(domain) = address.domain().name() {
         let mut spellings = format!(".{domain}.");
         if domain.as_str().contains("xn--") {

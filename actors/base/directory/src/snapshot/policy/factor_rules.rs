@@ -28,7 +28,7 @@ impl PolicyIndex {
 }
 
 impl DirectorySnapshot {
-    /// The rule of a tenant about second factors, if it ever had one.
+    /// A tenant's rule about second factors. `None` if the tenant has never set such a rule.
     pub fn factor_rule(&self, tenant: TenantId) -> Option<&FactorRule> {
         self.policy.factor_rules.get(&tenant)
     }
