@@ -48,7 +48,7 @@ use crate::{
     blob::{BlobError, BucketError},
     disk::{self, Lock},
     engine::StoreError,
-    open::OpenError,
+    layout::OpenError,
     record::{self, Record},
 };
 

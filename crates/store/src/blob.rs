@@ -10,6 +10,7 @@ pub(crate) mod chunk;
 pub(crate) mod cipher;
 mod compression;
 mod direct;
+mod held;
 pub(crate) mod key_changes;
 pub(crate) mod keyring;
 mod pending;
@@ -31,7 +32,7 @@ pub use self::{
     writer::BlobWriter,
 };
 pub(crate) use self::{
-    direct::HeldChunks,
+    held::HeldChunks,
     keyring::{Keyring, is_encrypted, key_records},
     reader::locate,
 };

@@ -25,21 +25,26 @@ use message::id::CommandId;
 use crate::{
     apply::{Applied, Outcome, Rejected, USUAL_WRITES, Writes, bounded, octets_of},
     command::Proposal,
-    engine::{Group, StoreError, Write, remote::MAX_KEY_BYTES},
+    engine::{Group, StoreError, Write, remote::MAX_KEY_BYTES, sequence},
     feed::Committed,
     key::{self, Key},
+    mark::Mark,
     propose::ProposeError,
     queue::{Queued, Reply, Task},
     record,
     sealing::{Sealer, seal_records, unreadable},
-    sequence::{self, Mark},
-    shard::StoredValues,
     shared::Core,
 };
 
 /// How long commands wait for the engine to accept writes. After that, commands are refused until the engine can take a batch
 /// again. An SMTP client waits ten minutes for the reply to its message (RFC 5321 §4.5.3.2.6).
 const MAX_WAIT: Duration = Duration::from_secs(4 * 60);
+
+/// A function that reads the newest stored value of a key.
+pub type StoredValues<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, StoreError> + Sync + 'r;
+
+/// A function that looks a key up in a cache: `None` if the key is not cached, and `Some(None)` if it is known not to exist.
+pub type CachedValues<'r> = dyn Fn(&Key) -> Option<Option<Bytes>> + 'r;
 
 /// The state of the committer thread.
 pub(crate) struct Committer {

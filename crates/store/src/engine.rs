@@ -3,6 +3,7 @@
 pub mod fjall;
 pub mod memory;
 pub mod remote;
+pub(crate) mod sequence;
 
 use std::{ops::ControlFlow, time::Duration};
 

@@ -1,7 +1,8 @@
 //! Durable storage of accounts, mail, the queue and the audit log. Start at [`Store`](store::Store).
 //!
-//! Every change is a [`Command`](command::Command). The committer thread applies one command after another, writes
-//! those that waited together as one batch, and answers when it is durable. Reads use a snapshot and never wait for it.
+//! Every change is a [`Command`](command::Command). The committer thread applies one command after another, writes the commands
+//! that waited together as one batch, and answers when the batch is durable. Reads use a snapshot and never wait for the
+//! committer.
 //!
 //! | subject | modules |
 //! |---|---|
@@ -42,8 +43,11 @@ pub mod verify;
 pub mod view;
 
 mod committer;
+mod format;
+mod layout;
 mod literal;
+mod mark;
+mod outage;
 mod queue;
 mod rebuild;
-mod sequence;
 mod shared;

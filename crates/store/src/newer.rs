@@ -24,7 +24,9 @@ use crate::{
         Engine as _, Group, Snapshot, StoreError, Write,
         fjall::{files, journal::Journals},
         memory::MemoryEngine,
+        sequence,
     },
+    format::newest_of,
     key::{
         AnyTable, Key, Keyspace, SYSTEM_TENANT,
         access::{CREDENTIALS, PASSKEYS, ROLES, SECOND_FACTORS},
@@ -40,9 +42,10 @@ use crate::{
         tenant::PLANS,
         trail::AUDIT,
     },
-    open::{Layout, OpenError, format::newest_of, remote::restoring_key},
+    layout::{Layout, OpenError},
+    mark::Mark,
+    open::remote::restoring_key,
     record::mailbox::Uid,
-    sequence::{self, Mark},
     store::Store,
     view::View,
 };

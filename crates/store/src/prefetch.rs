@@ -41,10 +41,10 @@ pub struct FileRange {
 /// How the kernel is asked to prefetch values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PrefetchMethod {
-    /// With one `posix_fadvise` call for each value.
+    /// Prefetches with one `posix_fadvise` call for each value.
     #[default]
     SystemCalls,
-    /// With one io_uring submission for all values.
+    /// Prefetches all values with one io_uring submission.
     IoUring,
 }
 

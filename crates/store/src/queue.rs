@@ -8,7 +8,10 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
-use crate::{apply::Outcome, command::Proposal, key::Key, options::Options, propose::ProposeError};
+use crate::{
+    apply::Outcome, command::Proposal, engine::remote::QueueControl, key::Key, options::Options,
+    propose::ProposeError,
+};
 
 /// The answer to a task: the outcome of a command, if there is one.
 pub type Reply = Result<Option<Outcome>, ProposeError>;
@@ -203,14 +206,6 @@ impl Queue {
         self.closing.notify_waiters();
     }
 
-    /// Whether the store is being closed, or has failed.
-    pub(crate) fn is_ending(&self) -> bool {
-        matches!(
-            self.lock().closed,
-            Some(ProposeError::Unknown | ProposeError::Poisoned)
-        )
-    }
-
     /// Accepts tasks again, unless the store has failed.
     pub(crate) fn reopen(&self) {
         self.lock()
@@ -218,8 +213,27 @@ impl Queue {
             .take_if(|error| *error != ProposeError::Poisoned);
     }
 
-    /// Closes the queue, and answers both waiting and new tasks with `error`.
-    pub(crate) fn refuse(&self, error: &ProposeError) {
+    /// The number of waiting tasks, and their total size in bytes.
+    pub(crate) fn depth(&self) -> (usize, usize) {
+        let waiting = self.lock();
+        (waiting.tasks.len(), waiting.octets)
+    }
+
+    /// Locks the queue. No code that can panic runs while this lock is held.
+    fn lock(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock()
+    }
+}
+
+impl QueueControl for Queue {
+    fn is_ending(&self) -> bool {
+        matches!(
+            self.lock().closed,
+            Some(ProposeError::Unknown | ProposeError::Poisoned)
+        )
+    }
+
+    fn refuse(&self, error: &ProposeError) {
         let mut waiting = self.lock();
         waiting.closed = Some(error.clone());
         waiting.octets = 0;
@@ -232,8 +246,7 @@ impl Queue {
         }
     }
 
-    /// Refuses waiting and new tasks until [`Self::resume`]. Deletions of chunks stay queued, because nobody would retry them.
-    pub(crate) fn pause(&self) {
+    fn pause(&self) {
         let mut waiting = self.lock();
         waiting.is_paused = true;
         for queued in std::mem::take(&mut waiting.tasks) {
@@ -246,18 +259,7 @@ impl Queue {
         }
     }
 
-    pub(crate) fn resume(&self) {
+    fn resume(&self) {
         self.lock().is_paused = false;
-    }
-
-    /// The number of waiting tasks, and their total size in bytes.
-    pub(crate) fn depth(&self) -> (usize, usize) {
-        let waiting = self.lock();
-        (waiting.tasks.len(), waiting.octets)
-    }
-
-    /// Locks the queue. No code that can panic runs while this lock is held.
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock()
     }
 }

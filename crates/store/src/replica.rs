@@ -25,13 +25,12 @@ use crate::{
     apply::{Writes, octets_of},
     command::Proposal,
     committer::Batch,
-    engine::{Group, StoreError, Write},
+    engine::{Group, StoreError, Write, remote::QueueControl as _, sequence},
     feed::Committed,
     key::{Key, Keyspace, webhook::WEBHOOKS},
     propose::ProposeError,
     queue::{Reply, Task},
     sealing::Sealer,
-    sequence,
     shared::Core,
 };
 

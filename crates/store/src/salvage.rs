@@ -14,12 +14,14 @@ use crate::{
     engine::{
         Engine, StoreError,
         fjall::{files, journal::Journals},
+        sequence,
     },
+    format::FORMAT,
     key::{Key, Keyspace, blob::BLOBS, encryption::sealed_mark},
-    open::{Layout, OpenError, format::FORMAT},
+    layout::{Layout, OpenError},
+    mark::Mark,
     rebuild::hold_all_tenants,
     sealing::is_sealed_record,
-    sequence::{self, Mark},
     upgrade::upgrade,
     verify::{CheckSummary, verify_records},
 };

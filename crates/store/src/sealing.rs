@@ -14,8 +14,6 @@ mod old_data;
 mod password;
 mod sealer;
 
-use std::ops::ControlFlow;
-
 use bytes::Bytes;
 
 pub use self::{
@@ -26,6 +24,7 @@ use crate::{
     blob::{EncryptionError, Keyring, chunk, keyring::KeyRecords},
     disk,
     engine::{Group, StoreError, Write},
+    format::SEALED_FORMAT,
     key::{
         Key, Keyspace, TableId,
         blob::{BLOBS, CHUNKS},
@@ -35,23 +34,14 @@ use crate::{
         spool::DUE,
         threads::{KNOWN_THREADS, THREAD_MERGES},
     },
-    open::{Layout, OpenError, format::SEALED_FORMAT},
+    layout::{Layout, OpenError},
     record,
     shared::Core,
-    space::Space,
-    store::Store,
     view::View,
 };
 
 /// The first byte of an encrypted record. A plain-text record has its version number there.
 const SEALED_RECORD: u8 = 0x81;
-
-/// The free bytes that [`Store::scrub`] needs, because it fills a journal with dummy values.
-const SCRUB_BYTES: u64 = 192 << 20;
-
-/// The marker file that says that [`Store::scrub`] has finished. It is in the engine's folder, so that it vanishes when a node
-/// replaces its store.
-const SCRUBBED: &str = "store/scrubbed";
 
 /// Whether the records of a key's table are encrypted. Only the tables listed here stay in plain text, so a new table is
 /// encrypted by default.
@@ -234,51 +224,5 @@ impl View {
     /// Whether the store encrypts its records, and has finished encrypting all data from before encryption was turned on.
     pub fn is_all_encrypted(&self) -> Result<bool, StoreError> {
         self.has(&complete_mark())
-    }
-}
-
-impl Store {
-    /// The sealer that encrypts the records of this store, and files beside it; `None` if the store does not encrypt its
-    /// records.
-    ///
-    /// # Errors
-    /// Fails if the store is locked because its master key is missing or wrong. The store must not serve clients then. After
-    /// one success, this function never fails for lack of the master key.
-    pub fn sealer(&self) -> Result<Option<&Sealer>, EncryptionError> {
-        self.core().sealer()
-    }
-
-    /// Makes sure that the [`key_file`] is up to date. Blocks.
-    pub fn save_key_file(&self) -> std::io::Result<()> {
-        key_file::update(self.core())
-    }
-
-    /// Whether [`Self::scrub`] has finished on this node.
-    #[must_use]
-    pub fn is_scrubbed(&self) -> bool {
-        self.core()
-            .keyring
-            .dir
-            .as_ref()
-            .is_none_or(|dir| dir.join(SCRUBBED).exists())
-    }
-
-    /// Erases the plain-text copies of [`OldData`] from the engine's files. Blocks for a long time; `watch` may stop the work.
-    ///
-    /// # Errors
-    /// Fails, for example, for lack of free space. No data is lost, and the call can be repeated.
-    pub fn scrub(&self, watch: &dyn Fn() -> ControlFlow<()>) -> Result<(), StoreError> {
-        let core = self.core();
-        let (Some(dir), Some(gauge)) = (&core.keyring.dir, &core.gauge) else {
-            return Ok(());
-        };
-        if self.space(SCRUB_BYTES) == Space::Low {
-            return Err(StoreError::Full);
-        }
-
-        let _compacting = core.compacting.lock();
-        core.engine.scrub(&|| gauge.for_reclaiming(), watch)?;
-        disk::write_file(&dir.join(SCRUBBED), 0o600, &[])
-            .map_err(|error| StoreError::Uncompacted(error.to_string()))
     }
 }

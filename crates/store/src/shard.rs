@@ -7,7 +7,6 @@
 
 mod keys;
 mod mark;
-mod outage;
 
 use std::{
     sync::{Arc, atomic::Ordering::SeqCst},
@@ -21,29 +20,24 @@ pub use self::keys::{
     KeyHome, is_announced, mirrored_keys, object_lists, read_sequence, sequence_key, usage_key,
     write_sequence,
 };
-pub(crate) use self::mark::SHARD_MARKS;
 pub use self::mark::ShardMark;
-pub use crate::queue::{Queued, Reply, Task};
 use crate::{
     apply::Change,
     blob::keyring::is_key_record,
     committer::{Batch, remote},
-    engine::{Snapshot, StoreError, Write},
+    engine::{Snapshot, StoreError, Write, sequence},
     feed::Committed,
     key::{Key, tenant_of, webhook::WEBHOOKS},
     read::webhook,
     replica,
     sealing::unreadable,
-    sequence,
     shared::Core,
     view::View,
 };
-
-/// A function that reads the newest stored value of a key.
-pub type StoredValues<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, StoreError> + Sync + 'r;
-
-/// A function that looks a key up in a cache: `None` if the key is not cached, and `Some(None)` if it is known not to exist.
-pub type CachedValues<'r> = dyn Fn(&Key) -> Option<Option<Bytes>> + 'r;
+pub use crate::{
+    committer::{CachedValues, StoredValues},
+    queue::{Queued, Reply, Task},
+};
 
 /// The interface through which the committers of shards drive a store. Holding it does not keep the store from being closed.
 #[derive(Clone, Debug)]

@@ -20,8 +20,8 @@ use crate::{
     engine::{Engine, Group, StoreError, remote::StoreLink},
     feed::Committed,
     key::{Key, blob},
+    mark::Mark,
     queue::{Queue, Task},
-    sequence::Mark,
     space::SpaceGauge,
     statistics::Statistics,
 };
@@ -48,7 +48,7 @@ pub(crate) struct Core {
     pub(crate) has_remote_subscribers: AtomicBool,
     /// Whether the last write was refused for lack of space.
     pub(crate) is_full: AtomicBool,
-    /// Held while the whole store is compacted.
+    /// Held during a compaction or a scrub that the server has asked for, so that only one runs at a time.
     pub(crate) compacting: Mutex<()>,
     /// Why the store has failed, if it has.
     pub(crate) failure: watch::Sender<Option<String>>,
@@ -103,9 +103,18 @@ impl Core {
         }
     }
 
+    /// Makes the link through which a remote engine reports outages and failures to this store.
+    pub(crate) fn link(&self) -> StoreLink {
+        StoreLink {
+            queue: Arc::<Queue>::clone(&self.queue),
+            feed: self.feed.clone(),
+            failure: self.failure.clone(),
+        }
+    }
+
     /// Refuses all further work after a write has failed.
     pub(crate) fn poison(&self, reason: String) {
-        StoreLink::to(self).poison(reason);
+        self.link().poison(reason);
     }
 
     /// Queues the deletion of the first `chunks` chunks of a blob. The chunks stay if an applied command refers to the blob.

@@ -1,52 +1,37 @@
 //! The handle to the store: cheap to clone, and safe to use from any thread.
 
+mod compaction;
+mod encryption;
+mod opening;
+mod outage;
+
 use std::{
     any::Any,
-    ops::ControlFlow,
-    path::Path,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::SeqCst},
-    },
+    sync::{Arc, atomic::Ordering::SeqCst},
     thread::JoinHandle,
 };
 
 use message::id::{BlobId, CommandId, MessageId, TenantId};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{broadcast, watch};
 
 use crate::{
-    apply::{Outcome, Writes},
-    blob::{
-        BlobError, BlobReader, BlobRef, BlobWriter, Bucket, EncryptionError, Keyring, LocatedChunk,
-        MasterKeySource,
-    },
+    apply::Outcome,
+    blob::{BlobError, BlobReader, BlobRef, BlobWriter, Bucket, LocatedChunk},
     command::{Command, Proposal},
-    committer::Committer,
-    disk::Lock,
-    engine::{
-        DiskUse, Engine, StoreError,
-        fjall::recovery::RecoveringEngine,
-        memory::MemoryEngine,
-        remote::{RemoteEngine, StoreLink},
-    },
-    feed::{Changes, MAX_FEED},
+    engine::{DiskUse, StoreError, remote::RemoteEngine},
+    feed::Changes,
     key::{
-        Keyspace,
         blob::{CHUNKS, UPLOADS},
         trail::TrailKey,
     },
-    open::{self, OpenError, OpenReport, Opened},
     options::Options,
     prefetch::PrefetchMethod,
     propose::{Answer, ProposeError},
-    queue::{Queue, Reply, Task},
-    read::webhook,
+    queue::{Reply, Task},
     replica::Replica,
-    sequence::{self, Mark},
     shard::ShardLink,
     shared::Core,
-    space::{Space, SpaceGauge},
+    space::Space,
     statistics::Statistics,
     view::{DamagedRecords, View},
 };
@@ -64,14 +49,6 @@ pub struct Store {
     tenant: Option<TenantId>,
 }
 
-/// The files of a store that has a data directory.
-struct StoreFiles<'a> {
-    dir: &'a Path,
-    gauge: Arc<SpaceGauge>,
-    lock: Lock,
-    mark: Mark,
-}
-
 struct StoreParts {
     core: Arc<Core>,
     committer: Mutex<Option<JoinHandle<()>>>,
@@ -82,179 +59,6 @@ struct StoreParts {
 }
 
 impl Store {
-    /// Opens or creates the store of a data directory. Blocks.
-    pub fn open(dir: &Path, options: Options) -> Result<(Self, OpenReport), OpenError> {
-        let Opened {
-            engine,
-            mark,
-            gauge,
-            lock,
-            mut report,
-        } = open::open(dir, &options)?;
-
-        let gauge = Arc::new(gauge);
-        let engine = RecoveringEngine::new(engine, Arc::clone(&gauge)).map_err(OpenError::io(dir))?;
-        let files = StoreFiles {
-            dir,
-            gauge,
-            lock,
-            mark,
-        };
-
-        let is_replica = dir.join(CLUSTER_DIR).try_exists().map_err(OpenError::io(dir))?;
-        let store = Self::start(
-            Box::new(engine),
-            report.sequence,
-            options,
-            Some(files),
-            is_replica,
-        );
-        let store = store.map_err(OpenError::io(dir))?;
-
-        // Delete the chunks of unfinished uploads. Not in a cluster, where the uploads may belong to other nodes, or to log
-        // entries that are not applied yet.
-        if !is_replica {
-            let discarded = store.discard_uploads(|_| true);
-            report.swept_uploads = discarded.map_err(|error| OpenError::damaged(dir, error))?;
-        }
-        Ok((store, report))
-    }
-
-    /// Opens a store whose records are in a remote engine. The data directory holds only the node's own files. Blocks.
-    pub fn open_remote(
-        dir: &Path,
-        engine: impl RemoteEngine,
-        options: Options,
-    ) -> Result<(Self, OpenReport), OpenError> {
-        let (store, mut report) = Self::start_remote(dir, engine, options, false)?;
-
-        let discarded = store.discard_uploads(|_| true).map_err(std::io::Error::other);
-        report.swept_uploads = discarded.map_err(OpenError::io(dir))?;
-        Ok((store, report))
-    }
-
-    /// Opens a store whose records are in a remote engine with [shards](crate::shard). The caller starts the shards'
-    /// committers. Blocks.
-    pub fn open_sharded(
-        dir: &Path,
-        engine: impl RemoteEngine,
-        options: Options,
-    ) -> Result<(Self, OpenReport), OpenError> {
-        Self::start_remote(dir, engine, options, true)
-    }
-
-    fn start_remote(
-        dir: &Path,
-        engine: impl RemoteEngine,
-        options: Options,
-        is_replica: bool,
-    ) -> Result<(Self, OpenReport), OpenError> {
-        let opened = open::remote::open(dir, engine, &options)?;
-        let report = opened.report;
-        let files = StoreFiles {
-            dir,
-            gauge: Arc::new(opened.gauge),
-            lock: opened.lock,
-            mark: opened.mark,
-        };
-        let engine = Box::new(opened.engine);
-
-        let store = Self::start(engine, report.sequence, options, Some(files), is_replica);
-        Ok((store.map_err(OpenError::io(dir))?, report))
-    }
-
-    /// Makes an empty store that keeps everything in memory.
-    pub fn memory() -> Result<Self, StoreError> {
-        Self::over(MemoryEngine::default(), Options::default())
-    }
-
-    /// Makes a store on top of the given engine, without a data directory.
-    pub fn over(engine: impl Engine, options: Options) -> Result<Self, StoreError> {
-        Self::without_files(engine, options, false)
-    }
-
-    /// Makes the store of a cluster member on top of the given engine, without a data directory.
-    pub fn replica_over(engine: impl Engine, options: Options) -> Result<Self, StoreError> {
-        Self::without_files(engine, options, true)
-    }
-
-    fn without_files(engine: impl Engine, options: Options, is_replica: bool) -> Result<Self, StoreError> {
-        let sequence = sequence::decode(engine.get(&sequence::key())?)?;
-        let store = Self::start(Box::new(engine), sequence, options, None, is_replica);
-        store.map_err(|error| StoreError::Unreadable(error.to_string()))
-    }
-
-    /// Builds the store around an opened engine. Starts the committer thread, unless the store is a replica.
-    fn start(
-        engine: Box<dyn Engine>,
-        sequence: u64,
-        options: Options,
-        files: Option<StoreFiles<'_>>,
-        is_replica: bool,
-    ) -> std::io::Result<Self> {
-        let dir = files.as_ref().map(|files| files.dir.to_path_buf());
-        let (gauge, lock, mark) = match files {
-            Some(files) => (Some(files.gauge), Some(files.lock), Some(Mutex::new(files.mark))),
-            None => (None, None, None),
-        };
-
-        let owners = webhook::owners(&engine.snapshot().into());
-        let keyring = Arc::new(Keyring::of(&*engine, dir).map_err(std::io::Error::other)?);
-        let core = Arc::new(Core {
-            engine,
-            queue: Arc::new(Queue::new(&options)),
-            feed: broadcast::Sender::new(MAX_FEED),
-            statistics: Mutex::new(Statistics {
-                sequence,
-                ..Statistics::default()
-            }),
-            bucket: Default::default(),
-            held: Default::default(),
-            keyring,
-            gauge,
-            mark,
-            has_newest_format: AtomicBool::new(!is_replica),
-            has_webhooks: AtomicBool::new(!owners.is_ok_and(|owners| owners.is_empty())),
-            event_subscribers: Arc::default(),
-            has_remote_subscribers: AtomicBool::new(false),
-            is_full: AtomicBool::new(false),
-            compacting: Mutex::default(),
-            failure: watch::Sender::new(None),
-            _lock: lock,
-        });
-
-        core.update_key_file();
-        if let Some(remote) = core.engine.remote() {
-            remote.attach(StoreLink::to(&core));
-        }
-
-        let committer = Committer {
-            core: Arc::clone(&core),
-            sequence,
-            has_room: true,
-            deferred: Writes::default(),
-        };
-
-        let thread = std::thread::Builder::new().name("committer".to_owned());
-        let committer = Mutex::new(if is_replica {
-            // A replica refuses commands until the cluster or the committers of its shards take over the queue.
-            core.queue.refuse(&ProposeError::Overloaded);
-            None
-        } else {
-            Some(thread.spawn(move || committer.run())?)
-        });
-
-        let inner = Arc::new(StoreParts {
-            core,
-            committer,
-            is_replica,
-            damaged: Arc::default(),
-            options: RwLock::new(options),
-            prefetch_method: RwLock::default(),
-        });
-        Ok(Self { inner, tenant: None })
-    }
-
     /// Proposes a command. The answer comes when the command is durable or rejected, which may take minutes
     /// during a compaction.
     ///
@@ -466,26 +270,6 @@ impl Store {
         self.inner.core.bucket.get_or_init(|| bucket);
     }
 
-    /// Sets where the master key comes from. Only the first call has an effect.
-    pub fn set_master_key(&self, source: MasterKeySource) {
-        self.inner.core.keyring.master.get_or_init(|| source);
-    }
-
-    /// The source of the master key, if [`Self::set_master_key`] has been called.
-    #[must_use]
-    pub fn master_key(&self) -> Option<MasterKeySource> {
-        self.inner.core.keyring.master.get().cloned()
-    }
-
-    /// Checks that the current master key can decrypt this store. Succeeds if the store is not encrypted. Blocks.
-    pub fn check_master_key(&self) -> Result<(), EncryptionError> {
-        let view = self.snapshot();
-        if !view.is_encrypted()? {
-            return Ok(());
-        }
-        view.keyring.check(&|key| view.get(key))
-    }
-
     /// The S3 bucket for message data, if [`Self::set_bucket`] has been called.
     #[must_use]
     pub fn bucket(&self) -> Option<&dyn Bucket> {
@@ -553,7 +337,7 @@ impl Store {
             {
                 return reason;
             }
-            // The store was closed without a failure.
+            // The store was closed without a failure, so this future never completes.
             std::future::pending().await
         }
     }
@@ -584,47 +368,6 @@ impl Store {
     #[must_use]
     pub fn disk_use(&self) -> DiskUse {
         self.inner.core.engine.disk_use()
-    }
-
-    /// Compacts the store, so that deleted data leaves the disk. Blocks for a long time; other work goes on until the memtables
-    /// are full. `watch` is called before each step and may stop the compaction.
-    ///
-    /// # Errors
-    /// Returns [`StoreError::Uncompacted`], for example for lack of free space. No data is lost.
-    pub fn reclaim(
-        &self,
-        mut watch: impl FnMut(Keyspace) -> ControlFlow<()>,
-    ) -> Result<ControlFlow<()>, StoreError> {
-        let core = &self.inner.core;
-        let _compacting = core.compacting.lock();
-        core.engine.reclaim(&|| self.room_for_compaction(), &mut watch)
-    }
-
-    /// Whether the mail queue's keyspace consists mostly of the tombstones of delivered mail, which each search for due mail
-    /// has to read.
-    #[must_use]
-    pub fn should_compact_spool(&self) -> bool {
-        self.inner.core.engine.has_many_tombstones(Keyspace::Spool)
-    }
-
-    /// Removes the tombstones of delivered mail from the mail queue's keyspace. Blocks.
-    ///
-    /// # Errors
-    /// Returns [`StoreError::Uncompacted`], for example for lack of free space. No data is lost.
-    pub fn compact_spool(&self) -> Result<(), StoreError> {
-        let core = &self.inner.core;
-        let _compacting = core.compacting.lock();
-        core.engine.compact(Keyspace::Spool, self.room_for_compaction())
-    }
-
-    fn room_for_compaction(&self) -> u64 {
-        let gauge = self.inner.core.gauge.as_ref();
-        gauge.map_or(u64::MAX, |gauge| gauge.for_reclaiming())
-    }
-
-    /// Deletes journals and other files that are not needed any more. Blocks.
-    pub fn flush(&self) -> Result<(), StoreError> {
-        self.inner.core.engine.flush()
     }
 
     /// A copy of the options that the store currently uses.

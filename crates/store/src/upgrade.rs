@@ -11,7 +11,7 @@ use message::id::MailboxId;
 
 use self::format3::*;
 use crate::{
-    engine::{DiskUse, Engine, Group, Row, StoreError, Write},
+    engine::{DiskUse, Engine, Group, Row, StoreError, Write, sequence},
     key::{
         Key, KeyPart, KeyRange, Keyspace, Table,
         directory::DOMAINS,
@@ -27,7 +27,6 @@ use crate::{
         },
         state::AccountState,
     },
-    sequence,
     view::View,
 };
 

@@ -20,7 +20,7 @@ use super::{
     BackupError, Manifest, entries,
     restore::{NOT_EMPTY, create_unfinished, remove_unfinished},
 };
-use crate::{disk, open::Layout, options::Options, store::Store};
+use crate::{disk, layout::Layout, options::Options, store::Store};
 
 /// The temporary folder, inside an existing data directory, in which the restored store is written.
 const SCRATCH: &str = "restore.unfinished";

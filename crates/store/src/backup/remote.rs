@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{
     apply::octets_of,
-    engine::{Group, Write, remote::RemoteEngine},
-    open::{format::newest_of, remote::restoring_key},
+    engine::{Group, Write, remote::RemoteEngine, sequence},
+    format::newest_of,
+    open::remote::restoring_key,
     rebuild::advance_counters,
-    sequence,
 };
 
 /// A restore commits a transaction whenever it has collected this many bytes.

@@ -17,17 +17,15 @@ use crate::{
     apply::{MAX_WRITE_OCTETS, octets_of},
     blob::MasterKeySource,
     disk::{self, Lock},
-    engine::{Engine, Group, StoreError, Write, fjall::FjallEngine},
+    engine::{Engine, Group, StoreError, Write, fjall::FjallEngine, sequence},
+    format::{ENCRYPTED_FORMAT, FORMAT, FORMAT_3, SEALED_FORMAT, newest_of},
     key::{
         Key,
         encryption::{mark, sealed_mark},
     },
-    open::{
-        Layout, OpenError,
-        format::{ENCRYPTED_FORMAT, FORMAT, FORMAT_3, SEALED_FORMAT, newest_of},
-    },
+    layout::{Layout, OpenError},
+    mark::Mark,
     options::Options,
-    sequence::{self, Mark},
     store::Store,
     verify::{CheckSummary, Finding, verify},
 };

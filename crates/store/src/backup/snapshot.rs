@@ -25,17 +25,15 @@ use super::{
 use crate::{
     blob::chunk,
     disk::{self, Lock},
-    engine::{Engine as _, StoreError, Write, fjall::FjallEngine},
+    engine::{Engine as _, StoreError, Write, fjall::FjallEngine, sequence},
+    format::{FORMAT, FORMAT_4},
     key::{
         Key, KeyRange, Keyspace,
         blob::{CHUNKS, UPLOADS},
         successor,
     },
-    open::{
-        Layout, OpenError,
-        format::{FORMAT, FORMAT_4},
-    },
-    record, sequence,
+    layout::{Layout, OpenError},
+    record,
     view::View,
 };
 

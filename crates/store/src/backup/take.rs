@@ -20,7 +20,8 @@ use super::{
 use crate::{
     blob::{Bucket, OBJECTS_AT_ONCE},
     disk,
-    engine::StoreError,
+    engine::{StoreError, sequence},
+    format::{ENCRYPTED_FORMAT, FORMAT, SEALED_FORMAT},
     key::{
         Key, KeyRange, Keyspace,
         blob::{BLOBS, CHUNKS},
@@ -30,9 +31,7 @@ use crate::{
         tenant::ONLY,
         tenant_of,
     },
-    open::format::{ENCRYPTED_FORMAT, FORMAT, SEALED_FORMAT},
     record::{self, blob::BlobRow},
-    sequence,
     store::Store,
     view::View,
 };
@@ -77,7 +76,7 @@ const CHUNKS_ON_AVERAGE: u32 = 256;
 /// A segment of S3 objects has this many objects on average. When one of them is deleted, the next backup downloads all the
 /// others again.
 const OBJECTS_ON_AVERAGE: u32 = 32;
-/// The most records in a segment.
+/// The maximum number of records in one segment of a backup.
 const MAX_RECORDS: usize = 8192;
 /// The most bytes of values that are held in memory for one segment.
 const MAX_OCTETS: usize = 4 << 20;

@@ -7,12 +7,8 @@
 //! The upload marker of such a blob exists only inside the batch, so no other command can accept a blob whose data is not
 //! durable. If memory is short or the bucket fails, the chunks are written to the store as usual.
 
-use std::{collections::HashMap, sync::Arc};
-
 use bytes::Bytes;
 use message::id::{BlobId, Id, TenantId};
-use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{BlobError, BucketError, LoadedObject, PendingBlob, SealedBlob, chunk, is_encrypted};
 use crate::{
@@ -26,74 +22,8 @@ use crate::{
     store::Store,
 };
 
-/// The limit in bytes for all chunks that are held in memory together. A blob takes three times its size while it is uploaded
-/// and read back.
-const MAX_HELD_BYTES: usize = 64 << 20;
-
-/// Each held chunk counts for at least this many bytes, which bounds the number of chunks and objects.
-const MIN_COUNTED_BYTES: usize = 16 << 10;
-
 /// A function that generates the ids of uploads and commands.
 type NewId<'f> = dyn Fn() -> Id + Sync + 'f;
-
-/// The chunks that wait in memory for a direct upload. The last chunk of a blob is in its [`SealedBlob`].
-pub(crate) struct HeldChunks {
-    blobs: Mutex<HashMap<(TenantId, BlobId), Vec<HeldChunk>>>,
-    free_bytes: Arc<Semaphore>,
-}
-
-struct HeldChunk {
-    stored: Bytes,
-    _memory: OwnedSemaphorePermit,
-}
-
-impl Default for HeldChunks {
-    fn default() -> Self {
-        Self {
-            blobs: Mutex::default(),
-            free_bytes: Arc::new(Semaphore::new(MAX_HELD_BYTES)),
-        }
-    }
-}
-
-impl HeldChunks {
-    /// Adds the next chunk of a blob. Returns `false` if there is no memory for the chunk.
-    pub(super) fn push(&self, tenant: TenantId, id: BlobId, stored: &[u8]) -> bool {
-        let bytes = stored.len().max(MIN_COUNTED_BYTES) as u32;
-        let Ok(memory) = Arc::clone(&self.free_bytes).try_acquire_many_owned(bytes) else {
-            return false;
-        };
-
-        // Copy the bytes, because the compressor's buffer can be much larger than the bytes that are counted.
-        let chunk = HeldChunk {
-            stored: Bytes::copy_from_slice(stored),
-            _memory: memory,
-        };
-        self.blobs.lock().entry((tenant, id)).or_default().push(chunk);
-        true
-    }
-
-    /// The stored form of a held chunk; `None` if that chunk is not held in memory.
-    pub(crate) fn get(&self, tenant: TenantId, id: BlobId, number: u32) -> Option<Bytes> {
-        let blobs = self.blobs.lock();
-        Some(blobs.get(&(tenant, id))?.get(number as usize)?.stored.clone())
-    }
-
-    /// Frees the held chunks of a blob. Returns whether the blob had any, in which case none of its chunks is in the store.
-    pub(crate) fn release(&self, tenant: TenantId, id: BlobId) -> bool {
-        self.take(tenant, id).is_some()
-    }
-
-    fn all(&self, tenant: TenantId, id: BlobId) -> Option<Vec<Bytes>> {
-        let blobs = self.blobs.lock();
-        let chunks = blobs.get(&(tenant, id))?;
-        Some(chunks.iter().map(|chunk| chunk.stored.clone()).collect())
-    }
-
-    fn take(&self, tenant: TenantId, id: BlobId) -> Option<Vec<HeldChunk>> {
-        self.blobs.lock().remove(&(tenant, id))
-    }
-}
 
 impl Core {
     /// Gives up the direct upload of a blob, and writes its held chunks to the store.

@@ -5,13 +5,12 @@ use std::{cell::RefCell, collections::BTreeSet};
 
 use bytes::Bytes;
 
-use super::Batch;
+use super::{Batch, CachedValues};
 use crate::{
     command::Proposal,
     engine::{StoreError, remote::RemoteEngine},
     key::{self, Key},
     queue::Task,
-    shard::CachedValues,
     shared::Core,
 };
 

@@ -1,22 +1,19 @@
 //! The interface that the store needs from an engine whose data is on a database server. Each read is a round trip, and the
 //! server may be unavailable for a while.
 
-use std::{any::Any, error::Error, sync::Arc};
+use std::{any::Any, sync::Arc};
 
 use bytes::Bytes;
 use message::id::TenantId;
 use tokio::sync::{broadcast, watch};
 
 use super::{Engine, StoreError};
+pub use crate::outage::is_outage;
 use crate::{
-    blob::BlobError,
     feed::Committed,
+    format::{FORMAT, FORMAT_4},
     key::Key,
-    open::format::{FORMAT, FORMAT_4},
     propose::ProposeError,
-    queue::Queue,
-    read::ReadError,
-    shared::Core,
 };
 
 /// The version of the record format. A remote engine stores this number, and refuses a database in a format that it cannot
@@ -70,33 +67,30 @@ pub trait RemoteEngine: Engine + Any {
     }
 }
 
-/// Whether an error of a read means that the database is unavailable.
-#[must_use]
-pub fn is_outage(error: &(dyn Error + 'static)) -> bool {
-    let cause = match (error.downcast_ref(), error.downcast_ref()) {
-        (Some(ReadError::Store(cause)), _) | (_, Some(BlobError::Store(cause))) => Some(cause),
-        _ => error.downcast_ref(),
-    };
-    matches!(cause, Some(StoreError::Unavailable(_)))
+/// The controls that a [`StoreLink`] needs over the committer's queue. As a trait, they keep engines from depending on commands.
+pub(crate) trait QueueControl: Send + Sync {
+    /// Refuses waiting and new tasks until [`Self::resume`]. Deletions of chunks stay queued, because nobody would retry them.
+    fn pause(&self);
+
+    /// Accepts tasks again after [`Self::pause`].
+    fn resume(&self);
+
+    /// Closes the queue, and answers both waiting and new tasks with `error`.
+    fn refuse(&self, error: &ProposeError);
+
+    /// Whether the store is being closed, or has failed.
+    fn is_ending(&self) -> bool;
 }
 
 /// The link through which a remote engine reports outages to its store. It works even while the committer waits in
 /// [`Engine::write`].
 pub struct StoreLink {
-    queue: Arc<Queue>,
-    feed: broadcast::Sender<Arc<Vec<Committed>>>,
-    failure: watch::Sender<Option<String>>,
+    pub(crate) queue: Arc<dyn QueueControl>,
+    pub(crate) feed: broadcast::Sender<Arc<Vec<Committed>>>,
+    pub(crate) failure: watch::Sender<Option<String>>,
 }
 
 impl StoreLink {
-    pub(crate) fn to(core: &Core) -> Self {
-        Self {
-            queue: Arc::clone(&core.queue),
-            feed: core.feed.clone(),
-            failure: core.failure.clone(),
-        }
-    }
-
     /// Fails all waiting and new commands with a temporary error, until [`Self::resume`].
     pub fn pause(&self) {
         self.queue.pause();

@@ -16,10 +16,10 @@ use crate::{
     disk,
     engine::{Engine, Group, StoreError},
     key::{Key, Keyspace},
+    layout::SHARD_MARKS,
+    mark::Mark,
     rebuild::advance_counters,
     record::{self, Record},
-    sequence::Mark,
-    shard::SHARD_MARKS,
 };
 
 const FILE: &str = "accepted-loss";

@@ -3,19 +3,17 @@
 
 use std::{fs, io, path::Path, time::Instant};
 
-use super::{
-    FORMAT_TITLE, Layout, OpenError, OpenReport, Opened, accepted_loss::AcceptedLoss, describe_loss,
-    format::REMOTE_FORMAT,
-};
+use super::{OpenReport, Opened, accepted_loss::AcceptedLoss, describe_loss};
 use crate::{
     disk,
-    engine::{StoreError, remote::RemoteEngine},
+    engine::{StoreError, remote::RemoteEngine, sequence},
+    format::REMOTE_FORMAT,
     key::{Key, Keyspace},
+    layout::{FORMAT_TITLE, Layout, OpenError, SHARD_MARKS, refusal},
+    mark::Mark,
     options::Options,
     read::bucket::fingerprint,
     rebuild::advance_counters,
-    sequence::{self, Mark},
-    shard::SHARD_MARKS,
     space::SpaceGauge,
     view::View,
 };
@@ -230,8 +228,4 @@ fn check_fingerprint(
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(OpenError::io(&path)(error)),
         _ => Ok(Some(found)),
     }
-}
-
-pub(super) fn refusal(dir: &Path, reason: impl ToString) -> OpenError {
-    OpenError::io(dir)(io::Error::other(reason.to_string()))
 }

@@ -9,14 +9,13 @@ use message::time::Timestamp;
 use super::{is_derived, repair};
 use crate::{
     backup::{BackupError, NewStore},
-    engine::{Engine, Group, Row, Scan, Snapshot, StoreError},
+    engine::{Engine, Group, Row, Scan, Snapshot, StoreError, sequence},
     key::{
         Key, KeyRange, Keyspace,
         encryption::{complete_mark, sealed_mark},
     },
     record::{self, encryption::EncryptionMark},
     sealing::{key_file, seal_records, unreadable},
-    sequence,
     store::Store,
     verify::CheckSummary,
     view::View,

@@ -82,7 +82,7 @@ pub(crate) fn read(dir: &Path) -> Result<KeyFile, StoreError> {
 }
 
 /// Copies the wrapped root key from an encrypted store into the key file. Entries that the store has lost stay in the file.
-pub(super) fn update(core: &Core) -> io::Result<()> {
+pub(crate) fn update(core: &Core) -> io::Result<()> {
     let store = |key: &Key| core.key_record(key);
     let Some(dir) = core.keyring.dir.as_ref().filter(|_| core.is_sealed()) else {
         return Ok(());

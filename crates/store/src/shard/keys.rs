@@ -5,7 +5,7 @@ use message::id::TenantId;
 
 use crate::{
     blob::keyring::is_key_record,
-    engine::{StoreError, Write},
+    engine::{StoreError, Write, sequence},
     key::{
         Key, KeyRange, Keyspace, SYSTEM_TENANT,
         bucket::{self, BUCKET_USAGE, PENDING_OBJECTS, UNUSED_OBJECTS},
@@ -16,7 +16,6 @@ use crate::{
         webhook::{WEBHOOKS, webhooks},
     },
     record::{self, bucket::ObjectName},
-    sequence,
 };
 
 /// The shard in which a key is stored.

@@ -6,9 +6,11 @@
 use std::io;
 
 use super::ShardLink;
-use crate::{disk, open::Layout, sequence::Mark};
-
-pub(crate) const SHARD_MARKS: &str = "marks";
+use crate::{
+    disk,
+    layout::{Layout, SHARD_MARKS},
+    mark::Mark,
+};
 
 /// The number of commands that this node has seen committed in one shard.
 #[derive(Debug, Default)]

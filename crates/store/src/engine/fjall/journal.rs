@@ -20,9 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
     disk,
-    engine::{StoreError, Write},
+    engine::{StoreError, Write, sequence},
     key::{Key, Keyspace},
-    sequence,
 };
 
 /// The magic bytes that end each batch in a journal.
@@ -55,7 +54,7 @@ struct Batch<'j> {
 struct Item<'j> {
     keyspace: u64,
     key: &'j [u8],
-    /// `None` for a deletion.
+    /// The new value of the key; `None` if the item deletes the key.
     value: Option<&'j [u8]>,
 }
 

@@ -2,11 +2,11 @@
 
 use message::id::{CommandId, TenantId};
 
+use super::Store;
 use crate::{
     apply::Outcome,
     key::once,
     read::{ReadError, record},
-    store::Store,
 };
 
 impl Store {

@@ -17,8 +17,8 @@ const SEALED_FORMAT_4: u32 = 1104;
 /// Format 3 has older records, which [`upgrade`](crate::upgrade) converts.
 pub(crate) const FORMAT_3: u32 = 3;
 
-/// The format number of a data directory whose records are in a [remote](super::remote) engine.
-pub(super) const REMOTE_FORMAT: u32 = 3000;
+/// The format number of a data directory whose records are in a [remote](crate::open::remote) engine.
+pub(crate) const REMOTE_FORMAT: u32 = 3000;
 
 /// The current equivalent of a format that this version reads without converting records; `None` for any other format.
 pub(crate) const fn newest_of(format: u32) -> Option<u32> {

@@ -1,5 +1,5 @@
-//! The sequence number of the newest command. It is stored twice: as a record that is written with every group, and in the file
-//! `mark` (the "sequence mark").
+//! The sequence mark: the file `mark`, which holds the sequence number of the newest durable command. The engine has the same
+//! number in a [record](crate::engine::sequence), which is written with every group.
 //!
 //! The engine mistakes damage at the end of its journal for an unfinished write, and drops the damaged part. If the recovered
 //! record is lower than the number in the file, durable commands were lost. The file is written after each synced group, but is
@@ -15,44 +15,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
-use invariant::Invariant;
-use serde::{Deserialize, Serialize};
+use crate::disk;
 
-use crate::{
-    disk,
-    engine::{StoreError, Write},
-    key::{Key, Keyspace},
-    record::{self, Record},
-};
-
-/// The key of the record that holds the sequence number.
-pub(crate) const KEY: &[u8] = b"sequence";
-/// The key of a record that a replica writes with each group. A replica syncs its groups later, many at once.
-pub(crate) const APPLIED_KEY: &[u8] = b"applied";
-
-#[derive(Serialize, Deserialize)]
-struct Sequence(u64);
-
-impl Record for Sequence {
-    const NAME: &'static str = "sequence";
-}
-
-pub(crate) fn key() -> Key {
-    Key::new(Keyspace::Meta, KEY.to_vec())
-}
-
-pub(crate) fn write(sequence: u64) -> Write {
-    let value = record::encode(&Sequence(sequence)).expect_or_default("a number can be encoded");
-    (key(), Some(value))
-}
-
-/// Decodes the sequence number from its record. A missing record means 0.
-pub(crate) fn decode(value: Option<Bytes>) -> Result<u64, StoreError> {
-    let sequence = value.map(|value| record::decode(&value)).transpose();
-    let sequence = sequence.map_err(|error| StoreError::Unreadable(error.to_string()))?;
-    Ok(sequence.map_or(0, |Sequence(sequence)| sequence))
-}
+/// The target of this module's log lines, which administrators may have in their log filters.
+const LOG_TARGET: &str = "store::sequence";
 
 /// The size in bytes of a slot in the file `mark`: magic (8), sequence number (8) and checksum (4).
 const SLOT_OCTETS: usize = 20;
@@ -81,7 +47,7 @@ impl Mark {
                 let file = File::open(path).ok();
                 let readable = SLOT_OFFSETS.map(|offset| read_slot(file.as_ref()?, offset).ok()?);
                 let promised = readable.into_iter().flatten().max().unwrap_or(0);
-                tracing::warn!(path = %path.display(), %error, promised, "the sequence mark is damaged; replacing it");
+                tracing::warn!(target: LOG_TARGET, path = %path.display(), %error, promised, "the sequence mark is damaged; replacing it");
 
                 if fs::remove_file(path).is_err() {
                     return Err(error);
@@ -124,7 +90,7 @@ impl Mark {
         if let Err(error) = &changed
             && !self.is_failing
         {
-            tracing::error!(%error, "cannot write the sequence mark; damage to the newest changes could go unnoticed");
+            tracing::error!(target: LOG_TARGET, %error, "cannot write the sequence mark; damage to the newest changes could go unnoticed");
         }
         self.is_failing = changed.is_err();
     }

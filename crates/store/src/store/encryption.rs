@@ -1,0 +1,86 @@
+//! The methods of [`Store`] for its master key, its key file, and the erasure of old plain-text data.
+
+use std::ops::ControlFlow;
+
+use super::Store;
+use crate::{
+    blob::{EncryptionError, MasterKeySource},
+    disk,
+    engine::StoreError,
+    sealing::{Sealer, key_file},
+    space::Space,
+};
+
+/// The free bytes that [`Store::scrub`] needs, because it fills a journal with dummy values.
+const SCRUB_BYTES: u64 = 192 << 20;
+
+/// The marker file that says that [`Store::scrub`] has finished. It is in the engine's folder, so that it vanishes when a node
+/// replaces its store.
+const SCRUBBED: &str = "store/scrubbed";
+
+impl Store {
+    /// Sets where the master key comes from. Only the first call has an effect.
+    pub fn set_master_key(&self, source: MasterKeySource) {
+        self.inner.core.keyring.master.get_or_init(|| source);
+    }
+
+    /// The source of the master key, if [`Self::set_master_key`] has been called.
+    #[must_use]
+    pub fn master_key(&self) -> Option<MasterKeySource> {
+        self.inner.core.keyring.master.get().cloned()
+    }
+
+    /// Checks that the current master key can decrypt this store. Succeeds if the store is not encrypted. Blocks.
+    pub fn check_master_key(&self) -> Result<(), EncryptionError> {
+        let view = self.snapshot();
+        if !view.is_encrypted()? {
+            return Ok(());
+        }
+        view.keyring.check(&|key| view.get(key))
+    }
+
+    /// The sealer that encrypts the records of this store, and files beside it; `None` if the store does not encrypt its
+    /// records.
+    ///
+    /// # Errors
+    /// Fails if the store is locked because its master key is missing or wrong. The store must not serve clients then. After
+    /// one success, this function never fails for lack of the master key.
+    pub fn sealer(&self) -> Result<Option<&Sealer>, EncryptionError> {
+        self.core().sealer()
+    }
+
+    /// Makes sure that the [`key_file`] is up to date. Blocks.
+    pub fn save_key_file(&self) -> std::io::Result<()> {
+        key_file::update(self.core())
+    }
+
+    /// Whether [`Self::scrub`] has finished on this node.
+    #[must_use]
+    pub fn is_scrubbed(&self) -> bool {
+        self.core()
+            .keyring
+            .dir
+            .as_ref()
+            .is_none_or(|dir| dir.join(SCRUBBED).exists())
+    }
+
+    /// Erases the plain-text copies of [`OldData`](crate::sealing::OldData) from the engine's files.
+    /// Blocks for a long time; `watch` may stop the work.
+    ///
+    /// # Errors
+    /// Fails, for example, for lack of free space. No data is lost, and the call can be repeated.
+    pub fn scrub(&self, watch: &dyn Fn() -> ControlFlow<()>) -> Result<(), StoreError> {
+        let core = self.core();
+        let (Some(dir), Some(gauge)) = (&core.keyring.dir, &core.gauge) else {
+            return Ok(());
+        };
+        if self.space(SCRUB_BYTES) == Space::Low {
+            return Err(StoreError::Full);
+        }
+
+        let _compacting = core.compacting.lock();
+        core.engine.scrub(&|| gauge.for_reclaiming(), watch)?;
+        disk::write_file(&dir.join(SCRUBBED), 0o600, &[])
+            .map_err(|error| StoreError::Uncompacted(error.to_string()))
+    }
+}
