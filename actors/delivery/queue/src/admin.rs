@@ -1,4 +1,5 @@
-//! Operations on the queue and on the history of messages, for the shell, the command line and the REST API.
+//! Administrative operations on the queue and on the trails (delivery histories) of messages, for the shell, the command line and
+//! the REST API.
 
 pub mod changes;
 pub mod domains;

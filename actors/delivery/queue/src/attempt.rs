@@ -1,4 +1,4 @@
-//! What local and remote delivery attempts share: the recipient, failures, the count of crashes, and metrics.
+//! Code that local and remote delivery attempts share: the due recipient, failures, crash counts, and metrics.
 
 use std::{fmt, sync::Arc};
 
@@ -28,77 +28,80 @@ use telemetry::{
 /// The status of a recipient whose account or address does not exist. RFC 3463 §3.2
 pub(crate) const NO_SUCH_ADDRESS: EnhancedCode = EnhancedCode::new(5, 1, 1);
 
-/// The status after an error of this server. RFC 3463 §3.4
+/// The enhanced status code after an internal error of this server. RFC 3463 §3.4
 const LOCAL_ERROR: EnhancedCode = EnhancedCode::new(4, 3, 0);
 
-/// A recipient that is due.
+/// Identifies one recipient of a queued message whose next delivery attempt is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct DueRecipient {
-    /// The message.
+    /// The id of the message in the spool.
     pub message: MessageId,
-    /// The number of the recipient in its envelope.
+    /// The recipient's index in the message's envelope, counted from 0.
     pub number: RecipientNumber,
 }
 
 impl DueRecipient {
-    /// Its records in the spool; `None` if it is done.
+    /// Reads the spool records of the message and of this recipient. Returns `None` if the recipient has left the queue.
     pub(crate) async fn read(self, node: &Node, tenant: TenantId) -> Result<Option<SpoolView>, Problem> {
         node.try_read(move |store| spool::recipient(&store.snapshot(), tenant, self.message, self.number))
             .await
     }
 }
 
-/// Why an attempt has failed.
+/// A failed delivery attempt: its category, its status code and its cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
-    /// For filters and metrics.
+    /// The category of the failure, by which metrics count and `queue list --why` filters.
     pub(crate) kind: ReasonKind,
-    /// With class 4 the attempt is repeated until the message expires, with class 5 the message cannot be delivered.
+    /// The enhanced status code. With class 4 (temporary) the attempt is retried until the message expires; with class 5
+    /// (permanent) the message bounces.
     pub(crate) status: EnhancedCode,
-    /// The reason.
+    /// The explanation of the failure, and whether the sender may read it.
     pub(crate) cause: Cause,
 }
 
 impl Failure {
-    /// With a reason that the sender may read.
+    /// Creates a failure whose reason is quoted in the bounce to the sender.
     pub(crate) fn explained(kind: ReasonKind, status: EnhancedCode, reason: impl ToString) -> Self {
         let cause = Cause::Explained(reason.to_string());
         Self { kind, status, cause }
     }
 
-    /// With a reason that only administrators see.
+    /// Creates a failure whose reason only administrators see.
     pub(crate) fn internal(kind: ReasonKind, status: EnhancedCode, reason: impl ToString) -> Self {
         let cause = Cause::Internal(reason.to_string());
         Self { kind, status, cause }
     }
 
-    /// An error of this server: the attempt is repeated later.
+    /// Creates the temporary failure for an internal error of this server, so that the attempt is retried later.
     pub(crate) fn local_error(reason: impl ToString) -> Self {
         Self::internal(ReasonKind::LocalError, LOCAL_ERROR, reason)
     }
 }
 
-/// The reason of a failure, which is recorded in the history of the message.
+/// The cause of a failed attempt, which is recorded in the message's trail (its delivery history).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// Another server has refused the message.
     Reply {
-        /// Its name or address.
+        /// The name or IP address of the server that refused the message.
         host: String,
-        /// Its reply on one line, with its codes.
+        /// The SMTP reply on one line, including its reply code and enhanced status code.
         reply: String,
     },
-    /// A reason of this server, which the sender is told.
+    /// A reason that this server has found, and that the bounce tells the sender.
     Explained(String),
-    /// The sender learns only what the status says.
+    /// A reason for administrators only. The bounce tells the sender just the status code.
     Internal(String),
 }
 
 impl Cause {
+    /// The part of the cause that a bounce may show to the sender, if any.
     pub(crate) fn diagnosis(&self) -> Option<Diagnosis<'_>> {
         match self {
             Self::Reply { host, reply } => {
-                // Remote-MTA is a name, without the address. RFC 3464 §2.3.5
+                // The Remote-MTA field of a bounce holds only the host name, so cut off the IP address that follows it.
+                // RFC 3464 §2.3.5
                 let host = host
                     .split(' ')
                     .next()
@@ -120,12 +123,12 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The subject of actor messages about a message: crashes are counted by it.
+/// The key under which the supervisor counts the actor crashes that one mail message has caused.
 pub(crate) fn crash_subject(message: MessageId) -> Subject {
     Subject::new("message", u128::from_be_bytes(message.id().to_bytes()))
 }
 
-/// The crashes that a message has caused. Deliveries that were killed do not count.
+/// The panics that one message has caused in deliveries. Deliveries that were killed from outside do not count.
 pub(crate) struct Crashes {
     pub(crate) count: u32,
     last: Option<Arc<CrashReport>>,
@@ -142,7 +145,8 @@ impl Crashes {
         Self { count, last }
     }
 
-    /// Holds the message for an administrator. The reason has the last crash, because `crash list` forgets it at a restart.
+    /// Builds the settlement that holds the message for an administrator. The reason quotes the last crash, because `crash list`
+    /// forgets crashes at a restart.
     pub(crate) fn hold(&self) -> Settlement {
         let mut text = format!("{} deliveries crashed on this message", self.count);
         if let Some(last) = &self.last {
@@ -155,13 +159,14 @@ impl Crashes {
     }
 }
 
+/// The settlement for a recipient whose route in the configuration discards mail.
 pub(crate) fn discarded_by_route() -> Settlement {
     Settlement::Delivered {
         reply: "discarded by a route of the configuration".to_owned(),
     }
 }
 
-/// A reason or a reply that fits into a record.
+/// Cuts a reason or an SMTP reply to the longest text that a store record can hold.
 pub(crate) fn truncate_for_record(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(MAX_FACT_OCTETS));
     text
@@ -172,7 +177,7 @@ pub(crate) fn count_delivered(first_due: Timestamp, now: Timestamp) {
     QUEUE_DELIVERIES_TIME.took(now.since(first_due));
 }
 
-/// Counts and logs how an attempt has ended.
+/// Updates the metrics and writes the log line for the result of a delivery attempt.
 pub(crate) fn log_settled(settle: &Settle, first_due: Timestamp, now: Timestamp) {
     let message = settle.message;
     let recipient = settle.recipient.get();

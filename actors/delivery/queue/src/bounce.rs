@@ -1,14 +1,13 @@
-//! What follows a failed attempt: another one, a notice of the delay, or a bounce. Also reports of success, if the sender wants
-//! them. RFC 3461, RFC 3464
+//! Decides what follows a failed delivery attempt: a retry, a delay notice, or a bounce. Also sends success reports to senders who
+//! ask for them. RFC 3461, RFC 3464
 //!
-//! The report to the sender is accepted into the spool by the command that settles the recipient: both happen, or neither. It has
-//! `<>` as return path, so that none follows if it cannot be delivered itself.
+//! The command that settles the recipient also queues the report to the sender, so both happen or neither does. A report has the
+//! null return path `<>`, so an undeliverable report causes no further report.
 //!
-//! Forwarded mail that fails is [kept](keeping), and its recipient gets a [`notice`]. Mail for root that fails is held, and its
-//! report goes to the operators: the one to its sender would take the way that has just failed.
+//! Forwarded mail that fails is [kept](keeping), and the person for whom it was forwarded gets a [`notice`]. Mail for root that
+//! fails is held, and its bounce goes to the operators, because a bounce to its sender would take the route that has just failed.
 //!
-//! If an address leads to several others, its report of success says `expanded`: the sender must not learn who reads
-//! it.
+//! If an alias expands to several addresses, its success report says `expanded`: the sender must not learn who reads the alias.
 
 mod dsn;
 mod keeping;
@@ -51,26 +50,27 @@ use crate::{
     time::QueueTime,
 };
 
-/// Room that a recorded reason leaves for what is added to it.
+/// Bytes that are left free at the end of a recorded failure reason, for remarks that are appended later.
 const REASON_SUFFIX_BYTES: usize = 200;
 
-/// Makes the commands that settle attempts, with the delivery status notifications (DSN) for the senders.
+/// Builds the store commands that record the results of delivery attempts, together with the delivery status notifications (DSN)
+/// for the senders.
 #[derive(Clone, Copy)]
 pub(crate) struct Settler<'r> {
-    /// Store, clock, ids and threads.
+    /// Gives access to the store, the clock, the id generator and the thread pool.
     pub(crate) node: &'r Node,
-    /// Finds the sender.
+    /// Resolves the sender's address, to route the DSN.
     pub(crate) directory: &'r Directory,
-    /// The current settings.
+    /// The settings, for the retry schedule and the expiry of mail.
     pub(crate) config: &'r Config,
-    /// The tenant of the messages.
+    /// The tenant whose spool holds the messages.
     pub(crate) tenant: TenantId,
-    /// The path of the delivering actor.
+    /// The supervision path of the delivering actor, which is recorded in the message's trail.
     pub(crate) actor: &'r str,
 }
 
 impl Settler<'_> {
-    /// The command that ends an attempt without a report.
+    /// Builds the command that records the result of an attempt, without a DSN to the sender.
     pub(crate) fn settle(&self, recipient: DueRecipient, attempt: u32, settlement: Settlement) -> Settle {
         Settle {
             tenant: self.tenant,
@@ -84,16 +84,16 @@ impl Settler<'_> {
         }
     }
 
-    /// The command that ends a failed attempt, with the report to the sender if there must be one.
+    /// Builds the command that records a failed attempt, together with the bounce or delay notice if the sender must get one.
     ///
-    /// A message that cannot be delivered is held for an administrator if its sender cannot be told.
+    /// An undeliverable message is held for an administrator if its sender cannot be notified.
     pub(crate) async fn settle_failure(
         &self,
         recipient: DueRecipient,
         attempt: u32,
         failure: &Failure,
     ) -> Settle {
-        // Boxed, so that it does not enlarge the future of each successful delivery.
+        // The future is boxed, so that this rare path does not enlarge the future of each successful delivery.
         let (mut settlement, accept) = Box::pin(self.decide_after_failure(recipient, attempt, failure)).await;
         if let Some(report) = &accept
             && let Settlement::Deferred { why, .. } | Settlement::Bounced { why } | Settlement::Held { why } =
@@ -108,8 +108,8 @@ impl Settler<'_> {
         }
     }
 
-    /// The same for a message that a mailing list refuses. It is not held if its sender cannot be told: no administrator wants it,
-    /// unless it is for root.
+    /// Like [`Self::settle_failure`], for a post that a mailing list refuses. If the sender cannot be notified, the post is dropped
+    /// instead of held, because no administrator wants it. Mail for root is still held.
     pub(crate) async fn settle_list_refusal(
         &self,
         recipient: DueRecipient,
@@ -128,7 +128,7 @@ impl Settler<'_> {
         settle
     }
 
-    /// Whether a message is mail for root, and no administrator has given it up.
+    /// Whether a failed message must be held because it is mail for root, which applies until an administrator bounces it by hand.
     fn is_kept_for_root(&self, view: &SpoolView, failure: &Failure) -> bool {
         let named = original_address(&view.recipient);
         let directory = self.directory.snapshot();
@@ -138,6 +138,13 @@ impl Settler<'_> {
             && directory.is_mail_for_root(&view.message.reverse_path, &named, &view.recipient.address)
     }
 
+    /// Decides what becomes of a recipient after a failed attempt, and writes the DSN that goes with the decision.
+    ///
+    /// 1. A temporary failure defers the recipient until `outbound.expire` has passed. After `outbound.warn_after` the sender gets
+    ///    one delay notice.
+    /// 2. An address that no longer exists goes on the suppression list.
+    /// 3. Forwarded mail and mail for root that has failed permanently is kept.
+    /// 4. Other mail bounces. It is held if its sender is unverified, and deferred if the bounce cannot be written now.
     async fn decide_after_failure(
         &self,
         recipient: DueRecipient,
@@ -154,7 +161,7 @@ impl Settler<'_> {
         let deferred = |why| (Settlement::Deferred { next_due, why }, None);
 
         let Ok(Some(view)) = recipient.read(self.node, self.tenant).await else {
-            // The recipient is done or cannot be read, so the store will reject this.
+            // The recipient has left the queue or cannot be read, so the store will reject the settlement anyway.
             return deferred(why);
         };
 
@@ -175,7 +182,8 @@ impl Settler<'_> {
             return deferred(why);
         };
 
-        // A server that one user has chosen must not suppress an address for the whole tenant.
+        // The provider of a connected account was chosen by one user, so its replies must not suppress an address for the whole
+        // tenant.
         let is_trusted = !leads_to_provider(&view.recipient.route);
         if is_trusted && is_for_good(failure.status) && matches!(failure.cause, Cause::Reply { .. }) {
             suppress(self.node, self.tenant, &view.recipient.address, why.clone()).await;
@@ -240,7 +248,7 @@ impl Settler<'_> {
         None
     }
 
-    /// Holds mail for root that has failed, and tells the operators if that is possible.
+    /// Holds undeliverable mail for root in the queue, and sends the bounce to the operators if that is possible.
     async fn hold_for_root(
         &self,
         message: MessageId,
@@ -267,7 +275,8 @@ impl Settler<'_> {
         }
     }
 
-    /// Holds forwarded mail that has failed. Its sender is told if that is possible, but not again after a release.
+    /// Holds undeliverable forwarded mail in the queue. The sender gets a bounce if possible, but no second bounce when the mail
+    /// fails again after a release.
     async fn hold_forwarded(
         &self,
         message: MessageId,
@@ -288,7 +297,7 @@ impl Settler<'_> {
     }
 }
 
-/// Holds a message, and notes why nobody was told.
+/// Builds the settlement that holds a message, with a remark on why no bounce was sent.
 fn hold_without_report(why: &Reason, missing: NoReport) -> (Settlement, Option<Accept>) {
     let missing = match missing {
         NoReport::Pointless(reason) => reason.to_owned(),
@@ -302,9 +311,9 @@ fn hold_without_report(why: &Reason, missing: NoReport) -> (Settlement, Option<A
     (Settlement::Held { why }, None)
 }
 
-/// Whether the sender must be told when the message is late.
+/// Whether the sender is still owed a delay notice for this recipient, should the message become late.
 pub(crate) fn needs_delay_notice(message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
-    // Senders on other servers are told only of failures.
+    // Only local users get delay notices. Senders on other servers get only bounces.
     let is_known = message.login.is_some() && message.reverse_path != ReversePath::Null;
     let is_wanted = DeliveryAction::Delayed(Timestamp::EPOCH).is_wanted(recipient.options.notify);
     is_known && is_wanted && !recipient.warned

@@ -1,4 +1,4 @@
-//! The paths that version 1.0 had for what is in the crate `webhooks`.
+//! Re-exports that keep the public paths of version 1.0 working for the items that now live in the crate `webhooks`.
 
 pub use ::webhooks::events;
 

@@ -1,5 +1,5 @@
-//! Forwarded mail: what this server passes on for one of its addresses, and no user has submitted. This file has the one rule that
-//! recognises it. Strangers decide what it contains, so it must not harm the mail of users.
+//! Recognises forwarded mail: mail that this server passes on for one of its addresses, and that no local user has submitted.
+//! Strangers decide what forwarded mail contains, so it must not harm the delivery of the users' own mail.
 //!
 //! | not forwarded | because |
 //! |---|---|
@@ -24,36 +24,38 @@ use store::{
 
 use crate::provenance::{original_address, read_arrival};
 
-/// On whose behalf a message is forwarded.
+/// The local address on whose behalf a message is forwarded, and the mechanism that forwards it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Forwarder {
-    /// An address in one of our domains. For mail to a mask it is the mask, never the address of its owner. For other mail to an
-    /// account it is the present one, because somebody else may have the old one.
+    /// The forwarding address, in one of our domains. For mail to a masked address this is the mask, never its owner's address. For
+    /// other mail to an account this is the account's current address, because a former address may belong to somebody else.
     pub(crate) address: EmailAddress,
     pub(crate) kind: ForwarderKind,
 }
 
-/// The path on which a message is forwarded.
+/// The mechanism by which a message is forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ForwarderKind {
-    /// An alias, a group or a catch-all.
+    /// An alias, a group or a catch-all address forwards the message.
     Alias,
-    /// The forwarding or a Sieve script of an account, also for mail to one of its masks.
+    /// An account's forwarding rule or Sieve script redirects the message. This includes mail to the account's masked addresses.
     Account {
-        /// `None` for a message that an older release has queued, or for an account of another tenant.
+        /// The redirecting account. It is `None` if an older release queued the message, or if the account belongs to another
+        /// tenant.
         account: Option<AccountId>,
-        /// Whether the account has stored the message too.
+        /// Whether the account has also stored a copy of the message.
         has_copy: bool,
-        /// The message on which the script has run. All its redirects have the same.
+        /// The incoming message on which the script ran. All redirects of that message share this id.
         original: MessageId,
     },
-    /// A mailing list, whose copy has the list's return path and signature.
+    /// A mailing list distributes the message. The copy has the list's return path and DKIM signature.
     List,
-    /// The bounce of a forwarded message, on its way back to that message's sender. The address is the SRS return path.
+    /// The message is the bounce of forwarded mail, on its way back to the original sender. The forwarder's address is the SRS
+    /// return path.
     ReturnedBounce,
 }
 
-/// Whether a queued recipient gets forwarded mail. Blocks.
+/// Whether the message is forwarded mail for this queued recipient. Does blocking reads of the store.
 pub(crate) fn is_forwarded(
     view: &View,
     directory: &DirectorySnapshot,
@@ -65,7 +67,8 @@ pub(crate) fn is_forwarded(
     forwarder(view, directory, tenant, id, message, recipient).is_some()
 }
 
-/// For whom the message is forwarded to a recipient, if it is. If its history cannot be read, its envelope decides. Blocks.
+/// Returns on whose behalf the message is forwarded to a recipient, or `None` if it is not forwarded. If the message's trail cannot
+/// be read, the envelope alone decides. Does blocking reads of the store.
 pub(crate) fn forwarder(
     view: &View,
     directory: &DirectorySnapshot,
@@ -84,7 +87,8 @@ pub(crate) fn forwarder(
     });
     let mut forwarder = classify(directory, arrival.as_ref(), message, recipient)?;
 
-    // The sender has named an alias of another tenant, which leads to one of this tenant.
+    // The sender wrote to an alias of another tenant, which leads to an alias of this tenant. Find this tenant's alias, because it
+    // is the forwarder.
     if forwarder.kind == ForwarderKind::Alias
         && forwarder.address != original_address(recipient)
         && let Some((Relation::Copy, source)) = arrival.as_ref().and_then(Arrival::made_from)
@@ -101,7 +105,7 @@ pub(crate) fn forwarder(
     Some(forwarder)
 }
 
-/// The recipients of a message of any tenant, as far as its history has them. Blocks.
+/// The recipients that the trail lists for a message of any tenant. Does blocking reads of the store.
 fn recipients_of(view: &View, id: MessageId) -> Result<Vec<EmailAddress>, ReadError> {
     let Some(tenant) = trail::tenant_of(view, id)? else {
         return Ok(Vec::new());
@@ -121,15 +125,17 @@ fn leads_to(directory: &DirectorySnapshot, alias: &EmailAddress, target: &EmailA
     }
 }
 
-/// Forwarded mail whose last attempt has failed.
+/// The kind of forwarded mail whose last delivery attempt has failed.
 pub(crate) enum FailedForward {
-    /// It was on its way from this forwarder.
+    /// The message failed while this forwarder was passing it on.
     Of(Forwarder),
-    /// It had failed before, and was on its way back into the account that had redirected it.
+    /// The message is a returned copy: its redirect had failed earlier, and now its delivery back into the redirecting account has
+    /// failed too.
     KeptCopy,
 }
 
-/// Like [`forwarder`], but also for the last step to a mailbox on this server, and without a guess after an error. Blocks.
+/// Like [`forwarder`], for a message whose last attempt has failed. It also recognises a redirect to a mailbox on this server, and
+/// returns read errors instead of guessing. Does blocking reads of the store.
 pub(crate) fn failed_forward(
     view: &View,
     directory: &DirectorySnapshot,
@@ -146,7 +152,8 @@ pub(crate) fn failed_forward(
             return Ok(Some(FailedForward::KeptCopy));
         }
 
-        // A redirect reaches a colleague as a copy. The account of another tenant cannot share its data, so that copy is held.
+        // A redirect to a local account is delivered as a copy, so look at the message from which the copy was made. A redirecting
+        // account in another tenant cannot share the stored text, so no account is returned and the copy is held.
         let source_tenant = trail::tenant_of(view, source)?.unwrap_or(tenant);
         let redirect = read_arrival(view, source_tenant, source)?;
         let redirect = redirect.filter(|source| source.redirected_by().is_some());
@@ -167,8 +174,8 @@ pub(crate) fn failed_forward(
     Ok(forwarder.map(FailedForward::Of))
 }
 
-/// Whether the envelope alone shows that a message only passes through to a relay domain, which spares it a read of its history.
-/// Aliases, scripts and lists give their copies a return path of ours.
+/// Whether the envelope alone shows that a message only passes through to a relay domain, which saves reading its trail. The test
+/// is safe because aliases, scripts and lists give their copies a return path in one of our domains.
 fn is_relayed(directory: &DirectorySnapshot, message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
     let (Route::Remote(_), ReversePath::Address(sender)) = (&recipient.route, &message.reverse_path) else {
         return false;
@@ -183,7 +190,7 @@ fn is_relayed(directory: &DirectorySnapshot, message: &SpoolMessage, recipient: 
         && matches!(directory.resolve(&recipient.address), Resolution::Relay)
 }
 
-/// The rule itself.
+/// Decides from the envelope and the arrival record whether a message is forwarded, and on whose behalf.
 fn classify(
     directory: &DirectorySnapshot,
     arrival: Option<&Arrival>,
@@ -206,14 +213,15 @@ fn classify(
     }
 }
 
-/// `None` for other mail of a script, such as a vacation reply.
+/// The account whose Sieve script redirected a message. Returns `None` for other mail that scripts send, such as a vacation reply.
 fn redirecting_account(
     directory: &DirectorySnapshot,
     arrival: &Arrival,
     message: &SpoolMessage,
 ) -> Option<Forwarder> {
     let account = arrival.redirected_by();
-    // Older releases have not marked redirects. Only those have a return path, or the results of checks.
+    // Older releases did not mark redirects. Among the mail of scripts, only redirects have a return path or results of sender
+    // checks.
     let is_redirect = account.is_some()
         || message.reverse_path != ReversePath::Null
         || message.screening.is_checked
@@ -223,7 +231,7 @@ fn redirecting_account(
     }
 
     let recorded = arrival.sent_for()?;
-    // The form decides, so that a mask stays one after its domain was deleted.
+    // A masked address is recognised by its syntax, so that it is still treated as a mask after its domain was deleted.
     let present = account
         .filter(|_| !message::mask::has_form(&recorded))
         .and_then(|account| directory.address(account));
@@ -237,7 +245,7 @@ fn redirecting_account(
     })
 }
 
-/// The return path of a member's copy is the address of the list with a tag.
+/// The mailing list that sent a member's copy. The copy's return path is the list's address plus a tag.
 fn forwarding_list(message: &SpoolMessage) -> Option<Forwarder> {
     let ReversePath::Address(return_path) = &message.reverse_path else {
         return None;
@@ -248,11 +256,13 @@ fn forwarding_list(message: &SpoolMessage) -> Option<Forwarder> {
     })
 }
 
-/// `None` if the message goes to the address that its sender has named.
+/// The alias that forwards a message to a recipient. Returns `None` if the message goes to the very address that its sender wrote
+/// to.
 fn forwarding_alias(directory: &DirectorySnapshot, recipient: &SpoolRecipient) -> Option<Forwarder> {
     let mut address = original_address(recipient);
     match &recipient.route {
-        // The sender has named `<Postmaster>`, or an alias of another tenant, in whose name this tenant must not send.
+        // The sender wrote to `<Postmaster>`, or to an alias of another tenant, in whose name this tenant must not send. The
+        // postmaster of our own domain counts as the forwarder.
         Route::Forward { return_path, .. } if return_path.domain() != address.domain() => {
             address = EmailAddress::new(LocalPart::postmaster(), return_path.domain().clone()).ok()?;
         }

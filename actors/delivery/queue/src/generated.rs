@@ -17,7 +17,8 @@ use store::{
     command::{Addressee, Spooled},
 };
 
-/// Signs a report and writes it into the store. Returns its envelope and its data, ready for an [`Accept`].
+/// Signs a message that this server has written (if there are `keys`), and writes its text into the store. Returns the envelope and
+/// the stored text, ready for an `Accept` command.
 pub(crate) async fn write_signed_message(
     node: &Node,
     tenant: TenantId,
@@ -60,7 +61,8 @@ pub(crate) async fn write_signed_message(
     Ok((spooled, sealed))
 }
 
-/// The author of reports and its DKIM keys: the postmaster of the host name, or of its nearest parent domain.
+/// Returns the From address for mail that this server writes, with its DKIM keys: the postmaster of the host name, or of the
+/// nearest parent domain that has keys.
 pub(crate) async fn postmaster(
     node: &Node,
     directory: &Directory,

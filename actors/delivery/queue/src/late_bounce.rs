@@ -1,7 +1,9 @@
-//! Bounces that come back after another server has taken a message, as most do behind a smart host.
+//! Handles asynchronous bounces, which come back after another server has accepted a message. Behind a smart host most bounces are
+//! of this kind.
 //!
-//! `report` reads one, and `proof` decides whether it counts. If it does, the trail gets a further step, with its event. That
-//! happens before the bounce is delivered, and only once, so after a kill the next attempt completes it.
+//! `report` parses a bounce, and `proof` decides whether it is genuine. A genuine bounce adds a step to the trail of the original
+//! message and emits an event. The step is written only once, and before the bounce is delivered, so after a crash the next attempt
+//! completes the work.
 
 mod proof;
 mod report;
@@ -40,15 +42,15 @@ use crate::{
     secret_links::{NOT_SHOWN, quotes_link},
 };
 
-/// Chunks that are read of a bounce. Its status and the returned header come first.
+/// How many chunks of a bounce are read. The delivery status and the returned header are near the beginning.
 const MAX_CHUNKS: u32 = 2;
 
-/// A bounce can arrive before the delivery that it reports on is in the trail. The bounce then waits for that record, in up to
-/// `MAX_WAITS` steps of `WAIT_INTERVAL`. On a busy machine, committing the record can take seconds.
+/// A bounce can arrive before the delivery that it reports on is recorded in the trail. The bounce then waits for that record, up
+/// to `MAX_WAITS` times `WAIT_INTERVAL`. On a busy machine, committing the record can take seconds.
 const MAX_WAITS: u32 = 50;
 const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Whether a message has the envelope of a bounce.
+/// Whether a message has the envelope of a bounce: no login, and a return path that is empty or belongs to a mail system.
 pub(crate) fn has_bounce_envelope(message: &SpoolMessage) -> bool {
     message.login.is_none()
         && match &message.reverse_path {
@@ -57,7 +59,8 @@ pub(crate) fn has_bounce_envelope(message: &SpoolMessage) -> bool {
         }
 }
 
-/// Records the failures that a message proves. An error is only logged, because the sender must get the bounce in any case.
+/// Records the delivery failures that an incoming bounce proves, in the trail of the original message. An error is only logged,
+/// because the bounce must reach the sender in any case.
 pub(crate) async fn record_failures(
     node: &Node,
     tenant: TenantId,
@@ -99,7 +102,7 @@ async fn try_to_record_failures(node: &Node, bounce: &Bounce, blob: &BlobRef) ->
     Ok(())
 }
 
-/// Blocks.
+/// Parses a stored bounce and checks which failures it proves. Does blocking reads of the store.
 fn examine_bounce(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Option<Findings>, Problem> {
     let view = store.snapshot();
     let Some(TrailEvent::Accepted { arrival, .. }) =
@@ -107,7 +110,7 @@ fn examine_bounce(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Opti
     else {
         return Ok(None);
     };
-    // This server's own bounces are in the trail already.
+    // A bounce without a client was written by this server, and its failure is in the trail already.
     let Some(client) = arrival.peer else {
         return Ok(None);
     };
@@ -124,6 +127,8 @@ fn examine_bounce(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Opti
     }
 }
 
+/// Records one proven failure: adds a step to the original message's trail, emits the bounce event, and suppresses the address if
+/// it no longer exists.
 async fn record_failure(
     node: &Node,
     bounce: &Bounce,
@@ -150,7 +155,8 @@ async fn record_failure(
 
     let settlement = Settlement::Bounced { why: reason.clone() };
     let step = TrailStep {
-        // Trails are sorted by time, and the clock of another node may be ahead.
+        // Trails are sorted by time, so the bounce must not be dated before the delivery. Another node with a faster clock may have
+        // recorded that delivery.
         at: node.clock.timestamp().max(failure.delivered),
         command: None,
         actor: String::new(),
@@ -183,7 +189,7 @@ async fn record_failure(
         }),
     ];
     match node.propose_until_taken(Command::Batch(Batch(commands))).await {
-        // The delivery of this bounce to another member of an alias was faster.
+        // The same bounce was delivered to another member of an alias first, and that delivery has recorded the failure.
         Err(ProposeError::Rejected(Rejected::Stale(_))) => return Ok(()),
         answer => answer?,
     }
@@ -193,7 +199,7 @@ async fn record_failure(
     notify_clients(node, tenant, sent).await
 }
 
-/// Changes the state of the JMAP submission, if the message has one, so that its clients read the status again.
+/// Advances the state of the message's JMAP submission, if it has one, so that JMAP clients fetch the delivery status again.
 async fn notify_clients(node: &Node, tenant: TenantId, sent: &SentMessage) -> Result<(), Problem> {
     let Some(account) = sent.login else {
         return Ok(());

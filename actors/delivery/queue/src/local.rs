@@ -1,13 +1,14 @@
-//! The local queue: decides when recipients in the spool are tried, and which delivery actor handles each.
+//! The local queue: decides when the local recipients in the spool are tried, and which delivery actor handles each recipient.
 //!
-//! Supervised by `/tenants/<tenant>/queues/local` (permanent), which restarts the delivery actors with it. If it dies, its list of due
-//! recipients is lost and read again from the due index. A delivery that had finished in the meantime is not repeated: the store
-//! returns the first result.
+//! Supervised by `/tenants/<tenant>/queues/local` (permanent), which restarts the delivery actors together with the queue. If the
+//! queue dies, its list of due recipients is lost and is read again from the due index. A delivery that finished in the meantime is
+//! not repeated: the store returns the first result.
 //!
-//! Where nodes share databases, each has such a queue for the messages in its [share](runtime::share).
+//! Where nodes share databases, each node has a local queue for the messages in its [share](runtime::share).
 //!
-//! It starts delivery actors when recipients wait, up to `queue.workers` and the limit of the tenant. When the tenant has no mail
-//! to deliver and no open mailbox, it ends the branch of the tenant, which starts again with the next message or log-in.
+//! The queue starts delivery actors when recipients wait, up to `queue.workers` and the tenant's limit. When the tenant has no mail
+//! to deliver and no open mailbox, the queue stops the tenant's branch of the supervision tree, which starts again with the next
+//! message or login.
 
 pub mod delivery;
 mod window;
@@ -43,76 +44,78 @@ use crate::{
     time::QueueTime,
 };
 
-/// The actor that queues alerts, as the trail of a message names it. An account always keeps a copy of a message from this actor.
+/// The actor path under which alerts are queued, as it appears in a message's trail. An account always keeps a copy of a message
+/// from this actor.
 pub const ALERT_SENDER: &str = "/checks";
 
-/// How long to wait after the store could not be read or written.
+/// How long the queue waits before it retries after the store could not be read or written.
 const STORE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Messages to the local queue.
+/// The actor messages that the local queue handles.
 pub enum Msg {
-    /// Messages were accepted. May be lost: the due index has them, too.
+    /// New mail was accepted into the spool. This notification may be lost without harm, because the due index lists the mail too.
     Accepted(Vec<Arc<Spooled>>),
-    /// A recipient is due at this time. May be lost.
+    /// A recipient was deferred and becomes due at this time. This notification may be lost without harm.
     Deferred(Timestamp),
-    /// A delivery actor has started and is free.
+    /// A delivery actor has started and is ready for a recipient.
     Ready {
-        /// Its number.
+        /// The number by which the queue knows the delivery actor, counted from 1.
         worker: u32,
-        /// Its address.
+        /// The address to which the queue sends the delivery actor's work.
         address: Address<delivery::Msg>,
     },
     /// A delivery actor has finished an attempt.
     Done {
-        /// Its number.
+        /// The number of the delivery actor that made the attempt.
         worker: u32,
-        /// The recipient.
+        /// The recipient for whom the attempt was made.
         recipient: DueRecipient,
-        /// Whether the store has recorded the result. If not, the recipient is still due.
+        /// Whether the store has recorded the result of the attempt. If not, the recipient is still due.
         is_recorded: bool,
     },
-    /// The queue may not have been told of messages, or the share of this node has changed.
+    /// Notifications about new mail may have been lost, or this node's share of the work has changed. The queue reads the due index
+    /// again.
     Missed,
-    /// Sent by its timer: read the due index.
+    /// The queue's timer has fired: it is time to read the due index.
     Read,
-    /// The due index was read.
+    /// The background read of the due index has finished, with this page of due recipients.
     Due(DuePage),
 }
 
-/// Arguments of a local queue.
+/// The start arguments of the local queue actor.
 #[derive(Clone)]
 pub struct Args {
-    /// The tenant whose mail it delivers.
+    /// The tenant whose mail the queue delivers.
     pub tenant: TenantId,
-    /// Store, clock, ids and threads.
+    /// Gives access to the store, the clock, the id generator and the thread pool.
     pub node: Node,
-    /// Finds the INBOX of an account.
+    /// The account directory, in which deliveries look up the INBOX of an account.
     pub directory: Directory,
-    /// The models of the spam filter.
+    /// The spam filter's trained models, which deliveries consult for each account.
     pub spam_filter: SpamFilter,
-    /// Counts the mail that scripts send.
+    /// The rate limits, against which the mail that Sieve scripts send is counted.
     pub limits: Limits,
-    /// The supervisor of its delivery actors.
+    /// The supervisor under which the queue starts its delivery actors.
     pub deliveries: Dynamic<LocalDelivery>,
-    /// Whether the branch of the tenant is in use by others.
+    /// Tells whether other actors, such as open mailboxes, still need the tenant's branch of the supervision tree.
     pub is_branch_used: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
-/// The local queue.
+/// The actor that assigns the due local recipients of one tenant to delivery actors.
 pub struct LocalQueue;
 
-/// Its state.
+/// The state of the local queue actor. After a restart it is rebuilt from the due index.
 pub struct State {
     args: Args,
     window: ActiveWindow,
-    /// The delivery actors that were started, by number, with their addresses since they are ready.
+    /// The started delivery actors by number. An actor's address is `None` until the actor has reported that it is ready.
     deliveries: HashMap<u32, Option<Address<delivery::Msg>>>,
-    /// The highest number of delivery actors; those with higher numbers end after their attempt.
+    /// The maximum number of delivery actors. Actors with a higher number stop after their current attempt.
     workers: u32,
-    /// Nothing was due, now or later, when the due index was last read, and nothing has come since.
+    /// Whether the last read of the due index found no mail at all, due now or later, and no mail has arrived since.
     is_idle: bool,
     is_reading: bool,
-    /// More recipients are due than the window had room for.
+    /// Whether more recipients are due than the active window had room for.
     has_more: bool,
     timer: ReadTimer,
     reader: Tasks,
@@ -202,7 +205,7 @@ impl Actor for LocalQueue {
 }
 
 impl Args {
-    /// How many deliveries the tenant may have on this node.
+    /// The maximum number of concurrent local deliveries that the tenant may have on this node.
     fn worker_limit(&self, settings: &Settings) -> u32 {
         let configured = settings.of::<Config>().queue.workers;
         let tenant_limit = self.directory.snapshot().limit(self.tenant, Resource::Deliveries);
@@ -212,7 +215,8 @@ impl Args {
         }
     }
 
-    /// `None` if this is the only local queue of the tenant.
+    /// This node's share of the tenant's messages. Returns `None` if nodes do not divide the work, so that this queue delivers all
+    /// local mail.
     fn share(&self) -> Option<WorkShare> {
         if self.node.divides_work() {
             Some(self.node.share())
@@ -222,7 +226,7 @@ impl Args {
     }
 }
 
-/// Reads the due recipients that this node has to deliver. Blocks.
+/// Reads the due local recipients that belong to this node's share. Does blocking reads of the store.
 fn read_share(
     store: &Store,
     config: &Config,
@@ -235,7 +239,7 @@ fn read_share(
         let view = store.snapshot();
         let restricted = restrict_due_index(&view, tenant, |partition| share.has(partition));
         view.check_available()?;
-        // With a damaged index, each node tries all mail.
+        // If the due index is damaged, it cannot be restricted to the share. Each node then tries all mail.
         if restricted.is_ok() {
             return read_due_in(
                 &view,
@@ -278,7 +282,8 @@ impl State {
         self.has_more |= self.window.take_overflow();
     }
 
-    /// Leaves the waiting recipients of other partitions to their nodes. Attempts that have begun go on.
+    /// Applies a change of this node's share: drops the waiting recipients that now belong to other nodes. Attempts that have begun
+    /// continue.
     fn follow_share(&mut self, ctx: &Context<Msg>) {
         let Some(share) = self.args.share() else { return };
         self.window.retain_waiting(|message| share.has_id(message.id()));
@@ -307,7 +312,7 @@ impl State {
         }
     }
 
-    /// Ends delivery actors above the configured number when they are free.
+    /// Stops the idle delivery actors whose number is above the current limit.
     fn retire_surplus_workers(&mut self) {
         let workers = self.workers;
         let window = &mut self.window;
@@ -331,13 +336,14 @@ impl State {
                 spooled: assignment.spooled,
                 crashes: assignment.crashes,
             };
-            // An actor that is being restarted sends `Ready` afterwards, and the recipient is assigned again.
+            // If the delivery actor is just restarting, this request is lost. The actor then sends `Ready`, and the recipient is
+            // assigned again.
             let _ = delivery.subject(crash_subject(message)).cast(deliver);
         }
         self.start_deliveries(ctx);
     }
 
-    /// Starts a delivery actor for each recipient that waits, up to the configured number.
+    /// Starts one delivery actor for each waiting recipient, up to the limit of workers.
     fn start_deliveries(&mut self, ctx: &Context<Msg>) {
         let wanted = self.window.waiting() + self.window.assigned();
         for worker in 1..=self.workers {
@@ -360,7 +366,8 @@ impl State {
                 calendars: self.calendars.clone(),
                 limits: self.args.limits.clone(),
             };
-            // One of this number may still be ending. The next message to this actor tries again.
+            // Starting fails while an earlier actor with this number is still stopping. The queue tries again when it handles its
+            // next message.
             let started = self
                 .args
                 .deliveries
@@ -371,6 +378,7 @@ impl State {
         }
     }
 
+    /// Reads the due index in a background task, which sends the result as [`Msg::Due`].
     fn read(&mut self, ctx: &Context<Msg>) {
         if self.is_reading {
             self.has_more = true;
@@ -382,7 +390,7 @@ impl State {
         let node = self.args.node.clone();
         let tenant = self.args.tenant;
         let queue = ctx.address();
-        // The size of a whole window: the first rows may be recipients that are in it already.
+        // Read as many rows as the whole window holds, because the first rows may be recipients that are in the window already.
         let limit = self.window.limit();
         let time = QueueTime::of(&node.clock);
         let config = ctx.settings().shared_of::<Config>();
@@ -399,7 +407,7 @@ impl State {
                     next: Some(time.system() + STORE_RETRY_DELAY),
                 }
             });
-            // This task ends with the actor, so the actor is there.
+            // The cast cannot fail: this task is cancelled when the queue actor stops.
             let _ = queue.cast(Msg::Due(page));
         });
     }

@@ -1,5 +1,5 @@
-//! Posts that wait for a moderator of a mailing list. They are in quarantine, so `queue release` approves one, too, and they are
-//! deleted after `inbound.quarantine_retention`.
+//! Mailing list posts that wait for a moderator. Such posts are in quarantine, so `queue release` also approves a post, and a post
+//! is deleted after `inbound.quarantine_retention`.
 
 use config::{Config, print_duration};
 use directory::{Directory, lists::KnownList};
@@ -25,10 +25,10 @@ use crate::{
     bounce::Settler,
 };
 
-/// What the trail of a post shows as the actor that has decided on it.
+/// The actor path that a post's trail shows for a moderator's decision.
 const ACTOR: &str = "/moderation";
 
-/// The notice to the moderators: its text before and after the held post.
+/// Composes the notice that asks the moderators for approval. Returns the text before and the text after the attached post.
 pub(crate) fn notice(
     config: &Config,
     list: &KnownList,
@@ -44,7 +44,7 @@ pub(crate) fn notice(
     let link = link.map_or_else(String::new, |link| {
         format!("Approve or reject it here:\r\n\r\n    {link}\r\n\r\n")
     });
-    // X-Loop keeps it out of lists, to which an alias of a moderator may lead.
+    // The X-Loop field keeps the notice out of mailing lists, to which a moderator's alias may lead.
     let before = format!(
         "From: <postmaster@{domain}>\r\nTo: moderators:;\r\nSubject: A post to {list} needs approval\r\nDate: {date}\r\n\
          Message-ID: <{id}@{host}>\r\nAuto-Submitted: auto-generated\r\nX-Loop: {list}\r\nMIME-Version: 1.0\r\n\
@@ -60,9 +60,9 @@ pub(crate) fn notice(
 #[derive(Serialize, JsonSchema)]
 pub struct HeldPost {
     message: String,
-    /// The return path.
+    /// The envelope sender (return path) of the post.
     pub sender: String,
-    /// In a list, empty without one of the scopes queue:read and accounts:write.
+    /// The subject of the post. In a listing it is empty unless the caller has the scope queue:read or accounts:write.
     pub subject: String,
     arrived: Time,
     size: Octets,
@@ -71,7 +71,7 @@ pub struct HeldPost {
 }
 
 impl HeldPost {
-    /// Blocks.
+    /// Reads the message `id`, if it is a post that waits for a moderator of this list. Does blocking reads of the store.
     fn read(view: &View, list: &KnownList, id: MessageId) -> Result<Option<Self>, ReadError> {
         let Some(found) = spool::recipient(view, list.tenant, id, RecipientNumber::default())? else {
             return Ok(None);
@@ -94,7 +94,7 @@ impl HeldPost {
         }))
     }
 
-    /// The held post of a list with this id.
+    /// Finds the held post of a list by its message id, or fails with "not found".
     pub async fn find(context: &AdminContext, list: &KnownList, id: MessageId) -> Result<Self, Problem> {
         let missing = format!("no post {id} waits for a moderator of {}", list.address);
         let list = list.clone();
@@ -106,8 +106,8 @@ impl HeldPost {
     }
 }
 
-/// Approves or rejects a held post. The sender of a rejected one gets a report, unless it may be forged. Of two decisions the store
-/// rejects the second.
+/// Approves or rejects a held post. The sender of a rejected post gets a bounce, unless the sender's address may be forged. If two
+/// moderators decide at once, the store rejects the second decision.
 pub async fn decide(
     context: &AdminContext,
     list: &KnownList,
@@ -149,7 +149,7 @@ pub async fn decide(
         let reason = "A moderator of the list has rejected the message";
         let failure = Failure::explained(ReasonKind::Operator, EnhancedCode::new(5, 7, 1), reason);
         let settle = settler.settle_list_refusal(post, attempt, &failure).await;
-        // That would release it.
+        // The bounce could not be written. Committing the resulting deferral would release the rejected post, so fail instead.
         if let Settlement::Deferred { why, .. } = &settle.settlement {
             return Err(Problem::unavailable(format!("the post is still held: {why}")));
         }
@@ -164,7 +164,7 @@ pub struct MailingListHeld {
     /// Address of the list
     #[schemars(extend("format" = "list"))]
     address: Arg<EmailAddress>,
-    /// At most so many (default: 1000)
+    /// Number of posts (default: 1000)
     limit: Option<usize>,
 }
 
@@ -189,7 +189,7 @@ impl Operation for MailingListHeld {
         });
         let mut held = held.await?;
 
-        // As in trails, the help desk sees no subjects. Whoever decides about a post needs them.
+        // Hide subjects from the help desk, as trails do. Callers who may decide about posts need the subjects.
         let scopes = call.caller.scopes;
         if !scopes.has(Scope::QueueRead) && !scopes.has(Scope::AccountsWrite) {
             held.iter_mut().for_each(|post| post.subject.clear());

@@ -12,12 +12,13 @@ use store::{
     view::View,
 };
 
-/// The address to which the sender wrote. That to which an alias leads can be a secret.
+/// The recipient address as the sender wrote it, before aliases were expanded. Show this address to senders, because the target of
+/// an alias can be a secret.
 pub(crate) fn original_address(recipient: &SpoolRecipient) -> EmailAddress {
     EmailAddress::parse_utf8(&recipient.original).unwrap_or_else(|_| recipient.address.clone())
 }
 
-/// How a message came into the spool. Blocks.
+/// Reads from a message's trail how the message came into the spool. Does blocking reads of the store.
 pub(crate) fn read_arrival(
     view: &View,
     tenant: TenantId,
@@ -29,10 +30,11 @@ pub(crate) fn read_arrival(
     })
 }
 
-/// Copies that are followed back to the message that a client has sent: for another tenant, for the members of a list, or both.
+/// How many generations of copies are followed back to the message that a client sent. Copies are made for other tenants and for
+/// list members.
 const MAX_COPIES: usize = 4;
 
-/// How the message, or that of which it is a copy, came to this server.
+/// Returns how a message arrived at this server. For a copy, returns the arrival of the original message.
 pub(crate) fn original_arrival(
     view: &View,
     tenant: TenantId,
@@ -41,7 +43,8 @@ pub(crate) fn original_arrival(
     first_arrival(view, tenant, message, &[Relation::Copy])
 }
 
-/// The same, and for mail of a script, how the message came on which the script has run.
+/// Like [`original_arrival`], but mail that a Sieve script sent is also traced back to the incoming message on which the script
+/// ran.
 pub(crate) fn causing_arrival(
     view: &View,
     tenant: TenantId,
@@ -50,7 +53,8 @@ pub(crate) fn causing_arrival(
     first_arrival(view, tenant, message, &[Relation::Copy, Relation::Script])
 }
 
-/// Goes back from a message to the one that it was made from, as long as their relation is one of `followed`.
+/// Follows the chain of messages from which `message` was made, as long as each link is one of the `followed` relations. Returns
+/// the arrival of the earliest message reached.
 fn first_arrival(
     view: &View,
     mut tenant: TenantId,

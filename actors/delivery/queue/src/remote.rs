@@ -1,16 +1,16 @@
-//! The queue of a domain on other servers: gives its due messages to deliveries, which share the connections of the server.
+//! The queue for one remote domain: hands the domain's due messages to deliveries, which share this server's connection pool.
 //!
-//! Supervised by `/tenants/<tenant>/queues/remote`, where the scheduler starts it; it ends when nothing is due. The deliveries are its
-//! tasks and end with it. What was due is read again then. Only a message whose text the other server had received completely may
-//! arrive twice.
+//! Supervised by `/tenants/<tenant>/queues/remote`, where the scheduler starts the queue. The queue stops when nothing is due.
+//! Deliveries are tasks of the queue and die with it; the due messages are then read from the spool again. Only a message whose
+//! text the other server had received completely may arrive twice.
 //!
-//! Each webhook has such a queue, too, whose name ends in `.webhook.invalid`.
+//! Each webhook has such a queue too, whose name ends in `.webhook.invalid`.
 //!
-//! A `delivery` finds the route of a message ([`routing`], `target`) and leases a `connection` from the [`pool`]. The pool limits connections
-//! for each `site`, by the rules of `shaping`, and the mail of new source addresses (`warm_up`). `replies` says what a refusal means,
-//! and `traffic` which mail it holds back. Submitted and forwarded mail wait in separate `lanes`.
-//! [`blocks`] knows the sites that refuse the address of this server, and [`authentication`] those that refuse mail for one of our
-//! DNS records. `reverse_names` avoids an address without a reverse name.
+//! A `delivery` finds the route of a message ([`routing`], `target`) and leases a `connection` from the [`pool`]. The pool limits
+//! the connections to each `site` (the servers of one provider) by the rules of `shaping`, and limits the mail from new source
+//! addresses (`warm_up`). `crate::replies` classifies a refusal, and `traffic` says which other mail the refusal holds back.
+//! Submitted and forwarded mail wait in separate `lanes`. [`blocks`] tracks the sites that block this server's IP address, and
+//! [`authentication`] tracks the sites that refuse mail because of our DNS records.
 
 pub mod authentication;
 pub mod blocks;
@@ -76,57 +76,60 @@ use crate::{
     time::{MAX_CLOCK_OFFSET, QueueTime},
 };
 
-/// Recipients that are read at once.
+/// How many recipients are read from the due index at once.
 const READ_PAGE_SIZE: usize = 500;
 
-/// Forwarded messages that the queue passes over to find submitted mail. With more, it reads on only as they are sent.
+/// How many forwarded messages the queue skips in search of submitted mail. Beyond this number, it reads on only as forwarded
+/// messages are sent.
 const MAX_FORWARDED: usize = 100_000;
 
-/// Messages of one delivery. With more, another queue would wait longer for its turn at the same servers.
+/// The maximum number of messages in one delivery task. With more, other queues would wait longer for their turn at the same
+/// servers.
 const MAX_MESSAGES_PER_DELIVERY: usize = 32;
 
-/// Requests to one webhook at the same time.
+/// The maximum number of concurrent HTTP requests to one webhook.
 const MAX_WEBHOOK_REQUESTS: usize = 8;
 
-/// Messages of a paused domain whose age is checked in one pause.
+/// How many messages of a paused domain are checked for delay notices and expiry during one pause.
 const MAX_LATE_MESSAGES: usize = 100_000;
 
-/// When messages are tried again whose results could not be recorded.
+/// The wait before messages are retried whose results could not be recorded in the store.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How long the queue stays without mail.
+/// How long the queue actor keeps running after it has run out of mail.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Messages to the queue of a domain.
+/// The actor messages that the queue of a remote domain handles.
 pub enum Msg {
-    /// Recipients from this position on may be due; `None` stands for all. May be lost.
+    /// Recipients may be due from this position of the due index onwards, or anywhere in the index for `None`. This notification
+    /// may be lost without harm.
     Wake(Option<DueCursor>),
-    /// Sent by its timer: the queue can be reached.
+    /// Sent by the queue's own timer as soon as the actor can receive messages, to begin the first read of the due index.
     Start,
-    /// The due index was read.
+    /// The background read of the due index has finished, with these due messages.
     Due(DueMessages),
-    /// A delivery has a connection, so that the next can wait for one.
+    /// A delivery has got its connection, so the next delivery may start and wait for another connection.
     Connected,
-    /// A delivery of these messages has ended, or has panicked before its first attempt.
+    /// The delivery task for these messages has ended, or has panicked before its first attempt.
     Ended(Vec<MessageId>, Box<Result<DeliverySummary, String>>),
-    /// Sent by its timer: end, if nothing was due meanwhile.
+    /// The idle timeout has expired. The queue stops, unless mail has become due meanwhile.
     End,
 }
 
-/// What is due.
+/// The result of one read of a remote domain's due index.
 #[derive(Default)]
 pub struct DueMessages {
     messages: Vec<MessageId>,
     has_more: bool,
-    /// What is left to read.
+    /// The position in the due index at which the next read continues.
     rest: DueCursor,
-    /// The pause of the domain. Then only messages that have waited for long are in the list.
+    /// The domain's current pause, if any. During a pause, `messages` lists only mail that may need a delay notice or a bounce.
     pause: Option<Pause>,
 }
 
-/// For each queue that is being started, where in the due index it begins to read. Clones share them.
+/// For each remote queue that is starting, the position in the due index at which it begins to read. Clones share the same map.
 ///
-/// Reading from the beginning is slow: the index has a tombstone there for each delivered recipient.
+/// Reading from the beginning is slow, because the index has a tombstone there for each delivered recipient.
 #[derive(Clone, Default)]
 pub struct StartCursors(Arc<Mutex<HashMap<DomainName, DueCursor>>>);
 
@@ -142,55 +145,56 @@ impl StartCursors {
     }
 }
 
-/// Arguments of the queue of a domain.
+/// The start arguments of the queue actor for a remote domain.
 #[derive(Clone)]
 pub struct Args {
-    /// The tenant whose mail it delivers.
+    /// The tenant whose mail the queue delivers.
     pub tenant: TenantId,
-    /// The domain of the recipients. The queue fails to start if it is not a valid name.
+    /// The domain of the recipients. The queue fails to start if this is not a valid domain name.
     pub domain: String,
-    /// Where it begins to read the due index; without an entry, at the beginning.
+    /// Tells the queue where to begin reading the due index. Without an entry for its domain, the queue reads from the beginning.
     pub starts: StartCursors,
-    /// Store, clock, ids and threads.
+    /// Gives access to the store, the clock, the id generator and the thread pool.
     pub node: Node,
-    /// Finds the senders of mail that is returned.
+    /// The account directory, which resolves the senders who get bounces.
     pub directory: Directory,
-    /// Connections to other servers.
+    /// The pool of SMTP connections, which all remote queues share.
     pub pool: ConnectionPool,
 }
 
-/// The queue of a domain.
+/// The actor that delivers one tenant's due mail to one remote domain or webhook.
 pub struct RemoteQueue;
 
-/// The state of the queue of a domain. After a restart it is read from the spool again.
+/// The state of a remote domain's queue actor. After a restart the state is rebuilt from the spool.
 pub struct State {
     args: Args,
     domain: DomainName,
-    /// Its path in the supervision tree, for the history of messages.
+    /// The queue's path in the supervision tree, which is recorded in the trails of messages.
     path: Arc<str>,
-    /// The messages of [`Lane::Main`].
+    /// The due messages of [`Lane::Main`] that no delivery task has taken yet.
     waiting: Waiting,
-    /// The messages of [`Lane::Forwarded`].
+    /// The due messages of [`Lane::Forwarded`] that no delivery task has taken yet.
     forwarded: Waiting,
-    /// Messages that are being delivered.
+    /// The messages that delivery tasks are working on now.
     active: HashSet<MessageId>,
-    /// For a webhook: active messages that were found due again, so they may have another event.
+    /// Only for a webhook: active messages that the due index has listed again, so they may have a further event to send.
     again: HashSet<MessageId>,
     pause: Option<Pause>,
-    /// The domain was paused by a delivery: senders of late messages must be told.
+    /// Whether a delivery has just paused the domain, so that the next read must look for messages that need a delay notice or a
+    /// bounce.
     has_late: bool,
     is_reading: bool,
-    /// Something may be due that was not read.
+    /// Whether the due index may have due recipients that the queue has not read yet.
     has_more: bool,
-    /// What is left to read.
+    /// The position in the due index at which the next read continues.
     rest: DueCursor,
-    /// After a delivery that could not record its results: read everything again.
+    /// Set after a delivery that could not record its results. The timer makes the queue read the domain's whole due index again.
     retry: Option<Timer>,
     is_draining: watch::Sender<bool>,
-    /// The newest settings, for deliveries that wait for a connection.
+    /// Publishes reloaded settings to the deliveries that wait for a connection.
     config: watch::Sender<Arc<Config>>,
     end: Option<Timer>,
-    /// The queue was idle and is ending. It only handles the messages that are left in its mailbox.
+    /// Whether the queue is stopping after its idle timeout. It then only handles the actor messages that it has already received.
     is_ending: bool,
     _start: Timer,
     tasks: Tasks,
@@ -225,7 +229,7 @@ impl Actor for RemoteQueue {
             config: watch::Sender::new(ctx.settings().shared_of()),
             end: None,
             is_ending: false,
-            // Not from here: a task could be done before the actor can be reached.
+            // Start reading by a timer, not directly: a read task could finish before the actor can receive its result.
             _start: ctx.after(Duration::ZERO, Msg::Start),
             tasks: ctx.tasks(),
         })
@@ -238,7 +242,8 @@ impl Actor for RemoteQueue {
                 return Ok(());
             }
             Msg::Wake(due) => state.wake(due),
-            // Not in `pre_start`: the scheduler adds to the cursor until the queue can be reached.
+            // The start cursor is taken here and not in `pre_start`, because the scheduler adds to that cursor until the queue can
+            // receive messages.
             Msg::Start => state.wake(state.args.starts.take(&state.domain)),
             Msg::Due(due) => state.add_due(due),
             Msg::Ended(messages, end) => state.handle_delivery_end(ctx, &messages, *end),
@@ -247,7 +252,7 @@ impl Actor for RemoteQueue {
                 ctx.passivate();
                 return Ok(());
             }
-            // A delivery that has connected has already told its lane.
+            // The connected delivery has already cleared its lane's `connecting` flag, so only `proceed` is left to do.
             Msg::Connected | Msg::End => {}
         }
 
@@ -263,7 +268,7 @@ impl Actor for RemoteQueue {
         Ok(())
     }
 
-    /// Deliveries that have a connection are completed, if there is time.
+    /// At shutdown, starts no new deliveries. Deliveries that have a connection are completed if there is time.
     async fn drain(_: &Context<Msg>, _: Instant, state: &mut State) -> Result<Drained, ActorError> {
         state.is_draining.send_replace(true);
         state.waiting.clear();
@@ -302,7 +307,7 @@ impl State {
         }
     }
 
-    /// All recipients of the domain.
+    /// A cursor over all of the domain's recipients in the due index.
     fn cursor_over_all(&self) -> DueCursor {
         due_since(&self.args.node, self.args.tenant, &self.domain, Timestamp::EPOCH)
     }
@@ -312,21 +317,22 @@ impl State {
         self.rest.merge(due.unwrap_or_else(|| self.cursor_over_all()));
     }
 
-    /// Starts the queue again for mail that was announced behind [`Msg::End`]. This run ends before it could read that mail, which
-    /// would then wait for the scheduler's next look at the due index.
+    /// Starts a new run of the queue for mail that was announced after [`Msg::End`]. The current run stops before it could read
+    /// that mail, which would otherwise wait for the scheduler's next read of the due index.
     fn restart_for_new_mail(&self, ctx: &Context<Msg>, due: Option<DueCursor>) {
         let due = due.unwrap_or_else(|| self.cursor_over_all());
         self.args.starts.add(&self.domain, due);
         ctx.address().start();
     }
 
-    /// Takes the result of a read: messages that the queue does not know yet wait for a delivery.
+    /// Handles the result of a read of the due index: messages that the queue does not know yet join the main lane.
     fn add_due(&mut self, due: DueMessages) {
         self.is_reading = false;
         self.pause = due.pause;
         self.has_more |= due.has_more;
 
-        // In this order, because the cursor that was read knows whose turn it is.
+        // Merge the wake-ups into the cursor that was read, not the reverse: only that cursor knows which partition has the next
+        // turn.
         let woken = mem::replace(&mut self.rest, due.rest);
         self.rest.merge(woken);
 
@@ -342,7 +348,7 @@ impl State {
         }
     }
 
-    /// Takes the result of a delivery: decides which of its messages are tried again, and when.
+    /// Handles the result of a delivery task: decides which of its messages are tried again, and when.
     fn handle_delivery_end(
         &mut self,
         ctx: &Context<Msg>,
@@ -359,7 +365,8 @@ impl State {
             self.lane(lane).connecting.set(false);
         }
 
-        // Nothing can be sent for now. The messages stay in the spool, where they are found again.
+        // The domain is paused or its servers are busy, so nothing can be sent now. The messages stay in the spool, where a later
+        // read finds them.
         if summary.is_paused || (summary.is_crowded && lane == Lane::Main) {
             self.waiting.clear();
             self.forwarded.clear();
@@ -368,7 +375,8 @@ impl State {
             self.rest.merge(self.cursor_over_all());
             return;
         }
-        // Submitted mail goes on. The scheduler's next look finds the forwarded mail again.
+        // Only the forwarded lane is crowded, so submitted mail continues. The scheduler's next read of the due index finds the
+        // forwarded mail again.
         if summary.is_crowded {
             self.forwarded.clear();
             return;
@@ -386,7 +394,7 @@ impl State {
         if let Some((message, error)) = summary.crash {
             QUEUE_DELIVERIES_DIED.count(1);
             ctx.task_crashed(error, crash_subject(message));
-            // Behind the others, so that it does not delay them.
+            // The message that caused the crash goes to the back of the lane, so that it does not delay other messages.
             self.lane(lane).push_back(message);
         }
         for message in messages {
@@ -396,7 +404,7 @@ impl State {
         }
     }
 
-    /// Starts deliveries, reads more, or ends.
+    /// Does the work that is possible now: starts deliveries, reads more of the due index, or starts the idle timeout.
     fn proceed(&mut self, ctx: &Context<Msg>) {
         if *self.is_draining.borrow() {
             return;
@@ -451,12 +459,13 @@ impl State {
 
         let queue = ctx.address();
         self.tasks.spawn("delivery", async move {
-            // One message must not end the other deliveries, which may have sent a whole text already.
+            // Catch panics, so that one bad message does not kill the other deliveries, which may have sent a whole message
+            // already.
             let summary = match catching(pin!(delivery.run(messages.clone(), &queue))).await {
                 Ok(Ok(summary)) => summary,
                 Ok(Err(ActorError(error))) | Err(error) => DeliverySummary::crashed(lane, &messages, error),
             };
-            // This task ends with the actor, so the actor is there.
+            // The cast cannot fail: this task is cancelled when the queue actor stops.
             let _ = queue.cast(Msg::Ended(messages, Box::new(Ok(summary))));
         });
     }
@@ -487,16 +496,17 @@ impl State {
             let read = move |store: &Store| read_mail(store, &config, tenant, domain, rest, time, late);
             let due = node.try_read(read).await.unwrap_or_else(|error| {
                 tracing::error!(target: "angarium::queue", why = %error, "cannot read the spool");
-                // The queue ends, and the scheduler starts it again.
+                // With an empty result the queue stops as idle, and the scheduler starts it again later.
                 DueMessages::default()
             });
-            // This task ends with the actor, so the actor is there.
+            // The cast cannot fail: this task is cancelled when the queue actor stops.
             let _ = queue.cast(Msg::Due(due));
         });
     }
 }
 
-/// Reads which messages are due; if the domain is paused, only those older than `late`.
+/// Reads which of a domain's messages are due. While the domain is paused, returns only the messages older than `late`. Does
+/// blocking reads of the store.
 fn read_mail(
     store: &Store,
     config: &Config,
@@ -515,7 +525,8 @@ fn read_mail(
         let messages = match late {
             None => Vec::new(),
             Some(late) => {
-                // A message from the future was accepted while the clock was ahead, so only its delivery can tell its age.
+                // A message dated in the future was accepted while the clock was ahead. Include it, because only its delivery can
+                // work out its real age.
                 let is_late = |message: MessageId| {
                     let accepted = message.id().timestamp();
                     accepted + late <= time.latest() || accepted > time.latest() + MAX_CLOCK_OFFSET
@@ -533,14 +544,15 @@ fn read_mail(
     let is_unread = rest.is_unread();
     let (rows, has_more) = match rest.read(&view, now, READ_PAGE_SIZE) {
         Ok((rows, has_more)) if !(is_unread && rows.is_empty()) => (rows, has_more),
-        // The index is damaged, or was written while the clock was wrong, or by a former member of the cluster.
+        // The cursor has failed or found nothing, so search more thoroughly. The index may be damaged, or was written under a wrong
+        // clock or by a former member of the cluster.
         _ => (
             read_due(store, config, tenant, &queue, time, READ_PAGE_SIZE)?.rows,
             false,
         ),
     };
 
-    // The index has a row for each recipient.
+    // The due index has one row for each recipient, so a message can appear several times in a row.
     let mut messages: Vec<_> = rows.into_iter().map(|row| row.message).collect();
     messages.dedup();
     Ok(DueMessages {

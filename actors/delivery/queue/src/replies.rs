@@ -1,9 +1,10 @@
-//! What the refusal of another server means: whether the message bounces or waits, whom the refusal concerns, and whether the address
-//! is gone. Pure code.
+//! Classifies the SMTP refusals of other servers: whether the message bounces or is retried, whom the refusal concerns, and whether
+//! the address no longer exists. Does no I/O.
 //!
-//! The codes decide between waiting and bouncing, except for the replies in [`MISLEADING_REPLIES`] and those that blame this server. Whatever reaches
-//! beyond one message needs words that say so: the same codes are used for content, domains and IP addresses. Replies are recognised
-//! by their text alone, whoever sends them: providers host many domains, and gateways repeat what they were told.
+//! The codes decide between retrying and bouncing, except for the replies in [`MISLEADING_REPLIES`] and replies that blame this
+//! server. A refusal affects other messages only if its wording says so, because the same codes are used for content, domains and
+//! IP addresses. Replies are recognised by their text alone, whoever sends them: providers host many domains, and gateways repeat
+//! what they were told.
 
 pub(crate) mod block_texts;
 mod topics;
@@ -21,42 +22,42 @@ use self::{
     topics::{Topic, Topics},
 };
 
-/// What follows from a refusal.
+/// The classification of an SMTP refusal, which decides what the queue does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Judgement {
-    /// With class 4 the message waits, with class 5 it bounces. The address is suppressed if it [`is_for_good`]. It differs from the
-    /// status in the reply where that misleads.
+    /// The effective status. With class 4 the message is retried, and with class 5 it bounces. The address is suppressed if the
+    /// status [`is_for_good`]. This differs from the status in the reply where that status is misleading.
     pub(crate) status: EnhancedCode,
     pub(crate) scope: Scope,
-    /// Whether the site wants less mail from this server. Only with [`Scope::ServerAddress`].
+    /// Whether the site wants less mail from this server. It is set only together with [`Scope::ServerAddress`].
     pub(crate) is_throttled: bool,
-    /// Whether the server takes this recipient only in another transaction. RFC 5321 §4.5.3.1.10
+    /// Whether the server accepts this recipient only in another transaction, as after too many recipients. RFC 5321 §4.5.3.1.10
     pub(crate) wants_further_transaction: bool,
     pub(crate) cause: Option<RefusalCause>,
 }
 
-/// What a refusal concerns.
+/// The thing that an SMTP refusal objects to, which decides how much other mail is affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
     Message,
     Recipient,
-    /// The domain of the return path or of the author.
+    /// The refusal concerns the domain of the return path or of the From address.
     SenderDomain,
-    /// The IP address of this server, or its login at a smart host. Only this scope may pause a site.
+    /// The refusal concerns this server's IP address, or its login at a smart host. Only this scope may pause a whole site.
     ServerAddress,
 }
 
-/// A failed check that only an operator can mend.
+/// A failed sender check that a refusal reports, and that only an operator can fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum RefusalCause {
     Spf,
     Dkim,
-    /// Both have failed, or the reply does not say which.
+    /// Both SPF and DKIM have failed, or the reply does not say which of them.
     SpfAndDkim,
     Dmarc,
     /// The PTR record of the source address is missing or wrong.
     ReverseName,
-    /// A smart host does not send for the address in From.
+    /// A smart host refuses to send for the address in From, because that address is not verified there.
     UnverifiedAuthor,
 }
 
@@ -64,30 +65,31 @@ pub(crate) enum RefusalCause {
 enum Meaning {
     /// The recipient does not exist or is closed.
     NoSuchAddress,
-    /// It passes, or the administrator of this server can mend it.
+    /// The message should be retried: the cause is temporary, or this server's administrator can fix it.
     Wait,
-    /// The same, and the site gets fewer connections.
+    /// The message should be retried, and the site wants fewer connections.
     Throttled,
 }
 
-/// Where a reply has its meaning.
+/// The phases of an SMTP session in which an entry of [`MISLEADING_REPLIES`] applies.
 #[derive(Clone, Copy)]
 enum Phases {
     All,
-    /// After RCPT.
+    /// The entry applies only to a reply to RCPT.
     OnlyRecipient,
-    /// After RCPT, DATA or the message.
+    /// The entry applies to a reply to RCPT, to DATA or to the message's text.
     FromRecipient,
 }
 
-/// Replies whose codes mislead: the phases, how the reply begins, words in it in lower case, and the meaning.
+/// Known replies whose codes are misleading. Each entry has the session phases in which it applies, the beginning of the reply, a
+/// lower-case phrase in the reply, and the real meaning.
 const MISLEADING_REPLIES: &[(Phases, &str, &str, Meaning)] = &[
-    // GoDaddy and QQ
+    // Replies of GoDaddy and QQ.
     (All, "550 ", "too many recipients this hour", Throttled),
     (All, "550 ", "ip frequency limited", Throttled),
     (All, "550 ", "connection frequency limited", Throttled),
     (All, "550 ", "frequency limited", Wait),
-    // Gmail
+    // Replies of Gmail.
     (FromRecipient, "550 5.2.1 ", "receiving mail at a rate", Wait),
     (FromRecipient, "550 5.2.1 ", "receiving email at a rate", Wait),
     (All, "450 4.2.1 ", "relay limit exceeded", Throttled),
@@ -95,7 +97,7 @@ const MISLEADING_REPLIES: &[(Phases, &str, &str, Meaning)] = &[
     (All, "550 5.7.1 ", "daily smtp relay", Throttled),
     (All, "550 5.7.1 ", "invalid credentials for relay", Wait),
     (All, "550 5.7.0 ", "mail relay denied", Wait),
-    // Microsoft
+    // Replies of Microsoft's servers.
     (All, "432 4.3.2 ", "concurrent connections", Throttled),
     (All, "432 4.3.2 ", "sender thread limit", Throttled),
     (All, "5", "submission quota exceeded", Throttled),
@@ -118,24 +120,29 @@ const MISLEADING_REPLIES: &[(Phases, &str, &str, Meaning)] = &[
         "requested action not taken: mailbox unavailable",
         NoSuchAddress,
     ),
-    // Yahoo and AOL
+    // Replies of Yahoo and AOL.
     (All, "4", "[ts0", Throttled),
     (All, "4", "[tss", Throttled),
     (FromRecipient, "552 ", "mailbox not found", NoSuchAddress),
     (FromRecipient, "554 ", "this user doesn't have a", NoSuchAddress),
     (FromRecipient, "554 ", "this mailbox is disabled", NoSuchAddress),
-    // iCloud
+    // Replies of iCloud.
     (All, "4", "due to excessive volume", Throttled),
-    // Amazon SES
+    // Replies of Amazon SES.
     (All, "454 ", "throttling failure", Throttled),
     (All, "554 ", "email address is not verified", Wait),
     (All, "554 ", "is not authorized to perform", Wait),
 ];
 
-/// The status of a refusal of the sender's address. RFC 3463 §3.2
+/// The enhanced status code for a refused sender address. RFC 3463 §3.2
 const BAD_SENDER: EnhancedCode = EnhancedCode::new(5, 1, 7);
 
-/// Judges a refusal. `is_for_one` tells that a reply to DATA or to the message concerns a single recipient.
+/// Classifies an SMTP refusal. `is_for_one` says that a reply to DATA or to the message's text concerns a single recipient.
+///
+/// 1. Starts with the meaning of the codes, and the narrowest scope that the session's phase allows.
+/// 2. Corrects the status by the wording: known misleading replies, blocks, throttling, and too many recipients.
+/// 3. Widens the scope if the reply blames the sender's domain.
+/// 4. Makes sure that a status which suppresses an address really concerns this recipient.
 pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -> Judgement {
     let reply = &*without_footer(reply);
     let text = plain_text(reply);
@@ -159,7 +166,8 @@ pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -
         Some((.., NoSuchAddress)) => judgement.status = EnhancedCode::new(5, 1, 1),
         Some((.., Wait)) => judgement.status.class = 4,
         Some((.., Throttled)) => judgement.throttle(),
-        // The administrator can mend both, and nothing is wrong with the message.
+        // A blocked IP address and missing reverse DNS are retried: the administrator can fix both, and nothing is wrong with the
+        // message.
         None if is_block || cause == Some(RefusalCause::ReverseName) => {
             judgement.status.class = 4;
             judgement.scope = Scope::ServerAddress;
@@ -177,7 +185,7 @@ pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -
         judgement.scope = Scope::SenderDomain;
     }
 
-    // A recipient must not be blamed for the sender, or for another recipient.
+    // A recipient must not be suppressed for a refusal that concerns the sender or another recipient.
     let names_address = is_for_good(status) || is_for_good(judgement.status);
     if names_address && judgement.status.class == 5 && cause.is_none() {
         if !FromRecipient.include(phase) || topics.has(Topic::Sender) {
@@ -199,7 +207,8 @@ impl Judgement {
     }
 }
 
-/// Corrects a status that would suppress the recipient, if the reply names only the sender. Many servers check the sender at RCPT.
+/// Replaces a status that would suppress the recipient, if the reply names only the sender's address. Many servers check the sender
+/// only at RCPT.
 pub(crate) fn status_for_envelope(
     status: EnhancedCode,
     reply: &str,
@@ -212,7 +221,7 @@ pub(crate) fn status_for_envelope(
     status
 }
 
-/// Whether a text has this address, and not just a longer one that contains it.
+/// Whether a text contains this mail address as a whole, and not just as a part of a longer address.
 fn has_address(text: &str, address: &str) -> bool {
     let text = text.to_lowercase();
     let address = address.to_lowercase();
@@ -231,17 +240,17 @@ pub(crate) fn is_throttled(phase: ClientPhase, reply: &ServerReply) -> bool {
     judge(phase, reply, false).is_throttled
 }
 
-/// Whether a site that throttles wants the longest pause at once. Yahoo asks for two hours with this code of its own.
+/// Whether a throttling reply asks for the longest pause right away. Yahoo asks for two hours with its own code TSS04.
 pub(crate) fn asks_for_long_pause(reply: &str) -> bool {
     reply.contains("[TSS04]")
 }
 
-/// The scope of a refusal whose text is not understood.
+/// The scope to assume for a refusal in this phase of the session, if its text is not understood.
 const fn narrowest_scope(phase: ClientPhase) -> Scope {
     use ClientPhase::{Greeting, Handshake, Hello, Login, Recipient, StartTls};
 
     match phase {
-        // The server has not heard of any message yet, so each would be refused alike.
+        // The server has not seen any message yet, so it would refuse every message in the same way.
         Greeting | Hello | StartTls | Handshake | Login => Scope::ServerAddress,
         Recipient => Scope::Recipient,
         _ => Scope::Message,
@@ -278,13 +287,15 @@ fn asks_for_less_mail(phase: ClientPhase, reply: &ServerReply, topics: &Topics) 
         return true;
     }
 
-    // The reply does not say whose mail is too much. With 421 the server also ends the session, which is more than one message needs.
+    // The reply does not say whose mail is too much. It still counts as throttling if it names a client limit, or a rate together
+    // with 421, which ends the whole session.
     let limits_client = reply.code < 500 && topics.has(ClientLimit);
     let ends_session = reply.code == 421 && topics.has(Rate);
     (limits_client || ends_session) && !topics.has(Sender)
 }
 
-/// RFC 5321 §4.5.3.1.10 has 452 for that, and notes that some servers use 552.
+/// Whether a reply to RCPT says that the transaction has too many recipients. RFC 5321 §4.5.3.1.10 specifies 452 for this, and
+/// notes that some servers use 552.
 fn has_too_many_recipients(phase: ClientPhase, reply: &ServerReply, topics: &Topics) -> bool {
     let names_other_cause = topics.has_any(&[Topic::MailboxFull, Topic::Content, Topic::Spam]);
     if phase != ClientPhase::Recipient || names_other_cause {
@@ -302,7 +313,8 @@ fn has_too_many_recipients(phase: ClientPhase, reply: &ServerReply, topics: &Top
     has_code || topics.has(Topic::TooManyRecipients)
 }
 
-/// The check that has failed. The text comes first, because providers use the codes of RFC 7372 in their own ways.
+/// Finds the sender check (SPF, DKIM, DMARC, reverse DNS) that a refusal reports as failed. The wording takes precedence, because
+/// providers use the codes of RFC 7372 in their own ways.
 fn failed_check(status: EnhancedCode, topics: &Topics, is_block: bool) -> Option<RefusalCause> {
     let code = (status.subject, status.detail);
     if code == (7, 25) || topics.has(Topic::ReverseName) {
@@ -315,7 +327,7 @@ fn failed_check(status: EnhancedCode, topics: &Topics, is_block: bool) -> Option
         return None;
     }
 
-    // Microsoft lists the results of all checks.
+    // Microsoft's replies list the results of all checks, so a check that is mentioned as passed has not failed.
     let spf_failed = topics.has(Topic::Spf) && !topics.has(Topic::SpfPassed);
     let dkim_failed = topics.has(Topic::Dkim) && !topics.has(Topic::DkimPassed);
     let dmarc_failed = topics.has(Topic::Dmarc) && !topics.has(Topic::DmarcPassed);
@@ -336,12 +348,13 @@ fn failed_check(status: EnhancedCode, topics: &Topics, is_block: bool) -> Option
     }
 }
 
-/// Corrects the status of a permanent refusal by its text. The status chooses the explanation in the bounce, and can suppress the address.
+/// Corrects the status of a permanent refusal according to its wording. The status selects the explanation in the bounce, and can
+/// suppress the address.
 fn status_by_text(status: EnhancedCode, cause: Option<RefusalCause>, topics: &Topics) -> EnhancedCode {
     if status.class != 5 {
         return status;
     }
-    // RFC 7372 §3
+    // Failed authentication gets the status codes of RFC 7372 §3.
     match cause {
         Some(RefusalCause::Dkim) => return EnhancedCode::new(5, 7, 20),
         Some(RefusalCause::Spf) => return EnhancedCode::new(5, 7, 23),
@@ -355,7 +368,7 @@ fn status_by_text(status: EnhancedCode, cause: Option<RefusalCause>, topics: &To
         return status;
     }
 
-    // The code says that the address is gone. That holds only if the text says so too, and names no other cause.
+    // The code says that the address does not exist. Believe that only if the text says so too, and names no other cause.
     if topics.has(Topic::MailboxFull) {
         return EnhancedCode::new(5, 2, 2);
     }
@@ -373,15 +386,15 @@ fn status_by_text(status: EnhancedCode, cause: Option<RefusalCause>, topics: &To
         return EnhancedCode::new(5, status.subject, 0);
     }
 
-    // Microsoft reports an unknown user with the code of a null MX.
+    // Microsoft reports an unknown user with 5.1.10, the status code for a null MX.
     if status.detail == 10 && !topics.has(Topic::NoSuchDomain) {
         return EnhancedCode::new(5, 1, 1);
     }
     status
 }
 
-/// Whether a refusal may be due to earlier messages on its connection: the server has lost track of the transaction, or takes
-/// only so many messages in a session.
+/// Whether a refusal may be due to earlier messages on the same connection: the server has lost track of the transaction, or limits
+/// the number of messages in a session.
 pub(crate) fn may_concern_connection(phase: ClientPhase, reply: &ServerReply) -> bool {
     phase == ClientPhase::Mail || reply.code == 503 || is_session_limit(&plain_text(reply))
 }
@@ -393,7 +406,8 @@ fn is_session_limit(text: &str) -> bool {
     is_limit && (text.contains("session") || text.contains("connection"))
 }
 
-/// Phrases that can stand for the text of a refusal: with its codes, they are judged like the whole reply.
+/// The phrases that this program recognises in a refusal. Together with the reply's codes they are classified like the whole reply,
+/// so they can replace a text that must not be kept.
 pub(crate) fn recognised_phrases(reply: &ServerReply) -> Vec<&'static str> {
     if reply.is_positive() {
         return Vec::new();
@@ -421,8 +435,8 @@ pub(crate) fn recognised_phrases(reply: &ServerReply) -> Vec<&'static str> {
     found
 }
 
-/// Postfix gives the whole reason for refusing an address in the first line. Further lines are the same in all refusals of that
-/// server (`smtpd_reject_footer`), and often speak of SPF, block lists or reverse names.
+/// Cuts a Postfix refusal of an address to its first line, which has the whole reason. Further lines are the same in all refusals
+/// of that server (`smtpd_reject_footer`), and often mention SPF, blocklists or reverse DNS.
 fn without_footer(reply: &ServerReply) -> Cow<'_, ServerReply> {
     const REFUSALS_OF_POSTFIX: [&str; 3] = [
         ">: Recipient address rejected: ",
@@ -438,11 +452,12 @@ fn without_footer(reply: &ServerReply) -> Cow<'_, ServerReply> {
     }
 }
 
-/// What the codes of a reply mean by the standards.
+/// The enhanced status that the codes of a reply mean by the standards, ignoring the reply's text.
 fn status_by_codes(reply: &ServerReply) -> EnhancedCode {
     let mut status = reply.enhanced_code().unwrap_or(EnhancedCode::new(5, 0, 0));
 
-    // A login or TLS is missing, which is a mistake of the administrator and not of the sender. RFC 4954 §6
+    // 530 means that a login or TLS is missing. That is the administrator's mistake and not the sender's, so the mail is retried.
+    // RFC 4954 §6
     let lacks_login = reply.code == 530;
     if reply.code < 500 || lacks_login {
         status.class = 4;
@@ -450,8 +465,8 @@ fn status_by_codes(reply: &ServerReply) -> EnhancedCode {
     status
 }
 
-/// The reply in lower case on one line, with its codes only once: a line can end anywhere in a sentence. Mail addresses are left
-/// out, because servers repeat those of the envelope, which the sender chooses.
+/// Normalises a reply to one lower-case line with its codes only once, because a line can end in the middle of a phrase. Mail
+/// addresses are left out, because servers repeat the envelope addresses, which the sender chooses.
 fn plain_text(reply: &ServerReply) -> String {
     let status = reply.enhanced_code().map(|status| status.to_string());
     let lines = without_quoted_names(&Vec::from_iter(reply.lines()).join(" "));
@@ -466,7 +481,7 @@ fn plain_text(reply: &ServerReply) -> String {
     text.to_ascii_lowercase()
 }
 
-/// Removes the local parts that can hold whole sentences, as in `"your ip"@example.org`.
+/// Removes quoted local parts, in which a sender could hide whole phrases, as in `"your ip"@example.org`.
 fn without_quoted_names(text: &str) -> String {
     match (text.find('"'), text.rfind("\"@")) {
         (Some(start), Some(end)) if start < end => {

@@ -1,10 +1,10 @@
-//! Keeps counts about other domains, and sends each domain that asks for it a report about the day before. There is one
-//! reporter for [`tls`] and one for [`dmarc`]. In a cluster all nodes count, and the leader sends.
+//! Collects daily statistics about other domains, and sends each domain that asks for it a report about the previous day. There is
+//! one reporter actor for [`tls`] and one for [`dmarc`]. In a cluster all nodes count, and the leader sends.
 //!
-//! Supervised by `/` (permanent). If it dies, the counts of the last minutes are lost. A report may be sent again then, with the same
-//! id.
+//! Supervised by `/` (permanent). If a reporter dies, the counts of the last minutes are lost, and a report may be sent a second
+//! time with the same id.
 //!
-//! Counts are not durable with each message: a report is a statistic, and refused mail should cost no write.
+//! Counts are not written durably with each message: a report is a statistic, and refused mail should cost no write.
 
 pub mod dmarc;
 pub mod received;
@@ -40,65 +40,65 @@ use crate::{
     remote::{pool::ConnectionPool, target::TLS_OPTIONAL_FIELD},
 };
 
-/// How often counts are saved, and reports are sent that are due.
+/// How often the reporter saves its counts and sends the reports that are due.
 const WORK_INTERVAL: Duration = Duration::from_secs(5 * 60);
-/// Seconds of a day.
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
-/// Reports are sent at different times after midnight, so that no domain gets all at once. RFC 8460 §4.1
+/// Reports are spread over this period after midnight UTC, so that no domain gets the reports of all senders at once. RFC 8460 §4.1
 const SPREAD_SECONDS: u64 = 4 * 60 * 60;
-/// Reports that are sent in one interval.
+/// The maximum number of reports that are sent in one `WORK_INTERVAL`.
 const MAX_REPORTS: usize = 100;
 
-/// What differs between the reports about TLS and DMARC.
+/// The parts of daily reporting that differ between TLS reports and DMARC reports.
 pub trait ReportKind: Clone + Send + Sync + 'static {
-    /// The class of its actor.
+    /// The actor class under which the reporter appears in the supervision tree and in metrics.
     const CLASS: &'static str;
-    /// Decides the form of the mail.
+    /// Selects the format of the mail that carries the report.
     const TOPIC: ReportTopic;
-    /// Where the counts are kept.
+    /// The store table that holds the counts for each day and domain.
     const TABLE: Table<String, Self::Counts>;
-    /// Domains that get their first counts of the day in one interval.
+    /// The maximum number of domains that may get their first counts of the day in one save. The counts of further domains are
+    /// dropped.
     const MAX_NEW: usize = usize::MAX;
-    /// The counts of one domain.
+    /// The statistics about one domain on one day.
     type Counts: Record + Default + Send + Sync + 'static;
 
-    /// Takes the new counts of domains that want reports.
+    /// Removes and returns the counts collected in memory since the last call, for the domains that want reports.
     fn take(&self, pool: &ConnectionPool) -> impl Future<Output = Vec<(String, Self::Counts)>> + Send;
-    /// Adds new counts of a domain.
+    /// Merges `new` counts into the saved `counts` of a domain.
     fn add(domain: &str, counts: &mut Self::Counts, new: Self::Counts);
-    /// Where a report is to be sent now.
+    /// Looks up in DNS where a domain currently wants its reports.
     fn addresses(
         config: &Config,
         connector: &Connector,
         domain: &str,
     ) -> impl Future<Output = Result<Vec<ReportAddress>, String>> + Send;
-    /// The name and the content of the file.
+    /// Builds the report file. Returns the file's name and its content.
     fn file(report: &ReportHeader<'_>, counts: &Self::Counts) -> (String, Vec<u8>);
 }
 
-/// Messages to the reporter.
+/// The actor messages that a daily reporter handles.
 pub enum Msg {
-    /// Sent by its timer.
+    /// The reporter's timer has fired: save the new counts and send the reports that are due.
     Work,
 }
 
-/// Arguments of the reporter.
+/// The start arguments of a daily reporter actor.
 #[derive(Clone)]
 pub struct Args<K> {
-    /// What it reports about.
+    /// The kind of reports that the reporter sends: TLS or DMARC.
     pub kind: K,
-    /// Store, clock, ids and threads.
+    /// Gives access to the store, the clock, the id generator and the thread pool.
     pub node: Node,
-    /// The domains of this server, whose keys sign the reports.
+    /// The directory of this server's domains, whose DKIM keys sign the reports.
     pub directory: Directory,
-    /// Connections to other servers, and their resolver.
+    /// The connection pool, which provides the DNS resolver and the HTTPS client.
     pub pool: ConnectionPool,
 }
 
-/// The reporter.
+/// The actor that saves counts and sends the daily TLS or DMARC reports.
 pub struct DailyReporter<K>(PhantomData<K>);
 
-/// Its state.
+/// The state of a daily reporter actor: its arguments, and the timer for its next round.
 pub struct State<K> {
     args: Args<K>,
     timer: Timer,
@@ -125,7 +125,7 @@ impl<K: ReportKind> Actor for DailyReporter<K> {
     }
 }
 
-/// The name of the counts of a day: they are sorted by it.
+/// The store key for a domain's record of one day. The day comes first, so that records are sorted by day.
 fn daily_record_name(day: u64, domain: &str) -> String {
     format!("{day:08} {domain}")
 }
@@ -138,7 +138,8 @@ impl<K: ReportKind> Args<K> {
             return Ok(());
         }
 
-        // A report that is sent before its day has ended would be followed by another with the same id.
+        // Use the earlier clock reading: a report that is sent before its day has ended would be followed by a second report with
+        // the same id.
         let now = self.node.clock.earliest();
         let read = |store: &Store| all_saved(&store.snapshot(), &K::TABLE, SYSTEM_TENANT, None, MAX_REPORTS);
         for (name, counts) in self.node.try_read(read).await?.rows {
@@ -159,9 +160,9 @@ impl<K: ReportKind> Args<K> {
         Ok(())
     }
 
-    /// Adds new counts of domains that want reports to those of the day.
+    /// Adds the counts collected in memory to the saved records of `day`, for the domains that want reports.
     async fn save(&self, day: u64) -> Result<(), Problem> {
-        // All nodes add to the same records.
+        // All nodes of a cluster update the same records, so take the cluster-wide lock.
         let _lock = self.node.lock(K::CLASS).await?;
 
         let mut begun = 0;
@@ -183,7 +184,8 @@ impl<K: ReportKind> Args<K> {
         Ok(())
     }
 
-    /// Sends a report to all addresses that the domain has published, even if one fails. Returns the first error.
+    /// Sends a report to every address that the domain has published, even if sending to one address fails. Returns the first
+    /// error.
     async fn report(
         &self,
         config: &Config,
@@ -233,7 +235,7 @@ impl<K: ReportKind> Args<K> {
         result
     }
 
-    /// Signs a message and puts it into the queue.
+    /// Signs a report mail with DKIM and puts it into the queue.
     async fn send(&self, actor: &str, mail: &ReportMail<'_>, keys: &DomainKeys) -> Result<(), Problem> {
         let ReportMail { id, from, to, .. } = *mail;
         let (tenant, routes) = match (self.directory.look_up_and_resolve(to).await, to.domain()) {
@@ -255,7 +257,7 @@ impl<K: ReportKind> Args<K> {
             return Err(Problem::failed(format!("there is no DKIM key for {from}")));
         }
 
-        // A report about TLS must arrive even if TLS fails.
+        // A TLS report must arrive even if TLS to the domain is broken, so add `TLS-Required: No`.
         if K::TOPIC == ReportTopic::Tls {
             spooled.signatures = [TLS_OPTIONAL_FIELD.as_bytes(), &spooled.signatures]
                 .concat()
@@ -269,12 +271,12 @@ impl<K: ReportKind> Args<K> {
     }
 }
 
-/// Where a domain wants its reports.
+/// A destination that a domain has published for its reports (`rua`).
 #[derive(Debug, PartialEq, Eq)]
 pub enum ReportAddress {
-    /// By mail.
+    /// The report is mailed to this address.
     Mail(EmailAddress),
-    /// By HTTPS; only for TLS.
+    /// The report is uploaded to this HTTPS URL. Only TLS reports allow that.
     Web(HttpsUrl),
 }
 

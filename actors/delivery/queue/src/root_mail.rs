@@ -1,4 +1,4 @@
-//! Mail for root waits in the queue while [nobody is named for it](directory::DirectorySnapshot::root_receivers).
+//! Keeps mail for root waiting in the queue while [no receiver is configured](directory::DirectorySnapshot::root_receivers).
 
 use message::dsn::EnhancedCode;
 use store::record::{
@@ -8,16 +8,16 @@ use store::record::{
 
 use crate::{attempt::Failure, provenance::original_address};
 
-/// A temporary status, so that the attempt is repeated. RFC 3463 §3.2
+/// The status of mail for root while no receiver is configured. It is temporary, so that delivery is retried. RFC 3463 §3.2
 const NO_RECEIVER: EnhancedCode = EnhancedCode::new(4, 1, 1);
 
-/// The result of an attempt while nobody gets the mail for root.
+/// The temporary failure of a delivery attempt while no receiver is configured for root's mail.
 pub(crate) fn no_receiver() -> Failure {
     let reason = "nobody is named to get the mail for root (server.root_mail)";
     Failure::internal(ReasonKind::NoSuchAddress, NO_RECEIVER, reason)
 }
 
-/// Whether the last attempt for a recipient has found nobody who gets the mail for root.
+/// Whether a recipient is deferred because its last attempt found no configured receiver for root's mail.
 #[must_use]
 pub fn waits_for_receiver(recipient: &SpoolRecipient) -> bool {
     let last_reason = recipient.last.as_ref().map(|last| last.why.kind);
@@ -27,7 +27,7 @@ pub fn waits_for_receiver(recipient: &SpoolRecipient) -> bool {
         && recipient.address.base().local().folded() == "root"
 }
 
-/// Whether the sender has written to the name `root`, wherever that has led.
+/// Whether the sender addressed the message to the local part `root`, wherever aliases have led it since.
 #[must_use]
 pub fn is_written_to_root(recipient: &SpoolRecipient) -> bool {
     original_address(recipient).base().local().folded() == "root"

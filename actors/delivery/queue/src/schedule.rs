@@ -1,4 +1,5 @@
-//! When recipients are due: the retry schedule, reading the due index, and the timer for that.
+//! Decides when recipients are due: the retry schedule, reads of the due index (the store's index of recipients by the time of
+//! their next attempt), and the timer that triggers those reads.
 
 use std::time::Duration;
 
@@ -21,26 +22,27 @@ use tokio::time::Instant;
 
 use crate::time::{MAX_CLOCK_OFFSET, QueueTime};
 
-/// The due index is read at least this often, because notifications may be lost.
+/// The due index is read at least this often, because notifications about new mail may be lost.
 pub(crate) const READ_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How soon the queue looks again whether encrypted mail can be read.
+/// While the store's master key is locked, the queue checks this often whether encrypted mail can be read again.
 const LOCKED_STORE_RETRY: Duration = Duration::from_secs(2);
 
-/// The longest wait that `queue.retry` and `webhooks.retry` can have.
+/// The longest retry interval that the settings `queue.retry` and `webhooks.retry` allow.
 pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Waits vary by this fraction, so that recipients that have failed together are not retried at the same moment.
+/// Retry intervals vary randomly by this fraction, so that recipients that failed together are not retried at the same moment.
 pub(crate) const RETRY_JITTER: f64 = 0.1;
 
-/// How many recipients of a queue are examined for a time that a wrong clock has set.
+/// How many recipients of a queue are checked for a due time that a wrong clock has set.
 const MAX_EXAMINED: usize = 10_000;
 
-/// In a cluster, the messages that began in this time or in the future are examined: the clock may have jumped while one was arriving.
+/// In a cluster, messages whose id is younger than this (or in the future) are checked for a wrong due time, because a node's clock
+/// may have jumped while they arrived.
 const EXAMINED_AGE: Duration = Duration::from_secs(10 * 60);
 
-/// The due index of a domain from a time on, for the mail that any member of the cluster has accepted. That of former members is
-/// found when the scheduler reads the index.
+/// Builds a cursor over a domain's due index from `since` onwards, for the mail that any current member of the cluster has
+/// accepted. The mail of former members is found when the scheduler reads the index.
 pub(crate) fn due_since(node: &Node, tenant: TenantId, domain: &DomainName, since: Timestamp) -> DueCursor {
     let destination = Destination::Remote(domain.clone());
     let of = |partition| DueCursor::new(tenant, partition, &destination, since);
@@ -51,18 +53,20 @@ pub(crate) fn due_since(node: &Node, tenant: TenantId, domain: &DomainName, sinc
     cursor
 }
 
-/// Whether a wait that began at `set_at` has not ended. One that began while the clock was far ahead does not count.
+/// Whether a wait that began at `set_at` and lasts until `due` is still running. A wait that began while the clock was far ahead
+/// does not count.
 pub(crate) fn is_waiting(set_at: Timestamp, due: Timestamp, now: Timestamp) -> bool {
     due > now.max(set_at) && set_at <= now + MAX_CLOCK_OFFSET
 }
 
-/// Whether a recipient is due at the end of its sender's hold, rather than at a time that the server or an administrator has set.
+/// Whether a recipient's due time is the send time that its sender chose (HOLDFOR or HOLDUNTIL), rather than a time that the server
+/// or an administrator has set.
 pub(crate) fn is_scheduled_by_sender(message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
     let first_due = message.first_due();
     first_due > message.arrived && recipient.state == RecipientState::Due(first_due)
 }
 
-/// Whether a recipient is not due yet.
+/// Whether a recipient's next attempt is still in the future, allowing for a clock that is or was wrong.
 pub(crate) fn must_wait(message: &SpoolMessage, recipient: &SpoolRecipient, time: QueueTime) -> bool {
     let RecipientState::Due(due) = recipient.state else {
         return false;
@@ -76,20 +80,20 @@ pub(crate) fn must_wait(message: &SpoolMessage, recipient: &SpoolRecipient, time
             due > time.for_hold(hold, message.arrived)
         }
         (_, Some(last)) => is_waiting(last.at, due, time.system()),
-        // The hold has ended, whatever the clock said at that moment.
+        // The mail was scheduled and has been released for sending, so it is due whatever the clock said at that moment.
         (Some(_), None) => false,
         (None, None) => is_waiting(message.arrived, due, time.system()),
     }
 }
 
-/// The wait after a failed attempt, from `queue.retry`, whose last entry repeats.
+/// The backoff after the failed attempt number `attempt`, with jitter. It comes from `queue.retry`, whose last entry repeats.
 pub(crate) fn retry_wait(config: &Config, attempt: u32) -> Duration {
     let waits = &config.queue.retry;
     let wait = waits.get(attempt.saturating_sub(1) as usize).or(waits.last());
     wait.map_or(Duration::ZERO, |wait| with_jitter(*wait, RETRY_JITTER))
 }
 
-/// The longest wait that the settings plan for a recipient of a queue after a failed attempt.
+/// The longest retry interval, including jitter, that the settings can give a recipient of this queue.
 fn longest_wait(config: &Config, queue: &Destination) -> Duration {
     let waits = match queue {
         Destination::Remote(domain) if webhook_of(domain).is_some() => &config.webhooks.retry,
@@ -99,7 +103,8 @@ fn longest_wait(config: &Config, queue: &Destination) -> Duration {
     longest.mul_f64(1.0 + RETRY_JITTER)
 }
 
-/// Reads due recipients of a queue, from the whole spool if the index is damaged. Blocks.
+/// Reads up to `limit` due recipients of a queue. If the due index is damaged, scans the whole spool instead. Does blocking reads
+/// of the store.
 pub(crate) fn read_due(
     store: &Store,
     config: &Config,
@@ -119,7 +124,7 @@ pub(crate) fn read_due(
     )
 }
 
-/// The same in a view that the caller uses for many queues.
+/// Like [`read_due`], but in a snapshot that the caller reuses for many queues.
 pub(crate) fn read_due_in(
     view: &View,
     is_replica: bool,
@@ -144,7 +149,7 @@ pub(crate) fn read_due_in(
         due_without_index(view, tenant, queue, now, limit)
     })?;
 
-    // Without the master key every attempt would fail, and the mail would expire in the end.
+    // While the master key is locked, report nothing as due. Every attempt would fail, and the mail would eventually expire.
     if !page.rows.is_empty() && view.check_unlocked().is_err() {
         return Ok(DuePage {
             rows: Vec::new(),
@@ -155,9 +160,10 @@ pub(crate) fn read_due_in(
     Ok(page)
 }
 
-/// A search of the due index for at most `limit` recipients of a queue. Its methods block.
+/// A search of the due index for at most `limit` recipients of a queue. Its methods do blocking reads of the store.
 ///
-/// The index is ordered by wall time. Where a wrong clock may make it misleading, the records of the recipients decide.
+/// The index is ordered by wall-clock time. Where a wrong clock may have made the index misleading, the recipients' own records
+/// decide.
 struct DueSearch<'s> {
     view: &'s View,
     tenant: TenantId,
@@ -178,8 +184,8 @@ impl DueSearch<'_> {
             return Ok(page);
         };
 
-        // A recipient that is due after the horizon is held back by its sender, or its time was set by a wrong clock. While the
-        // clock is behind, any later recipient may be due.
+        // A recipient that is due after the horizon (the longest retry interval) was scheduled by its sender, or got its time from
+        // a wrong clock, so check its record. While the clock is behind, any later recipient may be due.
         let horizon = if self.time.is_behind() {
             next
         } else {
@@ -188,7 +194,8 @@ impl DueSearch<'_> {
         let far = due_from(self.view, self.tenant, self.queue, horizon, MAX_EXAMINED)?;
         self.fill(&mut page, far.into_iter().filter(|row| self.is_due(row)));
 
-        // New mail seems due later if it was accepted by a node whose clock had jumped ahead.
+        // In a cluster, new mail seems to be due later if a node whose clock had jumped ahead accepted it. Check the records of
+        // such mail too.
         if is_replica && page.rows.len() < self.limit {
             let later = due_from(
                 self.view,
@@ -207,7 +214,8 @@ impl DueSearch<'_> {
         Ok(page)
     }
 
-    /// Reads what is due while the clock is ahead. Scheduled mail seems due then, and would keep other mail out of the page.
+    /// Reads the due recipients while the system clock is ahead. Scheduled mail then seems due too early, and is filtered out so
+    /// that it does not crowd other mail out of the page.
     fn read_without_scheduled(&self) -> Result<DuePage, StoreError> {
         let now = self.time.system();
         let seemingly_due = due_rows(
@@ -222,7 +230,7 @@ impl DueSearch<'_> {
             next: seemingly_due.next,
             ..DuePage::default()
         };
-        // The queue must look again at the mail that is left out.
+        // Plan another read soon, so that the scheduled mail that is filtered out now is checked again.
         if !seemingly_due.rows.is_empty() {
             page.next = page.next.into_iter().chain([now + READ_INTERVAL]).min();
         }
@@ -236,14 +244,15 @@ impl DueSearch<'_> {
         Ok(page)
     }
 
-    /// Adds rows to a page until it is full.
+    /// Adds rows to a page up to the limit, and notes in the page whether rows were left over.
     fn fill(&self, page: &mut DuePage, mut rows: impl Iterator<Item = DueRow>) {
         let room = self.limit.saturating_sub(page.rows.len());
         page.rows.extend(rows.by_ref().take(room));
         page.more |= rows.next().is_some();
     }
 
-    /// Whether a recipient is due by its records. A damaged one counts as due, so that its delivery reports the damage.
+    /// Whether a recipient is due according to its own records. A recipient with damaged records counts as due, so that its
+    /// delivery reports the damage.
     fn is_due(&self, row: &DueRow) -> bool {
         if row.due == ON_RELEASE {
             return false;
@@ -255,16 +264,17 @@ impl DueSearch<'_> {
     }
 }
 
-/// Tells an actor when to read the due index: at the earliest time that was asked for.
+/// A timer that tells a queue actor when to read the due index. It fires at the earliest of the times that were requested.
 pub(crate) struct ReadTimer {
     clock: Clock,
-    /// Not in wall time: if that is set back, a timer that has expired would seem to be running.
+    /// When the timer fires, in monotonic time. With wall-clock time, an expired timer would seem to be running after the clock was
+    /// set back.
     at: Instant,
     timer: Timer,
 }
 
 impl ReadTimer {
-    /// Sends the first message at once.
+    /// Creates the timer, which sends its first `read` message immediately.
     pub(crate) fn start<M: Send + 'static>(ctx: &Context<M>, clock: Clock, read: M) -> Self {
         Self {
             clock,
@@ -273,7 +283,8 @@ impl ReadTimer {
         }
     }
 
-    /// Sets the timer to `due` or [`READ_INTERVAL`], whichever comes first, unless it is set to an earlier time.
+    /// Sets the timer to fire at `due`, or after [`READ_INTERVAL`] if that is sooner. A timer that will fire even earlier is left
+    /// unchanged.
     pub(crate) fn set<M: Send + 'static>(&mut self, ctx: &Context<M>, due: Timestamp, read: M) {
         let now = Instant::now();
         let wait = due.since(self.clock.timestamp()).min(READ_INTERVAL);

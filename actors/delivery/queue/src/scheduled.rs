@@ -1,8 +1,8 @@
-//! Decides whether mail that was to be sent later may still leave: its credential must hold, and its sender must still be allowed
-//! to send as its author.
+//! Decides whether mail that was scheduled for later may still be sent. The credential that submitted it must still be valid, and
+//! its sender must still be allowed to use its From address.
 //!
-//! Each delivery attempt asks here, so no way of scheduling passes unchecked. The timer of JMAP asks first, because it can still
-//! return the mail to Drafts. Nothing is destroyed: the queue holds the mail, and tells its sender.
+//! Each delivery attempt runs this check, so no way of scheduling bypasses it. JMAP's timer checks earlier, because it can still
+//! return the mail to Drafts. Stopped mail is never destroyed: the queue holds it and notifies its sender.
 
 use std::{fmt, time::Duration};
 
@@ -44,27 +44,30 @@ use crate::{
     generated::write_signed_message,
 };
 
-/// Marks the hold of mail that has an [`Obstacle`]. No other hold of submitted mail has this kind.
+/// The reason kind that marks mail as held because of an [`Obstacle`]. Submitted mail is never held with this kind for another
+/// reason.
 const HOLD_KIND: ReasonKind = ReasonKind::Refused;
 
-/// How long it is remembered that a sender was told of a hold. The other recipients of the message are due long before.
+/// How long the store remembers that a sender was notified of held mail. The other recipients of the message become due long before
+/// that.
 const NOTICE_RECORD_LIFETIME: Duration = Duration::from_hours(30 * 24);
 
-/// How often, and after what pause, a check is repeated while the directory has not yet seen the resumption of the sender.
+/// The check is repeated up to `LAG_CHECKS` times, `LAG_PAUSE` apart, while the in-memory directory has not yet seen that the
+/// sender's account was resumed.
 const LAG_CHECKS: u32 = 20;
 const LAG_PAUSE: Duration = Duration::from_millis(100);
 
-/// Why scheduled mail must not leave.
+/// The reason why scheduled mail must not be sent any more.
 #[derive(Debug)]
 enum Obstacle {
     Credential(Ended),
-    /// Its sender may no longer send from this address.
+    /// The sender may no longer send from this address.
     Author(EmailAddress),
-    /// It is from the address of a connected account, and the organisation has turned off sending through providers.
+    /// The mail is from the address of a connected account, and the organisation has turned off sending through providers.
     ProviderTurnedOff,
-    /// It is from a mask, and the organisation has turned off masks.
+    /// The mail is from a masked address, and the organisation has turned off masked addresses.
     MasksTurnedOff,
-    /// Its sender was banned from sending after it was scheduled.
+    /// The sender was banned from sending after the mail was scheduled.
     SendingBanned,
 }
 
@@ -80,7 +83,7 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// Scheduled mail that must not leave.
+/// A scheduled message that must not be sent any more, with the reason.
 #[derive(Debug)]
 pub struct StoppedMail {
     tenant: TenantId,
@@ -92,11 +95,11 @@ pub struct StoppedMail {
 }
 
 impl StoppedMail {
-    /// Checks a message in the spool whose time has come. `None` if it may leave, and if its sender is suspended or deleted: that
-    /// has its own rules.
+    /// Checks a scheduled message whose send time has come. Returns `None` if the message may be sent. Also returns `None` if its
+    /// sender is suspended or deleted, because the delivery handles those cases separately.
     ///
     /// # Errors
-    /// When there is no answer now. Ask again later.
+    /// Fails if the store cannot be read, or the directory has not caught up with the store. The caller should retry later.
     pub async fn find(
         node: &Node,
         directory: &Directory,
@@ -112,7 +115,8 @@ impl StoppedMail {
             return Ok(None);
         }
 
-        // The directory follows the store. It may not know a new token yet, or that the sender was resumed.
+        // The in-memory directory lags behind the store, and may not yet know a new token or that the sender was resumed. Check
+        // again before stopping the mail.
         directory.catch_up().await?;
         for _ in 0..LAG_CHECKS {
             let stopped = check().await?;
@@ -127,16 +131,17 @@ impl StoppedMail {
         Err(Problem::unavailable(Ended::NotLoaded.to_string()))
     }
 
-    /// The command that tells the sender that the mail is a draft again. Commit it together with that change.
+    /// Builds the command that notifies the sender that the mail is back in Drafts. Commit the command together with the move to
+    /// Drafts.
     ///
     /// # Errors
-    /// When the notice cannot be written.
+    /// Fails if the notice cannot be written.
     pub async fn notice_of_return(&self, node: &Node, directory: &Directory) -> Result<Command, Problem> {
         let advice = "It is in your Drafts. If it is yours, you can send it again from there.";
         self.notice(node, directory, advice).await
     }
 
-    /// Blocks.
+    /// Checks the sender's credential and addresses once, against this snapshot of the directory. Does blocking reads of the store.
     fn check(
         node: &Node,
         store: &Store,
@@ -158,7 +163,8 @@ impl StoppedMail {
         let header = read_header(store, view, tenant, message, &spooled)?;
         let name = made::scheduled_mail(sender, message);
         let credential = saved(view, &PROVENANCES, tenant, &name)?.map(|record| record.credential);
-        // Scheduled mail that fails this check is not tried again, so a clock that is ahead must not make its credential seem expired.
+        // Use the earlier clock reading. Mail that fails this check is not retried, so a clock that is ahead must not make its
+        // credential seem expired.
         let checked = credential.as_ref().map_or(Ok(()), |credential| {
             directory.check_credential(credential, Purpose::Deferred, node.clock.earliest())
         });
@@ -182,7 +188,8 @@ impl StoppedMail {
                 obstacle = turned_off_feature(view, directory, sender, &author)?;
             }
             if obstacle.is_none() && !may_send_as(view, directory, sender, &author)? {
-                // The membership or the identity may be among the records that are still missing.
+                // While the directory is still loading, the group membership or identity that allows this address may just be
+                // missing. Fail temporarily in that case.
                 directory.require_loaded(tenant)?;
                 obstacle = Some(Obstacle::Author(author));
             }
@@ -197,7 +204,7 @@ impl StoppedMail {
         }))
     }
 
-    /// Tells the sender that the mail is held, once for all its recipients.
+    /// Notifies the sender that the scheduled mail is held. One notice covers all recipients of the message.
     async fn report_hold(&self, node: &Node, directory: &Directory) -> Result<(), Problem> {
         let name = format!("{}/held/{}", self.sender, self.message);
         if node.read_saved(TRACKED, self.tenant, &name).await?.is_some() {
@@ -217,7 +224,7 @@ impl StoppedMail {
             .propose(Command::Batch(Batch(vec![Command::Save(mark), notice])))
             .await
         {
-            // With `Stale`, the attempt for another recipient was faster.
+            // `Stale` means that the attempt for another recipient has queued the notice first.
             Ok(_) | Err(ProposeError::Rejected(Rejected::Stale(_))) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -245,7 +252,7 @@ impl StoppedMail {
     }
 }
 
-/// The recipients of a message that one delivery attempt is for.
+/// A message, with those of its recipients that one delivery attempt covers.
 pub(crate) struct AttemptedMail<'a> {
     pub(crate) tenant: TenantId,
     pub(crate) id: MessageId,
@@ -253,14 +260,16 @@ pub(crate) struct AttemptedMail<'a> {
     pub(crate) recipients: Vec<RecipientNumber>,
 }
 
-/// How an attempt ends if the mail was to be sent later and must not leave. `None` if the attempt goes on.
+/// Returns the result of a delivery attempt if the mail was scheduled and must not be sent any more: a hold, or a temporary failure
+/// if the check itself fails. Returns `None` if the attempt may go on.
 pub(crate) async fn hold_if_stopped(
     node: &Node,
     directory: &Directory,
     attempted: AttemptedMail<'_>,
 ) -> Option<Result<Settlement, Failure>> {
     let sender = attempted.message.login?;
-    // Each attempt begins here, and its later steps also ask the directory about the sender.
+    // Load the sender's account even for unscheduled mail: every attempt begins here, and its later steps need the sender in the
+    // directory.
     if let Err(error) = directory.look_up_account(attempted.tenant, sender).await {
         return Some(Err(Failure::local_error(error)));
     }
@@ -285,7 +294,8 @@ async fn reason_to_hold(
         ..
     } = attempted;
 
-    // Whoever had the password may have scheduled the mail, so it does not leave by itself when the account is resumed.
+    // Hold the mail of a suspended or deleted sender. An intruder may have scheduled it, so it must not leave automatically when
+    // the account is resumed.
     let own_tenant = directory.snapshot().tenant(sender).unwrap_or(tenant);
     let loss = node.try_read(move |store| loss_of_access(&store.snapshot(), own_tenant, sender));
     if let Some(loss) = loss.await? {
@@ -301,13 +311,14 @@ async fn reason_to_hold(
         return Ok(None);
     }
 
-    // Before the hold, so that a crash between the two cannot lose the notice.
+    // Notify the sender before the hold is recorded, so that a crash between the two steps cannot lose the notice.
     stopped.report_hold(node, directory).await?;
     let reason = format!("it was to be sent later, but {}", stopped.obstacle);
     Ok(Some(Reason::new(HOLD_KIND, truncate_for_record(reason))))
 }
 
-/// Whether recipients that are due were held for an obstacle before. Then an administrator has decided to send the mail. Blocks.
+/// Whether all these due recipients were held for an [`Obstacle`] before, which means that an administrator has released the mail.
+/// Does blocking reads of the store.
 fn were_released(
     view: &View,
     tenant: TenantId,
@@ -323,7 +334,7 @@ fn were_released(
     Ok(recipients.iter().all(was_held))
 }
 
-/// Says whether an account is suspended or deleted. Blocks.
+/// Returns "suspended" or "deleted" if the account has lost its access, and otherwise `None`. Does blocking reads of the store.
 fn loss_of_access(view: &View, tenant: TenantId, id: AccountId) -> Result<Option<&'static str>, Problem> {
     let Some(account) = read_account(view, tenant, id)? else {
         return Ok(Some("deleted"));
@@ -337,7 +348,7 @@ fn loss_of_access(view: &View, tenant: TenantId, id: AccountId) -> Result<Option
     }
 }
 
-/// The header of a message in the spool. Blocks.
+/// Reads the header section of a message in the spool. Does blocking reads of the store.
 fn read_header(
     store: &Store,
     view: &View,
@@ -362,7 +373,7 @@ fn read_header(
     Ok(header)
 }
 
-/// Whether an account has had an address before it was renamed. Blocks.
+/// Whether `address` belonged to the account before the account was renamed. Does blocking reads of the store.
 pub(crate) fn is_former_address(
     view: &View,
     tenant: TenantId,
@@ -373,11 +384,11 @@ pub(crate) fn is_former_address(
     Ok(saved(view, &FORMER_ADDRESSES, tenant, &name)?.is_some())
 }
 
-/// The addresses that the sender must still be allowed to use. Blocks.
+/// Collects the addresses of a scheduled message that its sender must still be allowed to use. Does blocking reads of the store.
 ///
-/// A milter may have rewritten From, and users of this machine may send from addresses that no account has. In those places only
-/// the address of a group counts, which the sender can have had only as a member. In From, so does the sender's address of before a
-/// rename.
+/// A milter may have rewritten From, and system users of this machine may use a return path that no account has. In those two
+/// places only the address of a group is checked, which the sender can have used only as a member. In From, an address that the
+/// sender had before a rename is checked too.
 fn addresses_to_check(
     view: &View,
     directory: &DirectorySnapshot,
@@ -413,7 +424,8 @@ fn addresses_to_check(
     Ok(authors)
 }
 
-/// The obstacle for mail from an address that needs a feature which the organisation has turned off. Blocks.
+/// Returns the obstacle if sending from `address` needs a feature that the organisation has turned off. Does blocking reads of the
+/// store.
 fn turned_off_feature(
     view: &View,
     directory: &DirectorySnapshot,
@@ -430,7 +442,7 @@ fn turned_off_feature(
     Ok(None)
 }
 
-/// Whether a submission from this address would be accepted now. Blocks.
+/// Whether the account could submit new mail from this address now. Does blocking reads of the store.
 fn may_send_as(
     view: &View,
     directory: &DirectorySnapshot,
@@ -440,7 +452,8 @@ fn may_send_as(
     let is_granted =
         |address| directory.may_send_as(sender, address) || directory.tolerates_sender(sender, address);
 
-    // The reply of a delegate has got the mask of the account for which it was written.
+    // A delegate's reply is sent from a masked address of the account that the delegate acts for, so the right to send as the
+    // mask's owner is enough.
     if let Some(tenant) = directory.tenant_of_mask(address) {
         let owner = masks::owner(view, tenant, address)?;
         let owner_address = owner.and_then(|owner| directory.address(owner));

@@ -1,7 +1,7 @@
-//! The scheduler: starts a queue for each domain on other servers that has due mail, in turn.
+//! The scheduler: starts a queue actor for each remote domain that has due mail, taking the domains in turn.
 //!
-//! Supervised by `/tenants/<tenant>/queues` (permanent). It reads the domains in the due index at its start
-//! and then at an interval, so nothing is lost when it dies. Notifications only make that faster.
+//! Supervised by `/tenants/<tenant>/queues` (permanent). The scheduler reads the domains in the due index at its start and then
+//! periodically, so nothing is lost when it dies. Notifications about new mail only make delivery start sooner.
 
 use std::{
     collections::HashMap,
@@ -29,80 +29,87 @@ use crate::{
     time::QueueTime,
 };
 
-/// Queues of domains that run at once.
+/// The maximum number of remote domain queues that run at once for a tenant.
 pub const MAX_QUEUES: usize = 256;
 
-/// Paused domains that are remembered. New mail for others starts a queue that finds the pause and ends.
+/// How many paused domains the scheduler remembers. New mail for any other paused domain starts a queue, which finds the pause and
+/// stops.
 const MAX_PAUSES: usize = 16_384;
 
-/// With more running queues than this, some may have given up because too many waited for the same servers.
+/// With more running queues than this, some queues may have given up because too many waited for the same servers. The scheduler
+/// then reads the due index more often.
 const MANY_QUEUES: usize = 64;
 
-/// The wait before domains are looked for again whose queues had no room.
+/// The wait before the scheduler looks again for domains whose queues could not be started or had to give up.
 const CROWDED_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After a read, the scheduler waits this many times as long as the read took: with many domains it uses 5 % of a thread.
+/// After a read of the due index, the scheduler rests this many times as long as the read took. With many domains it therefore uses
+/// about 5 % of a thread.
 const REST_PER_READ_TIME: u32 = 20;
 
-/// Messages to the scheduler.
+/// The actor messages that the scheduler handles.
 pub enum Msg {
-    /// A domain has mail at this time. May be lost.
+    /// The domain has mail that is due at this time. This notification may be lost without harm.
     Due(DomainName, Timestamp),
-    /// A domain is paused until this time, which is past if the pause has ended.
+    /// Delivery to the domain is paused until this time. A time in the past means that the pause has ended.
     Paused(DomainName, Timestamp),
-    /// Notifications were lost.
+    /// Notifications from the store were lost, so any domain may have new mail.
     Missed,
-    /// Sent by its timer: read the due index.
+    /// The scheduler's timer has fired: it is time to read the due index.
     Read,
-    /// The due index was read.
+    /// The background read of the due index has finished, and found these domains.
     Found(DueDomains),
 }
 
-/// Domains with due mail.
+/// The result of one search of the due index for remote domains with due mail.
 #[derive(Default)]
 pub struct DueDomains {
     due: Vec<DomainPlace>,
     paused: Vec<(DomainName, Timestamp)>,
-    /// When the next attempt of a webhook is due: their first wait is shorter than [`READ_INTERVAL`].
+    /// When the next webhook retry is due. It needs its own timer, because a webhook's first retry interval is shorter than
+    /// [`READ_INTERVAL`].
     next: Option<Timestamp>,
-    /// The same for all queues. New mail is not due yet if the clock of the node that has accepted it is ahead.
+    /// The next due time among all remote queues. A cluster needs it, because new mail is not due yet if the node that accepted it
+    /// has a clock that is ahead.
     next_of_all: Option<Timestamp>,
     /// Whether any domain has mail, due now or later.
     has_any: bool,
-    /// Whether the list ends because it is long.
+    /// Whether the search stopped at [`MAX_QUEUES`] due domains, so that more domains may follow.
     has_more: bool,
     took: Duration,
 }
 
-/// Arguments of the scheduler.
+/// The start arguments of the scheduler actor.
 #[derive(Clone)]
 pub struct Args {
-    /// The tenant whose mail it schedules.
+    /// The tenant whose outgoing mail is scheduled.
     pub tenant: TenantId,
-    /// Store, clock, ids and threads.
+    /// Gives access to the store, the clock, the id generator and the thread pool.
     pub node: Node,
-    /// The queues of domains.
+    /// The supervisor under which the scheduler starts one queue actor for each remote domain.
     pub queues: Dynamic<RemoteQueue>,
-    /// Where in the due index they begin to read.
+    /// Tells each starting queue where in the due index to begin reading.
     pub starts: StartCursors,
-    /// Set while there is mail for other servers, due now or later: the branch of the tenant must run.
+    /// The scheduler sets this flag while there is mail for other servers, due now or later. The flag keeps the tenant's branch of
+    /// the supervision tree running.
     pub has_mail: Arc<AtomicBool>,
 }
 
 /// The actor that starts the queues of one tenant's remote domains.
 pub struct Scheduler;
 
-/// The state of the scheduler. After a restart it is read from the due index again.
+/// The state of the scheduler actor. After a restart the state is rebuilt from the due index.
 pub struct State {
     args: Args,
-    /// The last domain whose queue was started, so that all have their turn.
+    /// The last domain whose queue was started. The next search continues after this domain (round robin).
     last: Option<DomainPlace>,
-    /// Until when domains are paused. Their queues would take the places of those that can send.
+    /// The end of the pause for each paused domain. No queues are started for these domains, because they would take the places of
+    /// queues that can send.
     pauses: HashMap<DomainName, Timestamp>,
     is_reading: bool,
-    /// Notifications have come since the due index was read.
+    /// Whether a notification about mail has arrived since the last read of the due index began.
     is_notified: bool,
-    /// The due index is not read before this time, unless notifications were lost.
+    /// The due index is not read again before this time, which limits the load of reading. Lost notifications override the limit.
     rest_until: Timestamp,
     timer: ReadTimer,
     reader: Tasks,
@@ -115,7 +122,7 @@ impl Actor for Scheduler {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
-        // Until the due index was read.
+        // Assume that there is mail until the first read of the due index shows otherwise.
         args.has_mail.store(true, Relaxed);
         let now = args.node.clock.timestamp();
         Ok(State {
@@ -149,7 +156,8 @@ impl Actor for Scheduler {
 }
 
 impl State {
-    /// Starts the queue of a domain that has mail, or plans a read for the time when it can send.
+    /// Starts the queue of a domain whose mail is due. If the mail is due later or the domain is paused, plans a read of the due
+    /// index for that time.
     fn handle_due(&mut self, ctx: &Context<Msg>, domain: DomainName, due: Timestamp) {
         self.is_notified = true;
         self.args.has_mail.store(true, Relaxed);
@@ -173,13 +181,13 @@ impl State {
             self.pauses.insert(domain.clone(), until);
         }
 
-        // After the pause, everything is due that was before.
+        // When a pause has ended, all of the domain's older mail may be due, so read its due index from the beginning.
         let is_over = until <= self.args.node.clock.timestamp();
         let due = if is_over { Timestamp::EPOCH } else { until };
         self.handle_due(ctx, domain, due);
     }
 
-    /// After lost notifications any pause may have ended, and any queue may have new mail.
+    /// Recovers from lost notifications: any pause may have ended, and any running queue may have new mail.
     fn handle_missed(&mut self, ctx: &Context<Msg>) {
         self.pauses.clear();
         for queue in self.args.queues.all_running() {
@@ -188,7 +196,8 @@ impl State {
         self.read(ctx);
     }
 
-    /// Starts the queue of a domain, or tells it that more is due; `false` if it must be tried again.
+    /// Starts the queue of a domain, or tells the running queue that more mail is due. Returns `false` if the caller must try again
+    /// later.
     fn start(&self, domain: &DomainName, due: DueCursor) -> bool {
         let queue = self.args.queues.address(domain.as_str());
         if queue.cast(remote::Msg::Wake(Some(due.clone()))).is_ok() {
@@ -200,9 +209,10 @@ impl State {
 
         self.args.starts.add(domain, due.clone());
         queue.start();
-        // It may have started and read the entry before this was added.
+        // Wake the queue as well: it may have started concurrently and taken its start cursor before `due` was added.
         let _ = queue.cast(remote::Msg::Wake(Some(due)));
-        // On a node that has just become the leader, the supervisor of the queues may start after the scheduler.
+        // On a node that has just become the leader, the supervisor of the queues may start after the scheduler. Then no queue runs
+        // yet, and the caller must retry.
         self.args.queues.count() > 0 || !self.args.node.divides_work()
     }
 
@@ -236,7 +246,7 @@ impl State {
                     ..DueDomains::default()
                 }
             });
-            // This task ends with the actor, so the actor is there.
+            // The cast cannot fail: this task is cancelled when the scheduler actor stops.
             let _ = scheduler.cast(Msg::Found(found));
         });
     }
@@ -246,14 +256,14 @@ impl State {
         self.is_reading = false;
         self.rest_until = self.args.node.clock.timestamp() + found.took * REST_PER_READ_TIME;
 
-        // Only a read from the start can show that there is no mail.
+        // Only a search that began at the first domain can show that there is no mail at all.
         let is_from_start = self.last.is_none();
         let has_mail = found.has_any || self.is_notified || !is_from_start;
         self.args.has_mail.store(has_mail, Relaxed);
 
         let room = MAX_PAUSES.saturating_sub(self.pauses.len());
         for (domain, until) in found.paused.into_iter().take(room) {
-            // A notification is newer than what was read.
+            // Keep a pause that a notification has announced, because the notification is newer than this read.
             self.pauses.entry(domain).or_insert(until);
         }
 
@@ -270,7 +280,7 @@ impl State {
             self.last = None;
         }
 
-        // Others may come after the last domain, or before the one where this began.
+        // More due domains may follow the last one found, or precede the domain at which this search began. Then search again soon.
         let may_have_more = found.has_more || !is_from_start || self.is_crowded();
         let wait = if may_have_more {
             CROWDED_INTERVAL
@@ -294,9 +304,10 @@ impl State {
     }
 }
 
-/// Finds domains with due mail after a place. Blocks.
+/// Finds the domains with due mail, beginning after the domain `last`. Does blocking reads of the store.
 ///
-/// Running queues are among them: one that was started for a new message does not know of older ones.
+/// Domains whose queues are running are included, because a queue that was started for a new message does not know of older
+/// messages.
 fn due_domains(
     store: &Store,
     config: &Config,
@@ -372,7 +383,7 @@ mod tests {
         let find = |last| find_at(last, now);
         assert!(!find(None).has_any);
         let domain = |name: &str| DomainName::parse(name.as_bytes()).unwrap();
-        // Twice for one of them.
+        // The domain b.test gets two messages, and must still be found only once.
         for (name, due) in [
             ("b.test", now),
             ("later.test", now + hour),

@@ -1,9 +1,9 @@
-//! Keeps secret links out of what other servers reply. Replies go into trails, the log, alerts and events, whose readers may have
-//! fewer rights than a link gives.
+//! Keeps secret links, such as password reset links, out of the recorded replies of other servers. Replies go into trails, the log,
+//! alerts and events, whose readers may have fewer rights than a link gives.
 //!
-//! Filters quote the links that they dislike, and cut, wrap, encode or defang them, so no search finds every quotation. Therefore no
-//! text is kept of the replies to a message with such a link, and its connection carries no further mail. Any other reply loses its
-//! text if it [quotes a link](quotes_link) in a form that can be recognised.
+//! Spam filters quote the links that they dislike, and cut, wrap, encode or defang them, so no search finds every quotation.
+//! Therefore no reply text at all is kept for a message with a secret link, and its connection carries no further mail. Any other
+//! reply loses its text if it [quotes a link](quotes_link) in a recognisable form.
 
 use directory::lists::LINK_PREFIX;
 use message::{MessageId, ReversePath, TenantId};
@@ -16,10 +16,10 @@ use store::{
 
 use crate::replies::recognised_phrases;
 
-/// Stands for the text of a reply.
+/// The placeholder that replaces the text of an SMTP reply that may quote a secret link.
 pub(crate) const NOT_SHOWN: &str = "(text not shown: it may quote a secret link)";
 
-/// What precedes the code in the links that open an account, a calendar or a file, as it is written and within another URL.
+/// The text before the secret code in links that open an account, a calendar or a file, both in plain and in percent-encoded form.
 const LINK_MARKS: [&str; 8] = [
     "/dav/public/",
     "%2fdav%2fpublic%2f",
@@ -31,9 +31,10 @@ const LINK_MARKS: [&str; 8] = [
     "account%23invitation%3d",
 ];
 
-/// Whether this server has written a secret link into a message. If its trail cannot tell, the answer is yes. Blocks.
+/// Whether this server has written a secret link into a message. Returns `true` if the message's trail cannot be read. Does
+/// blocking reads of the store.
 pub(crate) fn has_secret_link(view: &View, tenant: TenantId, id: MessageId, message: &SpoolMessage) -> bool {
-    // Such messages have no return path, so other mail needs no further read.
+    // Messages with secret links always have the null return path, so other mail needs no read of its trail.
     if message.reverse_path != ReversePath::Null {
         return false;
     }
@@ -47,7 +48,7 @@ pub(crate) fn has_secret_link(view: &View, tenant: TenantId, id: MessageId, mess
     arrival.protocol == LINK_PROTOCOL || arrival.has_mark(Mark::ModeratorLink)
 }
 
-/// Whether a text has a link that opens an account, a calendar or a file, or that decides on the post of a list.
+/// Whether a text contains a link that opens an account, a calendar or a file, or that approves a mailing list post.
 pub(crate) fn quotes_link(text: &str) -> bool {
     if !text.contains(['#', '%', '/']) {
         return false;
@@ -57,7 +58,8 @@ pub(crate) fn quotes_link(text: &str) -> bool {
     LINK_MARKS.iter().any(|mark| text.contains(mark)) || quotes_moderator_link(&text)
 }
 
-/// A moderator may forward the notice with such a link, and that copy is not marked. Its path is `/list/ADDRESS/TOKEN/MESSAGE`.
+/// Whether a text contains a moderation link, whose path is `/list/ADDRESS/TOKEN/MESSAGE`. A moderator may forward the notice with
+/// such a link, and the forwarded copy is not marked as secret.
 fn quotes_moderator_link(text: &str) -> bool {
     text.split(LINK_PREFIX).skip(1).any(|rest| {
         let path = Vec::from_iter(rest.split_whitespace().next().unwrap_or_default().split('/'));
@@ -65,7 +67,8 @@ fn quotes_moderator_link(text: &str) -> bool {
     })
 }
 
-/// Removes the text of those replies in an event that may quote a link: of all, if the session `has_secret_link`.
+/// Removes the text of the SMTP replies in `event` that quote a secret link. If the session `has_secret_link`, removes the text of
+/// all replies.
 pub(crate) fn redact_secret_links(event: &mut ClientEvent, has_secret_link: bool) {
     let remove = |reply: &mut ServerReply| {
         if has_secret_link || reply.lines().any(quotes_link) {
@@ -89,7 +92,8 @@ pub(crate) fn redact_secret_links(event: &mut ClientEvent, has_secret_link: bool
     }
 }
 
-/// A reply with the same meaning, which has only the codes of the other server, and phrases from this program.
+/// Rebuilds a reply without the other server's text. The result keeps the codes and the phrases that this program recognises, so it
+/// is classified like the original.
 pub(crate) fn without_text(reply: &ServerReply) -> ServerReply {
     let status = reply.enhanced_code().map(|status| status.to_string());
 

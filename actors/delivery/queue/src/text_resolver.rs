@@ -3,7 +3,7 @@
 use net::Resolver;
 use sender_auth::{Dns, DnsFailure, DnsRecord, DnsRecords, RecordType};
 
-/// For [`destinations`] and DMARC, which ask only for TXT records and whether a name exists.
+/// A DNS resolver for DMARC checks and for finding report addresses. It looks up only TXT records, and whether a name exists.
 pub(crate) struct TextResolver<'a>(pub(crate) &'a Resolver);
 
 impl Dns for TextResolver<'_> {

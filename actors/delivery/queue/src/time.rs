@@ -1,15 +1,16 @@
-//! Which time decides what in the queue, so that a wrong clock neither sends nor returns mail early.
+//! Chooses the clock for each decision of the queue, so that a wrong clock neither sends nor bounces mail early. There are two
+//! clocks: the system time, and the *steady time*, which does not follow sudden jumps of the system time.
 //!
-//! | what | goes by |
+//! | decision | clock |
 //! |---|---|
-//! | retries and pauses | the system's time |
+//! | retries and pauses | the system time |
 //! | the end of HOLDFOR | the steady time, from which the hold was also counted, as if it had not been set back since |
-//! | the end of HOLDUNTIL | the earlier of the two |
+//! | the end of HOLDUNTIL | the earlier of the two times |
 //! | the date for filters and vacation replies | the steady time |
-//! | notices of delay, and expiry | the earlier of the two, counted from the later one at the arrival |
+//! | delay notices and expiry | the earlier of the two times, counted from the later of the two at the arrival |
 //!
-//! A clock can also be wrong without any doubt, for example at the first start of a server. Mail then gets a time of arrival that
-//! turns out to be impossible, and its age is told from its attempts instead.
+//! Both clocks can also be wrong together, for example at the first start of a server. Mail then gets an arrival time that later
+//! turns out to be impossible, and its age is estimated from the number of its attempts instead.
 
 use std::time::Duration;
 
@@ -21,23 +22,26 @@ use store::record::spool::{SpoolMessage, SpoolRecipient};
 /// The most by which the clock of another cluster node may be ahead of ours. A node that is further ahead accepts no mail.
 pub(crate) const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
 
-/// Two readings of the clock that are at most this far apart are of the same moment.
+/// If the system time and the steady time differ by at most this much, they count as equal. The two clocks cannot be read at
+/// exactly the same instant.
 const CLOCK_READ_TOLERANCE: Duration = Duration::from_secs(1);
 
-/// A running queue returns mail within this time after its expiry, because no retry and no pause lasts much over a day.
+/// A running queue bounces mail within this time after its expiry, because no retry interval and no pause lasts much longer than a
+/// day.
 const MAX_OVERDUE: Duration = Duration::from_hours(2 * 24);
 
-/// The system's time and the steady time at one moment. They are equal unless the clock is in doubt.
+/// The system time and the steady time (which ignores clock jumps) at one moment. The two are equal unless the system clock has
+/// jumped and is not trusted yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueTime {
     system: Timestamp,
     steady: Timestamp,
-    /// The last setting back of the steady time; `None` once the steady time has reached its earlier value again.
+    /// The last time that the steady clock was set back. It is `None` once the steady clock has caught up with its earlier value.
     set_back: Option<SetBack>,
 }
 
 impl QueueTime {
-    /// Reads the clock.
+    /// Reads the current system time and steady time from `clock`.
     #[must_use]
     pub fn of(clock: &Clock) -> Self {
         let mut time = Self::new(clock.timestamp(), clock.steady());
@@ -49,7 +53,7 @@ impl QueueTime {
         time
     }
 
-    /// A moment at which the two times are as given.
+    /// Creates a reading from a given system time and steady time.
     #[must_use]
     pub const fn new(system: Timestamp, steady: Timestamp) -> Self {
         Self {
@@ -59,70 +63,72 @@ impl QueueTime {
         }
     }
 
-    /// A moment at which the clock is not in doubt.
+    /// Creates a reading in which the system time and the steady time agree.
     #[must_use]
     pub const fn certain(now: Timestamp) -> Self {
         Self::new(now, now)
     }
 
-    /// What the system says.
+    /// The wall-clock time of the operating system, including any jumps.
     #[must_use]
     pub const fn system(self) -> Timestamp {
         self.system
     }
 
-    /// The time that does not follow jumps.
+    /// The steady time, which does not follow sudden jumps of the system clock.
     #[must_use]
     pub const fn steady(self) -> Timestamp {
         self.steady
     }
 
-    /// The earlier of the two times.
+    /// The earlier of the system time and the steady time. Use it where acting too early would do harm.
     #[must_use]
     pub fn earliest(self) -> Timestamp {
         self.system.min(self.steady)
     }
 
-    /// The later of the two times.
+    /// The later of the system time and the steady time. Use it to date records that must not expire too early.
     #[must_use]
     pub fn latest(self) -> Timestamp {
         self.system.max(self.steady)
     }
 
-    /// Whether the system's time is later than the steady time.
+    /// Whether the system clock has jumped ahead of the steady time.
     #[must_use]
     pub fn is_ahead(self) -> bool {
         self.system > self.steady
     }
 
-    /// Whether the system's time is earlier than the steady time.
+    /// Whether the system clock has fallen behind the steady time.
     #[must_use]
     pub fn is_behind(self) -> bool {
         self.system < self.steady
     }
 
-    /// Whether the system's time has jumped, was corrected or was accepted since an earlier reading.
+    /// Whether the offset between the system time and the steady time has changed since the reading `earlier`, because the clock
+    /// jumped, was corrected, or its jump was accepted.
     #[must_use]
     pub fn has_shifted_since(self, earlier: Self) -> bool {
         let lead = |time: Self| i128::from(time.system.as_millis()) - i128::from(time.steady.as_millis());
         lead(self).abs_diff(lead(earlier)) > CLOCK_READ_TOLERANCE.as_millis()
     }
 
-    /// Whether [`Self::for_hold`] is the same for all mail.
+    /// Whether [`Self::for_hold`] returns the same time for every scheduled message.
     #[must_use]
     pub fn is_same_for_all_holds(self) -> bool {
         !self.is_behind() && self.set_back.is_none()
     }
 
-    /// The time that must reach the end of a sender's hold before the mail leaves. `arrived` is when the hold has begun.
+    /// The current time to compare with the send time of scheduled mail (HOLDFOR or HOLDUNTIL, RFC 4865). `arrived` is when the
+    /// message was accepted, which began the hold.
     #[must_use]
     pub fn for_hold(self, hold: Hold, arrived: Timestamp) -> Timestamp {
         if let Hold::Until(_) = hold {
             return self.earliest();
         }
 
-        // An arrival that now lies in the future was dated before the steady time was set back. A small distance proves nothing:
-        // it may come from a small correction, or from the clock of another node.
+        // An arrival time that now lies in the future was recorded before the steady clock was set back. A small distance proves
+        // nothing: it may come from a small correction, or from the clock of another node.
         let is_in_future = arrived > self.steady + 2 * MAX_CLOCK_OFFSET;
         let is_from_before = |it: &SetBack| is_in_future && arrived <= it.from;
         match self.set_back.filter(is_from_before) {
@@ -131,7 +137,8 @@ impl QueueTime {
         }
     }
 
-    /// Whether the time of a message's arrival cannot be what a running queue with a right clock has seen.
+    /// Whether a message's arrival time must come from a wrong clock: it lies in the future, or so far back that the message would
+    /// have bounced long ago.
     pub(crate) fn is_misdated(self, message: &SpoolMessage, config: &Config) -> bool {
         let is_in_future = message.arrived > self.latest() + MAX_CLOCK_OFFSET;
         is_in_future || self.earliest().since(message.first_due()) > config.outbound.expire + MAX_OVERDUE
@@ -150,7 +157,7 @@ impl QueueTime {
         self.earliest().since(message.first_due())
     }
 
-    /// When a recipient expires, for people to read.
+    /// The time at which a recipient will bounce if it is still undelivered. The result is for display only.
     pub(crate) fn expiry(
         self,
         message: &SpoolMessage,
@@ -165,7 +172,7 @@ impl QueueTime {
     }
 }
 
-/// The time that the waits after so many failed attempts take. The last of `waits` repeats.
+/// The total of the retry intervals after `attempts` failed attempts. The last entry of `waits` repeats.
 fn sum_of_waits(waits: &[Duration], attempts: u32) -> Duration {
     let listed: Duration = waits.iter().take(attempts as usize).sum();
     let repetitions = attempts.saturating_sub(waits.len() as u32);

@@ -1,8 +1,9 @@
-//! `queue hold`, `release`, `retry`, `reroute`, `bounce` and `delete`. The messages are read and changed in parts: what is done when the
-//! server crashes or the administrator interrupts the command stays done, and running the command again changes the other messages.
+//! The commands `queue hold`, `release`, `retry`, `reroute`, `bounce` and `delete`. Messages are read and changed in batches. If
+//! the server crashes or the administrator interrupts a command, the finished changes stay, and running the command again changes
+//! the remaining messages.
 //!
-//! `reroute` names a domain and not a host, so that the spool needs no record for port, TLS and password. For one case,
-//! give a route to a name that nobody uses, such as `rescue.invalid`.
+//! `reroute` takes a domain and not a host, so that the spool need not store a port, TLS settings and a password. For a one-off
+//! destination, configure a route for an unused name, such as `rescue.invalid`.
 
 use std::collections::HashSet;
 
@@ -35,16 +36,16 @@ use crate::{
     time::QueueTime,
 };
 
-/// What the trail of a message shows as the actor that changed it.
+/// The actor path that a message's trail shows for a change by an administrator.
 const ACTOR: &str = "/shell";
 
-/// Messages that are changed at the same time.
+/// How many messages are read and changed concurrently.
 const BATCH_SIZE: usize = 256;
 
-/// Remarks that are kept.
+/// The maximum number of remarks in the answer of a command. Further remarks are only counted.
 const MAX_NOTES: usize = 20;
 
-/// What happens to the selected recipients.
+/// The change that a queue command makes to each selected recipient.
 #[derive(Clone)]
 enum Action {
     Hold,
@@ -108,19 +109,20 @@ impl Operation for QueueReroute {
     }
 }
 
-/// Whether this server has written a message to tell a person something. Bounces and reports have a lower priority.
+/// Whether a message is a notice that this server has written to a person, such as a recovery mail. Bounces and reports have a
+/// lower priority.
 fn is_notice(message: &SpoolMessage) -> bool {
     message.priority == Priority::High && message.login.is_none() && message.reverse_path == ReversePath::Null
 }
 
 impl Action {
-    /// The recipients that it can concern.
+    /// Whether this action applies to a recipient in its current state. Other selected recipients are skipped.
     fn concerns(&self, context: &AdminContext, queued: &QueuedMessage, recipient: &SpoolRecipient) -> bool {
         let time = QueueTime::of(&context.clock);
         let is_scheduled = scheduled_time(queued, recipient, time).is_some();
         let waits = match recipient.state {
             RecipientState::Held { .. } => false,
-            // Due recipients are tried anyway.
+            // A recipient that is due now needs no retry or release, because the queue tries it anyway.
             RecipientState::Due(due) => {
                 due > time.system() || is_scheduled || queued.pause(recipient).is_some()
             }
@@ -128,27 +130,29 @@ impl Action {
         let is_held = matches!(recipient.state, RecipientState::Held { .. });
 
         match self {
-            // An event has no other way, and no sender.
+            // A webhook event cannot be rerouted or bounced: it has no other destination, and no sender.
             Self::Reroute(_) | Self::Bounce if matches!(recipient.route, Route::Webhook(_)) => false,
-            // A copy for the archive must not go with the message. Only an operator can give it up, after holding it.
+            // An archive copy must not be bounced or deleted along with its message. Only an operator can delete the copy, after
+            // holding it.
             Self::Bounce | Self::Delete if matches!(recipient.route, Route::Archive(_)) => {
                 matches!(self, Self::Delete) && is_held && context.store.tenant().is_none()
             }
-            // Its sender may be forged.
+            // Quarantined mail is never bounced, because its sender may be forged.
             Self::Bounce if recipient.is_quarantined() => false,
             Self::Hold => !is_held,
             Self::Release => waits || is_held,
             Self::Retry => waits && !is_scheduled,
             // Only the provider may send mail from the address of a connected account.
             Self::Reroute(_) if directory::provider_senders::leads_to_provider(&recipient.route) => false,
-            // Whoever chooses the next server can read the message, and a link in it may reset a password.
+            // Notices are never rerouted: whoever chooses the next server can read the message, and a link in it may reset a
+            // password.
             Self::Reroute(_) if is_notice(&queued.message) => false,
             Self::Reroute(to) => recipient.route.remote_domain().is_some_and(|domain| domain != to),
             Self::Bounce | Self::Delete => true,
         }
     }
 
-    /// What it does, and why there may be nothing to do.
+    /// Returns the description of the action for the audit log, and the error text for the case that no mail matches.
     fn describe(&self, mail: &str) -> (String, &'static str) {
         match self {
             Self::Hold => (
@@ -176,6 +180,8 @@ impl Action {
     }
 }
 
+/// Applies an action to the selected mail. The mail is counted in a first pass, so that the confirmation and a dry run can say how
+/// much is affected.
 async fn change_selected_mail(
     context: &AdminContext,
     call: &Call,
@@ -224,10 +230,11 @@ async fn change_selected_mail(
     change.make(context, work.run(reader, messages)).await
 }
 
-/// Holds the mail that an account has submitted, as a part of another change. Returns the number of messages; a dry run only counts.
+/// Holds the queued mail that an account has submitted, as a part of another operation. Returns the number of messages. A dry run
+/// only counts them.
 ///
 /// # Errors
-/// When the store cannot be read or written.
+/// Fails if the store cannot be read or written.
 pub async fn hold_submitted(
     context: &AdminContext,
     call: &Call,
@@ -247,7 +254,7 @@ pub async fn hold_submitted(
     Ok(messages)
 }
 
-/// Deletes all recipients of a queue, as a part of another change.
+/// Deletes all recipients in the queue of one domain or webhook, as a part of another operation.
 pub(crate) async fn delete_queue(
     context: &AdminContext,
     call: &Call,
@@ -259,7 +266,7 @@ pub(crate) async fn delete_queue(
         .await
 }
 
-/// A change of many messages.
+/// One run of a queue command over many messages.
 #[derive(Clone)]
 struct QueueChange {
     context: AdminContext,
@@ -278,7 +285,8 @@ impl QueueChange {
         }
     }
 
-    /// The next messages with the recipients that are concerned; perhaps none, although others follow.
+    /// Reads the next batch of messages, each with the recipients to which the action applies. A batch can be empty although more
+    /// batches follow. Returns `None` at the end.
     async fn part(&self, reader: &mut SelectionReader) -> Result<Option<Vec<QueuedMessage>>, Problem> {
         let Some(mut part) = reader.part(BATCH_SIZE).await? else {
             return Ok(None);
@@ -286,7 +294,7 @@ impl QueueChange {
         let action = &self.action;
         let context = &self.context;
 
-        // The queue of a tenant also has events for the operator's webhooks, which the tenant must not suppress.
+        // A tenant's queue also holds events for the operator's webhooks, which the tenant must not be able to suppress.
         let tenant = self.call.caller.reach.tenant();
         let may_change = |recipient: &SpoolRecipient| match &recipient.route {
             Route::Webhook(route) => tenant.is_none_or(|tenant| tenant == route.owner),
@@ -312,7 +320,8 @@ impl QueueChange {
                     let Some(domain) = recipient.route.remote_domain() else {
                         continue;
                     };
-                    // A retry also ends the pause for a recipient that was due only after the pause, because that recipient is due now.
+                    // A retry also ends the domain's pause for a recipient that was due only after the pause, because that
+                    // recipient is due now.
                     let ends_pause = match self.action {
                         Action::Retry => queued.pauses.iter().any(|(paused, _)| paused == domain),
                         _ => queued.pause(recipient).is_some(),
@@ -340,7 +349,7 @@ impl QueueChange {
         }
 
         if matches!(self.action, Action::Release | Action::Retry) {
-            // Afterwards, so that deliveries begin with everything.
+            // End the pauses only after all recipients are changed, so that the deliveries find all of the mail due.
             for (tenant, domain) in paused {
                 resume(&self.context, tenant, domain).await?;
             }
@@ -354,10 +363,10 @@ impl QueueChange {
         Ok(Notes { notes })
     }
 
-    /// Changes one message. Returns remarks.
+    /// Applies the action to the recipients of one message. Returns remarks about the recipients that could not be changed.
     async fn apply(self, queued: QueuedMessage) -> Result<Vec<String>, Problem> {
         if let (Action::Release, Ok(running)) = (&self.action, self.context.running()) {
-            // Earlier crashes must not hold it again.
+            // Reset the message's crash count, or its earlier crashes would make the queue hold it again.
             running.forgive(crash_subject(queued.id));
             let has_crashed = queued.recipients.iter().any(|(_, recipient)| {
                 matches!(&recipient.state, RecipientState::Held { why, .. } if why.kind == ReasonKind::Crashed)
@@ -403,7 +412,7 @@ impl QueueChange {
         Ok(notes)
     }
 
-    /// The change of a recipient.
+    /// Builds the store command that applies the action to one recipient. Returns `None` if the recipient needs no change.
     async fn command(
         &self,
         queued: &QueuedMessage,
@@ -428,7 +437,7 @@ impl QueueChange {
             }
             (Action::Bounce, _) => return self.bounce(queued, number, recipient).await.map(Some),
             (Action::Hold, _) => (Settlement::Held { why }, None),
-            // It waits only for the pause of its domain.
+            // The recipient is already due and waits only for its domain's pause, which is ended separately.
             (Action::Release | Action::Retry, RecipientState::Due(due))
                 if *due <= now && scheduled.is_none() =>
             {
@@ -487,7 +496,7 @@ impl QueueChange {
     }
 }
 
-/// The time at which its sender wants the message to be sent (RFC 4865), if the recipient still waits for that.
+/// The send time that the sender has chosen (FUTURERELEASE, RFC 4865), if the recipient is still waiting for that time.
 fn scheduled_time(queued: &QueuedMessage, recipient: &SpoolRecipient, time: QueueTime) -> Option<Timestamp> {
     let hold = queued.message.options.hold?;
     let wanted = hold.due(queued.message.arrived);
@@ -521,8 +530,8 @@ fn reroute_via(route: &Route, to: &DomainName) -> Route {
     }
 }
 
-/// Ends the pause of a domain. The mark that replaces it makes the next delivery end the pause of the site too, for all its domains:
-/// only a delivery knows the site, and it runs on the node that has the pause in memory.
+/// Ends the pause of a domain by replacing it with a retry mark. The mark makes the next delivery also end the site's pause, for
+/// all domains of the site. Only a delivery knows the site, and it runs on the node that has the site's pause in memory.
 pub(super) async fn resume(
     context: &AdminContext,
     tenant: TenantId,
@@ -549,7 +558,7 @@ pub(crate) fn format_count(count: usize, one: &str) -> String {
     }
 }
 
-/// The entry in the trail of a message, cut to the maximal length.
+/// The text that a message's trail shows for an administrator's action, cut to the length that a record can hold.
 fn trail_entry(action: &Action, call: &Call) -> String {
     let done = match action {
         Action::Hold => "held",

@@ -1,4 +1,4 @@
-//! The domains of other servers to which mail waits, also while their queues do not run.
+//! Lists the remote domains for which mail is waiting, including domains whose queue actors are not running.
 
 use std::collections::HashMap;
 
@@ -25,10 +25,10 @@ use supervision::{Actor as _, Row};
 
 use crate::remote::RemoteQueue;
 
-/// Domains that a list shows by default, and at most.
+/// The default and the maximum number of domains in the answer of `queue domains`.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 10_000;
-/// Recipients of a domain that are counted.
+/// Counting the waiting recipients of a domain stops at this number.
 const MAX_COUNTED: usize = 1000;
 
 /// List the domains of other servers to which mail waits, and why
@@ -37,29 +37,29 @@ pub struct QueueDomains {
     /// Only of this tenant
     #[schemars(extend("format" = "tenant"))]
     tenant: Option<String>,
-    /// Only those whose servers cannot be reached
+    /// Only domains whose servers cannot be reached
     #[serde(default)]
     paused: bool,
     /// Number of domains (default: 100)
     limit: Option<u64>,
 }
 
-/// A domain to which mail waits.
+/// A remote domain for which mail is waiting.
 #[derive(Serialize, JsonSchema)]
 pub struct QueueDomain {
     domain: String,
-    /// "paused", "waiting" for the next attempt, "due", or the phase of its queue, which runs.
+    /// "paused", "waiting" for the next attempt, "due", or the phase of the domain's queue actor if that is running.
     state: &'static str,
-    /// Recipients, at most 1000.
+    /// The number of waiting recipients, counted up to 1000.
     recipients: u64,
     next_attempt: Option<Time>,
-    /// The kind of the reason, for filters.
+    /// The category of the last error, as the filter `--why` takes it.
     why: Option<&'static str>,
     last_error: Option<String>,
-    /// Attempts to connect that have failed in a row.
+    /// The number of consecutive failed attempts to connect.
     failures: u32,
     since: Option<Time>,
-    /// Where its mail is sent.
+    /// The route by which the domain's mail is sent.
     route: String,
     tenant: Option<String>,
 }
@@ -94,10 +94,11 @@ impl Operation for QueueDomains {
     }
 }
 
-/// Rows for the supervision tree: the queues that will be started for waiting mail, with the reason why they do not run.
+/// Builds rows for the listing of the supervision tree: one row for each remote queue that has waiting mail, with the reason why
+/// the queue is not running.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn idle_queues(context: &AdminContext) -> Result<Vec<ActorRow>, Problem> {
     let domains = waiting_domains(context, None, false, MAX_LIMIT as usize).await?;
     let now = context.clock.timestamp();
@@ -112,16 +113,16 @@ pub async fn idle_queues(context: &AdminContext) -> Result<Vec<ActorRow>, Proble
     Ok(domains.iter().map(row).collect())
 }
 
-/// A domain with mail in the due index.
+/// A remote domain that has mail in the due index.
 struct WaitingDomain {
-    /// The name of its tenant, which is shown if there are several.
+    /// The tenant's name as it appears in supervision paths. `tenant` has the name for display, if the server has several tenants.
     branch: String,
     tenant: Option<String>,
     domain: DomainName,
     recipients: usize,
-    /// When the first recipient is due.
+    /// The earliest due time among the domain's recipients.
     due: Timestamp,
-    /// Why the last attempt for this recipient failed.
+    /// The reason why the last attempt failed for the recipient that is due first.
     last: Option<Reason>,
     pause: Option<Pause>,
 }
@@ -147,7 +148,7 @@ async fn waiting_domains(
                 };
 
                 let pause = spool::pause(&view, tenant, domain)?;
-                // A domain can be in several partitions.
+                // A domain can appear in several partitions of the due index, but is listed only once.
                 let is_listed = found.iter().skip(first).any(|known| known.domain == *domain);
 
                 if !is_listed && (pause.is_some() || !is_paused) {
@@ -183,7 +184,7 @@ impl WaitingDomain {
         Ok(())
     }
 
-    /// The path that its queue has when it runs.
+    /// The supervision path that the domain's queue actor has while it runs.
     fn path(&self) -> String {
         format!("/tenants/{}/queues/remote/{}", self.branch, self.domain)
     }

@@ -1,4 +1,4 @@
-//! Gives a message of the queue to `angarium adopt --back`, which hands it to another server. The message stays in the queue.
+//! Exports a queued message for `angarium adopt --back`, which hands the message to another server. The message stays in the queue.
 
 use base64ct::{Base64, Encoding as _};
 use directory::{current_snapshot, provider_senders::leads_to_provider};
@@ -21,20 +21,21 @@ pub struct QueueExport {
     no_text: bool,
 }
 
-/// A message in the queue.
+/// The envelope and the text of a queued message, for handing it to another server.
 #[derive(Serialize, JsonSchema)]
 pub struct ExportedMessage {
-    /// The sender; empty if there is none.
+    /// The envelope sender; empty for the null return path.
     from: String,
-    /// The recipients that still wait for it.
+    /// The recipients to whom the message has not been delivered yet.
     to: Vec<String>,
-    /// Whether it is held for a recipient, by an administrator or in quarantine.
+    /// Whether the message is held for any recipient, by an administrator or in quarantine.
     is_held: bool,
-    /// Whether its sender has chosen a later time for it.
+    /// Whether the sender has scheduled the message for a later time.
     is_scheduled: bool,
-    /// Whether it goes where only this server can take it: to a webhook, a mailing list, an archive or a connected account's provider.
+    /// Whether the message has a destination that only this server can reach: a webhook, a mailing list, an archive or a connected
+    /// account's provider.
     needs_this_server: bool,
-    /// Its bytes, with the header fields that this server adds.
+    /// The text of the message in Base64, including the header fields that this server adds.
     base64: String,
 }
 
@@ -68,7 +69,8 @@ impl Operation for QueueExport {
             let mut address = recipient.address.to_string();
             match &recipient.route {
                 Route::Discard => continue,
-                // The other server would expand an alias again, and its other members would get the message twice.
+                // Export the account's own address. The other server would expand an alias again, and the alias's other members
+                // would get the message twice.
                 Route::Local(account) => {
                     if let Some(own) = directory.address(*account) {
                         address = own.to_string();

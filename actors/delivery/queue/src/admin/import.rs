@@ -1,4 +1,5 @@
-//! Takes over a message that another server has accepted and not delivered. That server has checked it, so it is not checked again.
+//! Imports a message that another server has accepted but not delivered. That server has checked the message, so it is not checked
+//! again.
 
 use std::time::Duration;
 
@@ -15,20 +16,20 @@ use store::{
     record::{marks::Mark, spool::Route, trail::Tracked},
 };
 
-/// How long a repetition is recognised.
+/// How long the id of an imported message is remembered, so that importing it again does nothing.
 const DUPLICATE_WINDOW: Duration = Duration::from_hours(30 * 24);
 
 /// Take over a message from the queue of another server; its text follows the request
 #[derive(Deserialize, JsonSchema)]
 pub struct QueueImport {
-    /// Identifies it there; a message is taken only once
+    /// Id of the message on the other server; a message is taken only once
     id: String,
     /// The sender; <> if there is none
     from: Option<Arg<ReversePath>>,
-    /// The recipients that still wait for it
+    /// The recipients that still wait for the message
     #[serde(default)]
     to: Vec<Arg<EmailAddress>>,
-    /// The bytes of its text, whose lines end with CRLF
+    /// Size of the text in bytes; its lines end with CRLF
     size: u64,
 }
 
@@ -99,7 +100,7 @@ impl Operation for QueueImport {
                 Command::Accept(accept),
             ])))
             .await?;
-            // Its chunks would be deleted if it were dropped before the commit.
+            // Keep the pending blob alive until here: dropping it before the commit would delete the message's chunks.
             drop(blob);
             Ok(Notes::default())
         };
@@ -109,7 +110,8 @@ impl Operation for QueueImport {
     }
 }
 
-/// An address that takes no mail here goes to its tenant all the same, whose queue then tells the sender.
+/// Adds the routes for one recipient address to an imported message. A local address that accepts no mail is still routed to its
+/// tenant, whose queue then bounces the message.
 fn add_recipient(
     spooled: &mut Spooled,
     directory: &DirectorySnapshot,

@@ -1,4 +1,4 @@
-//! `queue list`, `queue show` and `queue why`.
+//! The commands `queue list`, `queue show` and `queue why`.
 
 use message::{id::MessageId, time::Timestamp};
 use operation_schema::{Octets, Page, Problem, Spec, Time};
@@ -19,12 +19,12 @@ use super::{
     why::{WaitExplanation, explain_all},
 };
 
-/// Messages that a list shows by default, and at most.
+/// The default and the maximum number of messages in the answer of `queue list`.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 100_000;
-/// Messages in one part of a list.
+/// How many messages are read from the queue, and sent to the client, at a time.
 const BATCH_SIZE: usize = 1000;
-/// Different reasons that are collected before they are shown.
+/// `queue why` groups recipients by their reason for waiting, and sends its rows to the client once it has this many groups.
 const MAX_REASONS: usize = 100;
 
 /// List the recipients in the queue, for each tenant the oldest message first
@@ -38,16 +38,16 @@ pub struct QueueList {
     limit: Option<u64>,
 }
 
-/// A recipient in the queue.
+/// One row of `queue list`: a recipient of a queued message.
 #[derive(Serialize, JsonSchema)]
 pub struct QueueRow {
     message: String,
     address: String,
-    /// "due", "waiting" for its next attempt, "paused" with its domain, or "held".
+    /// "due", "waiting" for the next attempt, "paused" together with the recipient's domain, or "held".
     state: &'static str,
-    /// When it is tried next, or since when it is held.
+    /// The time of the next attempt or, for a held recipient, the time when the hold began.
     when: Time,
-    /// The kind of the reason, for filters.
+    /// The category of the last error, as the filter `--why` takes it.
     why: Option<&'static str>,
     last_error: Option<String>,
     attempts: u32,
@@ -122,7 +122,7 @@ pub struct QueueShow {
     message: Arg<MessageId>,
 }
 
-/// Everything about a message in the queue.
+/// The details of a queued message: its envelope, how it arrived, and its pending recipients.
 #[derive(Serialize, JsonSchema)]
 pub struct QueueDetails {
     message: String,
@@ -136,20 +136,20 @@ pub struct QueueDetails {
     verdicts: Vec<String>,
     size: Octets,
     priority: String,
-    /// Parameters of MAIL FROM.
+    /// The ESMTP parameters that the sender gave with MAIL FROM.
     options: Option<String>,
     recipients: u32,
     pending: Vec<QueueRecipient>,
 }
 
-/// A recipient that has not been delivered yet, and why.
+/// A recipient to whom the message has not been delivered yet, with the reason.
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("x-records" = true))]
 pub struct QueueRecipient {
     message: String,
     recipient: u16,
     address: String,
-    /// How many more recipients wait for the same.
+    /// The number of further recipients that wait on the same route for the same reason.
     others: u64,
     route: String,
     state: &'static str,
@@ -157,11 +157,11 @@ pub struct QueueRecipient {
     why: String,
     since: Time,
     next_attempt: Option<Time>,
-    /// When the sender gets the message back if it could not be delivered.
+    /// When the message bounces if it has not been delivered by then.
     expires: Option<Time>,
-    /// The setting behind it, with its value and source.
+    /// The setting that governs the wait, with its value and where that value comes from.
     setting: Option<String>,
-    /// What to do.
+    /// What an administrator can do about the wait.
     advice: String,
 }
 
@@ -286,7 +286,7 @@ async fn describe_pending(
             expires: explanation.expires.map(Into::into),
             setting: explanation
                 .setting
-                // The configuration is not shown to tenants.
+                // Hide the setting from tenants, who may not see the server's configuration.
                 .filter(|_| context.store.tenant().is_none())
                 .map(|key| context.origin(key).unwrap_or_else(|| key.to_owned())),
             advice: explanation.advice,

@@ -1,4 +1,5 @@
-//! What operations need from the node that delivers a message, where nodes [divide that work](runtime::share).
+//! Lets queue commands ask the node that delivers a message, in clusters whose nodes [divide local delivery](runtime::share) among
+//! them.
 
 use std::{future::ready, time::Duration};
 
@@ -15,7 +16,7 @@ const FORGIVE_SERVICE: &str = "forgive_crashes";
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Lets other nodes ask about the local deliveries of this one.
+/// Registers the services by which other nodes ask about this node's local deliveries and reset its crash counts.
 pub fn serve(admin: &AdminContext) {
     if !admin.divides_work() {
         return;
@@ -41,7 +42,7 @@ pub fn serve(admin: &AdminContext) {
     });
 }
 
-/// Has the other nodes forget the crashes that a message has caused there.
+/// Tells the other nodes to reset their counts of the crashes that a message has caused.
 pub(super) async fn forgive(context: &AdminContext, message: MessageId) {
     if context.divides_work() {
         context
@@ -50,7 +51,8 @@ pub(super) async fn forgive(context: &AdminContext, message: MessageId) {
     }
 }
 
-/// The state of the local queue that has a message. `branch` is the path of the tenant.
+/// Finds out what the local queue responsible for a message is doing, asking another node if necessary. `branch` is the tenant's
+/// supervision path.
 pub(super) async fn local_state(
     context: &AdminContext,
     running: &Running,
@@ -78,7 +80,8 @@ pub(super) async fn local_state(
     }
 }
 
-/// The number and name of the node that delivers a message. `None` if the work is not divided, or no node has this part of it.
+/// The number and name of the node that delivers a message. Returns `None` if nodes do not divide the work, or no node is
+/// responsible for the message's partition.
 fn delivering_node(context: &AdminContext, message: MessageId) -> Option<(NodeId, String)> {
     if !context.divides_work() {
         return None;

@@ -8,34 +8,34 @@ use supervision::{Phase, Row, Running, Value};
 
 use crate::attempt::crash_subject;
 
-/// The state of a queue.
+/// What a queue actor is currently doing with regard to one message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum QueueState {
-    /// It does not run.
+    /// The queue is not running, so it delivers nothing.
     Stopped {
-        /// The reason.
+        /// A sentence that says why the queue is not running.
         reason: String,
-        /// What to do.
+        /// The command or action with which an administrator gets the queue running again.
         advice: String,
     },
     /// A delivery actor is handling the message.
     Delivering {
-        /// The path of the actor.
+        /// The supervision path of the actor that is delivering the message.
         actor: String,
-        /// For how long, if that is known.
+        /// How long the delivery has been running, if that is known.
         time: Option<Duration>,
     },
-    /// It runs.
+    /// The queue is running, but is not delivering this message at the moment.
     Running {
         /// Whether all delivery actors are busy.
         is_busy: bool,
-        /// The number of recipients that wait for one.
+        /// The number of recipients that wait for a free delivery actor.
         waiting: u64,
     },
 }
 
 impl QueueState {
-    /// There is no server.
+    /// The state of every queue while the server is not running.
     pub(super) fn not_running() -> Self {
         Self::Stopped {
             reason: "the server is not running".to_owned(),
@@ -43,7 +43,7 @@ impl QueueState {
         }
     }
 
-    /// This actor has crashed.
+    /// The state of a queue whose actor at the path `actor` has crashed and is down.
     pub(super) fn down(actor: &str) -> Self {
         Self::Stopped {
             reason: format!("{actor} is not running"),
@@ -51,7 +51,7 @@ impl QueueState {
         }
     }
 
-    /// An administrator has suspended this actor.
+    /// The state of a queue whose actor at the path `actor` was suspended by an administrator.
     pub(super) fn suspended(actor: &str) -> Self {
         Self::Stopped {
             reason: format!("{actor} is suspended"),
@@ -59,7 +59,7 @@ impl QueueState {
         }
     }
 
-    /// The same state with the name of its node, because commands about actors must be run there.
+    /// Adds the name of the queue's node to the texts, because commands about actors must be run on that node.
     pub(super) fn on_node(self, name: &str) -> Self {
         match self {
             Self::Stopped { reason, advice } => Self::Stopped {
@@ -74,7 +74,7 @@ impl QueueState {
         }
     }
 
-    /// The state of the local queue of a tenant with regard to a message. `branch` is the path of the tenant.
+    /// Finds out what a tenant's local queue is doing with a message. `branch` is the tenant's supervision path.
     pub(super) async fn local(running: &Running, branch: &str, message: MessageId) -> Self {
         let mut deliveries = running
             .tree(&format!("{branch}/queues/local/deliveries"))
@@ -88,7 +88,7 @@ impl QueueState {
 
         let is_idle = |row: &Row| row.phase == Phase::Idle;
         if running.tree_to(branch, 0).iter().all(is_idle) {
-            // It is started for the message.
+            // An idle tenant counts as running, because its actors are started as soon as the message is due.
             return Self::Running {
                 is_busy: false,
                 waiting: 0,
@@ -102,7 +102,7 @@ impl QueueState {
             _ => return Self::down(&queue),
         }
 
-        // If it is busy or was just restarted, it does not answer, and the number is not known.
+        // A queue that is busy or has just restarted does not answer the inspection. The counts then default to zero.
         let state = running.inspect(&queue).await.unwrap_or_default();
         let count = |name: &str| state.value(name).and_then(Value::as_u64).unwrap_or(0);
         Self::Running {
@@ -111,7 +111,7 @@ impl QueueState {
         }
     }
 
-    /// The state of the queue of a domain on other servers with regard to a message.
+    /// Finds out what the queue of a remote domain is doing with a message. `branch` is the tenant's supervision path.
     pub(super) async fn remote(
         running: &Running,
         branch: &str,
@@ -128,7 +128,7 @@ impl QueueState {
             }
         }
 
-        // It only runs while it has something to do.
+        // No answer is normal here, because a remote queue runs only while it has mail to send.
         let state = running.inspect(&queue).await.unwrap_or_default();
         let id = message.to_string();
         let delivering = state.value("delivering").and_then(Value::as_array);

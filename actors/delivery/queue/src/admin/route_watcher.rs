@@ -1,7 +1,7 @@
-//! Tries waiting mail at once when its route has changed, by a reload or over a restart, or when an edge is back.
+//! Retries waiting mail immediately when its route has changed (by a reload or across a restart), or when an edge has reconnected.
 //!
-//! Supervised by `/` (permanent); in a cluster it runs on the leader. Nothing is lost when it dies: the digests of the routes are
-//! saved only after the mail was made due.
+//! Supervised by `/` (permanent); in a cluster the actor runs on the leader. Nothing is lost when it dies, because the checksums of
+//! the routes are saved only after the mail was made due.
 
 use std::{
     collections::{BTreeSet, HashSet},
@@ -37,25 +37,25 @@ use super::{
 };
 use crate::{remote::routing, schedule::is_scheduled_by_sender};
 
-/// In [`TRACKED`] it precedes the digest and the name of a route.
+/// The key prefix of the route checksums in the table [`TRACKED`]. The checksum and the route's name follow it.
 const PREFIX: &str = "route/";
 
-/// Stands for the settings that concern all routes. No route can have this name.
+/// The pseudo route name for the settings that affect all routes. No real route can have this name.
 const OUTBOUND: &str = "[outbound]";
 
-/// Lets attempts on the old routes record their failures first.
+/// The wait before mail is retried after a change, so that attempts on the old routes can record their failures first.
 const SETTLE_DELAY: Duration = Duration::from_secs(1);
 
-/// The wait after the store has failed.
+/// The wait before the routes are compared again after a store error.
 const STORE_RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// Messages that are changed at the same time.
+/// How many queued messages are read and made due concurrently.
 const BATCH_SIZE: usize = 256;
 
-/// The actor. It takes no messages.
+/// The actor that retries waiting mail after its route has changed. It handles no actor messages, and works in background tasks.
 pub struct RouteWatcher;
 
-/// Its state.
+/// The state of the [`RouteWatcher`] actor: its background tasks for routes and for edges.
 pub struct State {
     context: AdminContext,
     routes: Tasks,
@@ -104,17 +104,17 @@ enum Cause {
     Reload,
 }
 
-/// What has changed.
+/// The changes to routes, credential files or edges that may let waiting mail succeed now.
 #[derive(Clone)]
 struct RouteChanges {
     config: Arc<Config>,
-    /// The routes that were added, changed or removed.
+    /// The names of the routes that were added, changed or removed.
     names: BTreeSet<String>,
-    /// Whether a password or an authority may have been corrected in its file.
+    /// Whether a password file or a CA certificate file may have been corrected.
     may_have_new_files: bool,
-    /// Whether the link to an edge has come up.
+    /// Whether the connection to an edge (a rented server that lends us its public IP address) has just been established.
     has_new_link: bool,
-    /// Later attempts have used the new routes.
+    /// When the change took effect. Mail that arrived later has already used the new routes.
     at: Timestamp,
 }
 
@@ -173,7 +173,7 @@ async fn compare_routes(
         has_new_link: false,
         at,
     };
-    // At the first start there is nothing to compare with.
+    // At the very first start no checksums are saved, so no route counts as changed.
     let is_first_start = old.is_empty() && cause == Cause::Start;
     if !is_first_start && (changes.may_have_new_files || !changes.names.is_empty()) {
         retry_affected_mail(context, changes).await?;
@@ -193,7 +193,8 @@ async fn compare_routes(
 fn digests(config: &Config) -> BTreeSet<String> {
     let mut digests = BTreeSet::new();
     for (name, route) in &config.routes {
-        // Each node has its own sources, and a new leader is no new route.
+        // Leave the source addresses out of the checksum: each node has its own, and a change of leader must not look like a
+        // changed route.
         let shared = RouteConfig {
             sources: Vec::new(),
             ..route.clone()
@@ -220,7 +221,7 @@ fn saved_digests(view: &View) -> Result<BTreeSet<String>, StoreError> {
         .collect()
 }
 
-/// Makes the concerned recipients due, and ends the pauses of their domains.
+/// Makes the recipients that the changes affect due now, and ends the pauses of their domains.
 async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> Result<(), Problem> {
     let mut reader = Filter::default().reader(context, None).await?;
     let mut paused = HashSet::new();
@@ -254,13 +255,13 @@ async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> R
             }
         }
 
-        // All proposals are awaited first, so that one failure does not withdraw the others.
+        // Await all commands before looking at errors, so that one failure does not cancel the other commands.
         let mut answers = Vec::new();
         while let Some(answer) = proposals.join_next().await {
             answers.push(answer);
         }
         for answer in answers {
-            // A rejection means that it was tried or deleted meanwhile.
+            // A rejected command is harmless: the recipient was tried or deleted meanwhile.
             if !matches!(answer, Err(ProposeError::Rejected(_))) {
                 answer?;
             }
@@ -273,7 +274,8 @@ async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> R
     Ok(())
 }
 
-/// `None` if the recipient waits only for the pause of its domain.
+/// Builds the command that makes a recipient due now. Returns `None` if the recipient is already due and waits only for its
+/// domain's pause.
 fn make_due(
     changes: &RouteChanges,
     queued: &QueuedMessage,
@@ -306,7 +308,7 @@ fn make_due(
 }
 
 impl RouteChanges {
-    /// Whether a recipient waits after a failure, and may now have better luck. Blocks.
+    /// Whether a recipient waits after a failure that these changes may have fixed. Does blocking reads of the store.
     fn affect(
         &self,
         view: &View,
@@ -355,7 +357,8 @@ impl RouteChanges {
             }
         }
 
-        // Which MX a domain has, and whose route a message had before, is not recorded.
+        // The store records neither a domain's MX hosts nor a message's earlier route. So any change of the default route or of a
+        // route by MX counts, and so does a removed route by sender.
         self.names.iter().any(|name| {
             name == "*"
                 || name.starts_with("mx:")

@@ -1,4 +1,4 @@
-//! The messages of the queue that an operation is about: named by their ids, or found by a filter. They are read in parts, so that
+//! Selects the queued messages that a command applies to, either by their ids or by a filter. The messages are read in batches, so
 //! the queue may have any length.
 
 use std::{
@@ -30,12 +30,12 @@ use store::{
     view::View,
 };
 
-/// Messages that are read to find those of one part.
+/// The maximum number of messages that are scanned to fill one batch of matching messages.
 const MAX_SCANNED: usize = 100_000;
-/// Messages that are read from the store at once.
+/// How many messages are read from the store at once.
 const PAGE_SIZE: usize = 256;
 
-/// Messages of the queue.
+/// A selection of queued messages, by ids, by a filter, or by both.
 #[derive(Default, Deserialize, JsonSchema)]
 pub(crate) struct Selection {
     /// Ids of messages
@@ -45,7 +45,7 @@ pub(crate) struct Selection {
     filter: Filter,
 }
 
-/// What the recipients have in common.
+/// The conditions that the selected recipients and their messages must all meet.
 #[derive(Default, Deserialize, JsonSchema)]
 pub(crate) struct Filter {
     /// Only of this tenant
@@ -57,7 +57,7 @@ pub(crate) struct Filter {
     sender: Option<Arg<Sender>>,
     /// Only these recipients: an address, or @ and a domain
     recipient: Option<Arg<Identity>>,
-    /// Only messages that arrived so long ago, such as 2h
+    /// Only messages that arrived at least this long ago, such as 2h
     older_than: Option<Arg<Duration>>,
     /// Only recipients that wait or are held for this reason
     #[schemars(extend("enum" = ReasonKind::ALL.iter().map(|kind| kind.name()).collect::<Vec<_>>()))]
@@ -67,12 +67,12 @@ pub(crate) struct Filter {
     held: bool,
     #[serde(skip)]
     spares_quarantine: bool,
-    /// The account that has submitted the messages.
+    /// If set, only mail that this account has submitted matches.
     #[serde(skip)]
     login: Option<AccountId>,
 }
 
-/// A sender in a filter.
+/// The value of the sender filter: an address or a domain, or `None` for the null return path `<>`.
 struct Sender(Option<Identity>);
 
 impl Word for Sender {
@@ -107,7 +107,7 @@ impl Filter {
             (ReversePath::Null, None) => true,
             _ => false,
         };
-        // `queue delete` selects by age too, so a clock that is ahead must not make mail old.
+        // Use the earlier clock reading. `queue delete` selects by age too, so a clock that is ahead must not make mail seem old.
         let age = time.earliest().since(message.arrived);
 
         self.sender.as_ref().is_none_or(is_from)
@@ -115,7 +115,7 @@ impl Filter {
             && self.older_than.as_ref().is_none_or(|least| least.0 <= age)
     }
 
-    /// The message with the recipients that are wanted, if there are any.
+    /// Reduces a message to its matching recipients. Returns `None` if the message or all its recipients do not match.
     fn apply(&self, mut queued: QueuedMessage, time: QueueTime) -> Option<QueuedMessage> {
         let has_any = self.has_message(&queued.message, time)
             && queued.retain(|queued, recipient| self.has_recipient(queued, recipient));
@@ -141,7 +141,7 @@ pub(super) struct QueuedMessage {
     pub(super) id: MessageId,
     pub(super) message: SpoolMessage,
     pub(super) recipients: Vec<(RecipientNumber, SpoolRecipient)>,
-    /// The domains of its recipients whose servers could not be reached, until the next attempt.
+    /// The current pauses of the recipients' domains, whose servers could not be reached.
     pub(super) pauses: Vec<(DomainName, Pause)>,
 }
 
@@ -173,7 +173,7 @@ impl QueuedMessage {
         })
     }
 
-    /// The pause for which a recipient waits.
+    /// The pause of the recipient's domain, if that pause delays the recipient's next attempt.
     pub(super) fn pause(&self, recipient: &SpoolRecipient) -> Option<&Pause> {
         let (Some(domain), RecipientState::Due(due)) = (recipient.route.remote_domain(), &recipient.state)
         else {
@@ -183,7 +183,7 @@ impl QueuedMessage {
         (*due < pause.until).then_some(pause)
     }
 
-    /// Why a recipient is held, or has not been delivered by the last attempt.
+    /// The reason why a recipient is held, or why its last attempt or its domain's last connection has failed.
     pub(super) fn reason<'a>(&'a self, recipient: &'a SpoolRecipient) -> Option<&'a Reason> {
         match (&recipient.state, self.pause(recipient)) {
             (RecipientState::Held { why, .. }, _) => Some(why),
@@ -192,7 +192,7 @@ impl QueuedMessage {
         }
     }
 
-    /// Keeps only some recipients. Returns whether there are any.
+    /// Keeps only the recipients that satisfy `is_wanted`. Returns whether any recipient is left.
     pub(super) fn retain(&mut self, mut is_wanted: impl FnMut(&Self, &SpoolRecipient) -> bool) -> bool {
         let mut recipients = std::mem::take(&mut self.recipients);
         recipients.retain(|(_, recipient)| is_wanted(self, recipient));
@@ -201,7 +201,7 @@ impl QueuedMessage {
     }
 }
 
-/// Finds a message in the queue.
+/// Finds a queued message of any tenant by its id.
 pub(super) async fn find(context: &AdminContext, id: MessageId) -> Result<Option<QueuedMessage>, Problem> {
     let now = context.clock.timestamp();
     context
@@ -226,13 +226,13 @@ pub(super) async fn require_queued(context: &AdminContext, id: MessageId) -> Res
     })
 }
 
-/// The position of a message in the list of all tenants.
+/// A position in the listing of all tenants' queued messages, used as a pagination cursor.
 type QueuePosition = (TenantId, MessageId);
 
-/// The tenants that are read, with their names if the server has several.
+/// The tenants whose queues are read, each with its name if the server has several tenants.
 type NamedTenants = Vec<(TenantId, Option<String>)>;
 
-/// Reads the selected messages in parts, with the selected recipients.
+/// Reads the selected messages in batches, each message with only its selected recipients.
 #[derive(Clone)]
 pub(super) struct SelectionReader {
     context: AdminContext,
@@ -243,15 +243,15 @@ pub(super) struct SelectionReader {
 
 #[derive(Clone)]
 enum Remaining {
-    /// These messages.
+    /// The messages that were named by id and have not been returned yet.
     Messages(VecDeque<QueuedMessage>),
-    /// Those of the whole queue after a position.
+    /// The whole queue is scanned, continuing after this position.
     After(Option<QueuePosition>),
     End,
 }
 
 impl Selection {
-    /// What an account has submitted, from any sender address.
+    /// Selects all mail that an account has submitted, from any sender address.
     pub(super) fn of_login(account: AccountId) -> Self {
         let filter = Filter {
             login: Some(account),
@@ -263,7 +263,7 @@ impl Selection {
         }
     }
 
-    /// Leaves out mail in quarantine, unless it is asked for by id or by reason.
+    /// Excludes quarantined mail from the selection, unless that mail is requested by id or with `--why`.
     pub(super) const fn spare_quarantine(&mut self) {
         self.filter.spares_quarantine = self.message.is_empty() && self.filter.why.is_none();
     }
@@ -281,7 +281,7 @@ impl Selection {
             && !filter.held
     }
 
-    /// Names the tenant of the context, so that the selection means the same when an operator repeats it.
+    /// Adds the caller's tenant to the filter, so that the selection means the same when an operator repeats the command.
     pub(super) async fn name_tenant(&mut self, context: &AdminContext) -> Result<(), Problem> {
         if let (None, Some(id)) = (&self.filter.tenant, context.store.tenant()) {
             let tenant = context.read(move |store| store::read::directory::tenant(&store.snapshot(), id));
@@ -290,7 +290,7 @@ impl Selection {
         Ok(())
     }
 
-    /// The arguments with which the messages are found after an administrator has held them.
+    /// The command-line arguments that select the same messages after an administrator has held them, for the undo hint.
     pub(super) fn when_held(&self) -> String {
         let filter = &self.filter;
         let sender = |Arg(Sender(identity)): &Arg<Sender>| {
@@ -333,7 +333,7 @@ impl Selection {
 }
 
 impl Filter {
-    /// Reads all messages, or those after one.
+    /// Creates a reader for the matching messages, starting after the message `after` if that is given.
     pub(super) async fn reader(
         self,
         context: &AdminContext,
@@ -345,7 +345,8 @@ impl Filter {
             .read(move |store| {
                 let view = store.snapshot();
                 let mut tenants = listed(&view, of.tenant.as_deref())?;
-                // This reads all shards, which the list of one tenant must not need.
+                // Skip tenants without queued mail. Finding them reads all shards, which a listing for one tenant must not depend
+                // on.
                 if of.tenant.is_none() {
                     let queued = spool::tenants(&view)?;
                     tenants.retain(|(tenant, _)| queued.contains(tenant));
@@ -364,7 +365,7 @@ impl Filter {
     }
 }
 
-/// The tenant of a message that is or was in the queue.
+/// Finds the tenant of a message that is or was in the queue.
 fn tenant_of(view: &View, id: MessageId) -> Result<TenantId, Problem> {
     let found = match spool::tenant_of(view, id)? {
         None => trail::tenant_of(view, id)?,
@@ -374,7 +375,8 @@ fn tenant_of(view: &View, id: MessageId) -> Result<TenantId, Problem> {
 }
 
 impl SelectionReader {
-    /// At most `limit` messages; there may be none although others follow. `None` after the last.
+    /// Reads the next batch of at most `limit` messages. A batch can be empty although more batches follow. Returns `None` after
+    /// the last batch.
     pub(super) async fn part(&mut self, limit: usize) -> Result<Option<Vec<QueuedMessage>>, Problem> {
         let time = QueueTime::of(&self.context.clock);
         match &mut self.next {
@@ -398,7 +400,7 @@ impl SelectionReader {
         }
     }
 
-    /// The last message of the part before, if others may follow.
+    /// The id of the last message that was scanned, as the cursor for the next page. Returns `None` if no more messages can follow.
     pub(super) fn last(&self) -> Option<MessageId> {
         match self.next {
             Remaining::After(Some((_, last))) => Some(last),
@@ -406,14 +408,15 @@ impl SelectionReader {
         }
     }
 
-    /// The name of a tenant, if the server has several.
+    /// The name of a tenant for display, or `None` if the server has only one tenant.
     pub(super) fn tenant_name(&self, tenant: TenantId) -> Option<&str> {
         let (_, name) = self.tenants.iter().find(|(known, _)| *known == tenant)?;
         name.as_deref()
     }
 }
 
-/// Messages after a position, and the position after which there may be more. Blocks.
+/// Reads up to `limit` matching messages after a position. Also returns the position at which to continue, if more may follow. Does
+/// blocking reads of the store.
 fn read_part(
     store: &Store,
     tenants: &NamedTenants,

@@ -1,4 +1,4 @@
-//! `trace`: shows what happened to a message, and why recipients still wait.
+//! The command `trace`, which shows what happened to a message, and why its recipients still wait.
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
@@ -34,7 +34,7 @@ pub struct Trace {
     follow: bool,
 }
 
-/// A step of a message.
+/// One step in the delivery history of a message.
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("x-records" = true))]
 pub struct TraceRow {
@@ -50,7 +50,7 @@ impl Operation for Trace {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let message = self.message.0;
-        // Subscribed before the trail is read, so that no step is missed.
+        // Subscribe to the store's changes before reading the trail, so that no step is missed.
         let changes = if self.follow {
             Some(context.running().map(|_| context.store.changes())?)
         } else {
@@ -61,7 +61,7 @@ impl Operation for Trace {
         let mut rows = read_new_steps(context, message, &mut sent).await?;
         let waiting = explain_waiting(context, message).await?;
         if waiting.is_empty() {
-            // The message may have left the queue after its trail was read.
+            // Read the trail again, because the message may have left the queue after the first read.
             rows.extend(read_new_steps(context, message, &mut sent).await?);
         }
         if rows.is_empty() && waiting.is_empty() {
@@ -82,7 +82,8 @@ impl Operation for Trace {
     }
 }
 
-/// Sends each step when it is committed; returns the last ones.
+/// Implements `--follow`: streams each new step to the client when it is committed. Returns the final steps once the message has
+/// left the queue.
 async fn follow(
     context: &AdminContext,
     message: MessageId,
@@ -118,7 +119,7 @@ async fn follow(
     }
 }
 
-/// Reads the steps that were not sent yet.
+/// Reads the steps of a message's trail that are not in `sent` yet, and adds their keys to `sent`.
 async fn read_new_steps(
     context: &AdminContext,
     message: MessageId,
@@ -144,7 +145,7 @@ async fn read_new_steps(
     Ok(new.map(row).collect())
 }
 
-/// Why pending recipients wait; nothing when there are none.
+/// Builds one row for each pending recipient that says why the recipient waits. Returns no rows if the message has left the queue.
 async fn explain_waiting(context: &AdminContext, message: MessageId) -> Result<Vec<TraceRow>, Problem> {
     let Some(queued) = find(context, message).await? else {
         return Ok(Vec::new());
@@ -160,7 +161,7 @@ async fn explain_waiting(context: &AdminContext, message: MessageId) -> Result<V
     Ok(numbers.zip(explanations).map(row).collect())
 }
 
-/// Whether a change concerns a message in the queue.
+/// Whether a committed change of the store concerns the queued message `wanted`.
 fn concerns(change: &Change, wanted: MessageId) -> bool {
     match change {
         Change::Accepted(spooled) => spooled.message == wanted,
@@ -172,7 +173,7 @@ fn concerns(change: &Change, wanted: MessageId) -> bool {
     }
 }
 
-/// Describes a step in one line.
+/// Describes a step of a message's trail in one line.
 fn describe(step: &TrailStep) -> String {
     match &step.event {
         TrailEvent::Accepted {

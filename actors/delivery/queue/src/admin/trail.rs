@@ -1,8 +1,8 @@
-//! Finds messages by their trails, and decides what a caller may see of them. There is no index: the trails are read backwards
-//! in time, a bounded number for each page.
+//! Finds messages by their trails (delivery histories), and decides what a caller may see of them. There is no search index: the
+//! trails are read backwards in time, a bounded number for each page.
 //!
-//! An index would cost every message several keys, and few are ever looked for. Only what a caller may see is searched,
-//! or the help desk could guess subjects word by word.
+//! An index would cost every message several keys, and few messages are ever looked for. Only the fields that a caller may see are
+//! searched, because otherwise the help desk could guess subjects word by word.
 
 mod sentences;
 
@@ -28,10 +28,10 @@ use store::{
 
 pub use self::sentences::Trail;
 
-/// Messages of a page by default, and at most.
+/// The default and the maximum number of messages on a page of `find`.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1000;
-/// Trails that are examined for one page.
+/// The maximum number of trails that are searched for one page of results.
 const MAX_EXAMINED: usize = 50_000;
 
 /// Find messages that this server has accepted or refused, the newest first
@@ -51,12 +51,12 @@ pub struct Find {
     after: Option<Arg<MessageId>>,
 }
 
-/// A page of accepted messages. The first one also has the newest refusals.
+/// A page of accepted messages. The first page also lists the newest refused messages.
 #[derive(Serialize, JsonSchema)]
 pub struct FoundMail {
-    /// Why refusals may be missing.
+    /// Remarks that say why the list of refused messages may be incomplete.
     notes: Vec<String>,
-    /// The items of this page.
+    /// The accepted messages on this page, the newest first.
     pub items: Vec<FoundMessage>,
     /// The value of `after` for the next page; null on the last page.
     pub next: Option<String>,
@@ -72,28 +72,28 @@ impl From<FoundMail> for Page<FoundMessage> {
     }
 }
 
-/// A message that was accepted.
+/// An accepted message that matches the search.
 #[derive(Serialize, JsonSchema)]
 pub struct FoundMessage {
     id: String,
     at: Time,
-    /// Of the recipient that needs the most attention.
+    /// The delivery state of the recipient that needs the most attention.
     state: DeliveryState,
-    /// The recipients for whom it was stored in Junk.
+    /// The recipients for whom the message was stored in Junk.
     #[schemars(extend("x-json-only" = true))]
     junk_for: Vec<String>,
-    /// The envelope sender; empty for reports.
+    /// The envelope sender; empty for bounces and other mail with the null return path.
     from: String,
-    /// The first 100 recipients.
+    /// The first 100 recipients of the message.
     to: Vec<String>,
-    /// Null without the scope queue:read.
+    /// The subject; null unless the caller has the scope queue:read.
     subject: Option<String>,
     size: Octets,
     message_id: Option<String>,
     tenant: Option<String>,
 }
 
-/// What has become of a recipient. The later needs more attention.
+/// The delivery state of a recipient. States that are listed later need more attention.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum DeliveryState {
@@ -170,7 +170,7 @@ impl Find {
 
     fn page(&self, view: &View, caller: &Caller) -> Result<Page<FoundMessage>, Problem> {
         let search = self.search.as_deref().unwrap_or_default().trim();
-        // A whole SMTP reply may have been pasted: it ends with the id.
+        // The user may have pasted a whole SMTP reply, whose last word is the message's id.
         let named = match search.rsplit(' ').next().map(str::parse) {
             Some(Ok(id)) if self.after.is_none() => VisibleMessage::read(view, id, caller)?,
             _ => None,
@@ -206,19 +206,21 @@ impl Find {
     }
 }
 
-/// The help desk and readers of the shell see neither subjects nor reports of crashes, which can quote a message.
+/// Whether the caller may see subjects and crash reports, which can quote a message. The help desk and read-only users of the shell
+/// may not.
 fn sees_content(caller: &Caller) -> bool {
     caller.scopes.has(Scope::QueueRead) && caller.role == Role::Administrator
 }
 
-/// What a caller may see of the first step of a trail. Only this is searched, so that a search reveals nothing else.
+/// The facts about an accepted message that the caller may see. Only these facts are searched, so that a search reveals nothing
+/// else.
 struct VisibleMessage {
     tenant: TenantId,
     id: MessageId,
     at: Time,
     client: Option<IpAddr>,
     from: String,
-    /// By their numbers.
+    /// The recipients that the caller may see, each with its index in the envelope.
     recipients: Vec<(u16, String)>,
     subject: Option<String>,
     message_id: Option<String>,
@@ -252,7 +254,8 @@ impl VisibleMessage {
             ReversePath::Address(sender) => Some(sender),
             ReversePath::Null => None,
         };
-        // Without a log-in anybody can claim to be the sender.
+        // The message counts as sent by the caller's own users only if it was submitted with a login, because otherwise anybody can
+        // claim to be the sender.
         let is_sender = arrival.login.is_some() && sender.is_some_and(|sender| reach.has_address(sender));
         let named = (0..).zip(recipients).filter_map(|(number, recipient)| {
             let alias = headline.aliases.iter().find(|(other, ..)| *other == number);
@@ -338,7 +341,8 @@ impl VisibleMessage {
     }
 }
 
-/// How a recipient is shown, if at all. A sender does not learn where somebody else's alias leads.
+/// The name under which the caller sees a recipient, or `None` if the caller may not see that recipient. A sender does not learn
+/// where somebody else's alias leads.
 fn recipient_name(
     view: &View,
     reach: &Reach,

@@ -1,4 +1,5 @@
-//! `webhook delete`, which empties the queue of the webhook. The crate `webhooks` has the other operations.
+//! The command `webhook delete`, which is in this crate because it also empties the webhook's queue. The crate `webhooks` has the
+//! other webhook commands.
 
 use operation_schema::{Problem, Spec};
 use runtime::admin::{AdminContext, Call, Changed, Notes, Operation};
@@ -15,7 +16,7 @@ use super::changes::delete_queue;
 /// Delete a webhook, and its events in the queue
 #[derive(Deserialize, JsonSchema)]
 pub struct WebhookDelete {
-    /// Its id
+    /// Id of the webhook
     id: String,
 }
 

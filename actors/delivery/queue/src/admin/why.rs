@@ -24,7 +24,7 @@ use store::{
 use super::{other_nodes::local_state, queue_state::QueueState, selection::QueuedMessage};
 use crate::{forwarded::is_forwarded, schedule::is_scheduled_by_sender, time::QueueTime};
 
-/// What is known about a pending recipient.
+/// The facts about an undelivered recipient from which its wait is explained.
 #[derive(Clone, Copy, Debug)]
 struct Pending<'p> {
     id: MessageId,
@@ -33,30 +33,30 @@ struct Pending<'p> {
     is_account_deleted: bool,
     is_forwarded: bool,
     queue: &'p QueueState,
-    /// The pause of its domain, if it waits for that.
+    /// The pause of the recipient's domain, if the recipient waits for that pause.
     pause: Option<&'p Pause>,
     config: &'p Config,
     now: Timestamp,
 }
 
-/// Why a recipient waits.
+/// The explanation of why a queued recipient waits, with advice for the administrator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct WaitExplanation {
-    /// The reason.
+    /// A sentence that says why the recipient waits.
     pub(super) reason: String,
-    /// Since when.
+    /// When the current wait began.
     pub(super) since: Timestamp,
-    /// When it is tried next, if that does not depend on an administrator.
+    /// The time of the next attempt, or `None` if that depends on an administrator.
     pub(super) next: Option<Timestamp>,
-    /// When the message is returned to its sender, or deleted from quarantine, if it is still here.
+    /// When the message will bounce, or be deleted from quarantine, if it is still queued by then.
     pub(super) expires: Option<Timestamp>,
-    /// The setting behind it, if there is one.
+    /// The name of the setting that governs the wait, if there is such a setting.
     pub(super) setting: Option<&'static str>,
-    /// What an administrator can do.
+    /// What an administrator can do about the wait, usually with the command to run.
     pub(super) advice: String,
 }
 
-/// Why each pending recipient of a message waits.
+/// Explains for each pending recipient of a message why it waits, in the order of `queued.recipients`.
 pub(super) async fn explain_all(
     context: &AdminContext,
     queued: &QueuedMessage,
@@ -108,7 +108,7 @@ pub(super) async fn explain_all(
     Ok(explained)
 }
 
-/// The time by which a recipient falls due.
+/// The current time by the clock that decides when this recipient is due. Scheduled mail does not simply go by the system time.
 fn deciding_time(message: &SpoolMessage, recipient: &SpoolRecipient, time: QueueTime) -> Timestamp {
     match message.options.hold {
         Some(hold) if recipient.awaits_release() || is_scheduled_by_sender(message, recipient) => {
@@ -118,12 +118,13 @@ fn deciding_time(message: &SpoolMessage, recipient: &SpoolRecipient, time: Queue
     }
 }
 
-/// The recipients to which the message is forwarded.
+/// The numbers of the recipients for whom the message is forwarded mail.
 async fn forwarded_recipients(
     context: &AdminContext,
     queued: &QueuedMessage,
 ) -> Result<Vec<RecipientNumber>, Problem> {
-    // Without a running server the directory is read anew for each message, which submitted mail does not need.
+    // Submitted mail is never forwarded mail. Returning early saves loading the directory, which a stopped server would do again
+    // for each message.
     if queued.message.login.is_some() {
         return Ok(Vec::new());
     }
@@ -142,10 +143,10 @@ async fn forwarded_recipients(
     read.await
 }
 
-/// Explains why a recipient waits.
+/// Explains why one recipient is held or still waiting.
 fn explain_wait(pending: &Pending<'_>) -> WaitExplanation {
     let Pending { id, recipient, .. } = *pending;
-    // Only mail expires or can be returned.
+    // Webhook events and archive copies never expire and cannot be bounced.
     let is_mail = !matches!(recipient.route, Route::Webhook(_) | Route::Archive(_));
     match &recipient.state {
         RecipientState::Held { since, why } => {
@@ -189,7 +190,7 @@ fn explain_wait(pending: &Pending<'_>) -> WaitExplanation {
     }
 }
 
-/// Explains why a recipient waits that is not held, from its records.
+/// Explains from its spool records why a recipient that is not held is still waiting.
 fn explain_due(pending: &Pending<'_>, due: Timestamp) -> WaitExplanation {
     let Pending {
         id, recipient, now, ..
@@ -236,7 +237,8 @@ fn explain_due(pending: &Pending<'_>, due: Timestamp) -> WaitExplanation {
             format!("queue delete {id}"),
         )
     } else if due > now {
-        // An administrator may have held or rerouted it meanwhile.
+        // If the last step of scheduled mail was an administrator's hold or reroute, it was no failed attempt, and the mail still
+        // waits for its send time.
         match last
             .filter(|last| last.why.kind != ReasonKind::Operator || pending.message.options.hold.is_none())
         {
@@ -262,7 +264,8 @@ fn explain_due(pending: &Pending<'_>, due: Timestamp) -> WaitExplanation {
     }
 }
 
-/// The advice on a route that exempts a domain from DANE and MTA-STS, if TLS has failed on the direct way to that domain.
+/// The advice to configure a route that exempts a domain from DANE and MTA-STS. It is given only if TLS has failed in direct
+/// delivery to that domain.
 fn tls_exemption(pending: &Pending<'_>, reason: &Reason) -> Option<String> {
     let Pending { config, .. } = *pending;
     let domain = pending.recipient.route.remote_domain()?;
@@ -280,7 +283,7 @@ fn tls_exemption(pending: &Pending<'_>, reason: &Reason) -> Option<String> {
     ))
 }
 
-/// Corrects an explanation by what the queue is doing.
+/// Adjusts an explanation to what the queue is doing right now: stopped, delivering this message, or busy with other mail.
 fn with_queue_state(
     mut explanation: WaitExplanation,
     pending: &Pending<'_>,
@@ -303,8 +306,7 @@ fn with_queue_state(
             explanation.since = time.map_or(due, |time| now - time);
             explanation.next = Some(now);
             explanation.setting = None;
-            explanation.advice =
-                format!("none needed: delivery is in progress; if it hangs, run actor restart {actor}");
+            explanation.advice = format!("none needed; actor restart {actor}, if it does not finish");
         }
         QueueState::Running {
             is_busy: true,
@@ -324,7 +326,8 @@ fn with_queue_state(
     explanation
 }
 
-/// Like [`remedy`], for the reasons that have no kind of their own.
+/// The setting and the advice for a failure reason. Marks and SMTP replies in the reason's text give more specific advice than
+/// [`remedy`] has for the reason's kind.
 fn remedy_for(reason: &Reason, is_forwarded: bool) -> (Option<&'static str>, &'static str) {
     let mark = HoldMark::read(reason);
     if mark == Some(HoldMark::UnprovenAuthor) {
@@ -348,7 +351,7 @@ fn remedy_for(reason: &Reason, is_forwarded: bool) -> (Option<&'static str>, &'s
     by_reply.unwrap_or_else(|| remedy(reason.kind))
 }
 
-/// The setting behind a reason, if there is one, and what an administrator can do about it.
+/// The setting that governs a kind of failure, if there is such a setting, and what an administrator can do about the failure.
 const fn remedy(kind: ReasonKind) -> (Option<&'static str>, &'static str) {
     match kind {
         ReasonKind::Other => (None, "the log of the server may tell more"),

@@ -29,23 +29,25 @@ use crate::{
     scheduled::is_former_address,
 };
 
-/// The longest message that a bounce returns whole, if its sender wants that. A report fits into one chunk of the store.
+/// The largest message that a bounce returns in full, if the sender asks for that (RET=FULL). The limit lets a bounce fit into one
+/// chunk of the store.
 const MAX_RETURNED_BYTES: u64 = 32 << 10;
 
-/// The status in a report of success.
+/// The enhanced status code in a DSN that reports a successful delivery.
 const SUCCESS: EnhancedCode = EnhancedCode::new(2, 0, 0);
 
-/// Why a sender gets no report.
+/// The reason why a sender gets no delivery status notification (DSN).
 pub(super) enum NoReport {
-    /// Nobody expects one, or it would reach nobody.
+    /// Nobody expects a DSN, or a DSN would reach nobody. The text says which case applies.
     Pointless(&'static str),
-    /// The message came from outside, and neither SPF nor DKIM has proven its sender: it may be somebody who never wrote it.
+    /// The message came from outside, and neither SPF nor DKIM has verified its sender. A DSN could be backscatter to somebody who
+    /// never wrote the message.
     Unverified,
-    /// A temporary error.
+    /// A temporary error has prevented writing the DSN.
     NotNow(String),
 }
 
-/// Who gets a report.
+/// The recipient of a delivery status notification (DSN), with the routes that reach this recipient.
 pub(super) struct ReportReader<'a> {
     pub(super) address: &'a EmailAddress,
     pub(super) tenant: TenantId,
@@ -55,9 +57,9 @@ pub(super) struct ReportReader<'a> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReaderRole {
-    /// Gets what it has asked for, and does not learn where an alias leads.
+    /// The sender of the message, who gets the DSNs that they asked for and does not learn where an alias leads.
     Sender,
-    /// Gets the address that has failed and, if it fits, the whole message.
+    /// An operator of the server, who gets the real address that failed and, if it is small enough, the whole message.
     Operator,
 }
 
@@ -96,7 +98,7 @@ impl Settler<'_> {
         report.ok()
     }
 
-    /// A message to the sender, to be accepted with the recipient's state.
+    /// Writes the DSN for the sender of a message. The caller commits the DSN together with the recipient's new state.
     pub(super) async fn report_to_sender(
         &self,
         message: MessageId,
@@ -108,7 +110,8 @@ impl Settler<'_> {
         let mut sender = self.report_address(view, action)?;
         let accounts = self.directory.snapshot();
 
-        // The address of a connected account is unproven, and its mailbox may be just what cannot be reached.
+        // For mail sent through a connected account, notify the local account instead. The external address is unverified, and its
+        // provider may be the very server that is unreachable.
         if leads_to_provider(&view.recipient.route)
             && let Some(account) = original.login
         {
@@ -117,7 +120,8 @@ impl Settler<'_> {
                 .ok_or(NoReport::Pointless("the sender's account was deleted"))?;
         }
 
-        // The address that an account had before a rename is dead, or has another holder.
+        // If the account was renamed after sending, notify its current address: the former address is dead, or belongs to somebody
+        // else.
         if let Some(account) = original.login
             && !accounts.may_send_as(account, sender)
             && let Some(present) = accounts.address(account)
@@ -150,7 +154,7 @@ impl Settler<'_> {
             .await
     }
 
-    /// Writes a report, to be accepted with the recipient's state.
+    /// Composes, signs and stores a DSN for `reader`. The caller commits the DSN together with the recipient's new state.
     pub(super) async fn write_report_for(
         &self,
         reader: ReportReader<'_>,
@@ -189,7 +193,8 @@ impl Settler<'_> {
 
         let mut cause = failure.map(|failure| failure.cause.clone());
         let mut returned = self.read_first_chunk(message, view).await;
-        // The copy that returns to an account after a failed redirect still has the fields that name the redirect's target.
+        // The copy that returns to an account after a failed redirect still has header fields that name the redirect's target. The
+        // sender must not see those fields.
         if matches!(view.recipient.route, Route::Local(_)) {
             returned = privacy::without_redirects(&returned);
         }
@@ -217,7 +222,7 @@ impl Settler<'_> {
                 tried: Some(now),
             }],
             original: &returned,
-            // RFC 8689 §5 advises against returning more of a message with REQUIRETLS than its header.
+            // For a message with REQUIRETLS, RFC 8689 §5 advises returning only the header.
             is_whole: view.blob.octets <= MAX_RETURNED_BYTES && !original.options.require_tls,
         };
         let text = report.compose().ok_or(NOT_WANTED)?;
@@ -234,7 +239,7 @@ impl Settler<'_> {
         Ok(Accept::generated(spooled, sealed, self.actor))
     }
 
-    /// Where a report goes, if the sender wants one and is known to be genuine.
+    /// Returns the address to which a DSN goes, provided that the sender wants a DSN and is verified.
     fn report_address<'v>(
         &self,
         view: &'v SpoolView,
@@ -252,7 +257,7 @@ impl Settler<'_> {
         if message.login.is_none() && !message.screening.is_sender_proven {
             return Err(NoReport::Unverified);
         }
-        // With XVERP the return path of each recipient is another address of the sender.
+        // With XVERP (variable envelope return paths), each recipient has a separate return path that belongs to the sender.
         if let Route::Forward { return_path, .. } = &recipient.route
             && message.login.is_some()
             && let Resolution::Local(..) | Resolution::Unreadable = self.directory.resolve(return_path)
@@ -262,11 +267,11 @@ impl Settler<'_> {
         Ok(sender)
     }
 
-    /// The tenant of a sender, and the addresses that get its mail.
+    /// Resolves the sender's address to the tenant that queues the DSN and to the routes that reach the sender.
     fn resolve_sender(&self, sender: &EmailAddress) -> Result<(TenantId, Routes), NoReport> {
         match (self.directory.resolve(sender), sender.domain()) {
             (Resolution::Local(tenant, routes), _) => Ok((tenant, routes)),
-            // The domain was local when the message was accepted.
+            // The sender is on another server, or the sender's domain has stopped being local since the message was accepted.
             (Resolution::Foreign | Resolution::Relay, Domain::Name(domain)) => {
                 let route = Route::Remote(domain.clone());
                 Ok((self.tenant, vec![(sender.clone(), route)]))
@@ -285,8 +290,8 @@ impl Settler<'_> {
         }
     }
 
-    /// The domain of From in a report that leaves this server, with its keys: that of an address, or the host name if its
-    /// domain is not ours any more.
+    /// Returns the From domain of a DSN that leaves this server, with that domain's DKIM keys. This is the domain of `ours`, or the
+    /// server's host name if that domain is no longer hosted here.
     pub(super) async fn find_signing_domain(
         &self,
         ours: &EmailAddress,
@@ -301,7 +306,8 @@ impl Settler<'_> {
         Ok((Domain::Name(hostname.clone()), None))
     }
 
-    /// The first chunk of a message; nothing if it cannot be read, so that the sender is told all the same.
+    /// Reads the first chunk of a message, for quoting in a DSN. Returns no bytes after a read error, so that the sender is still
+    /// notified.
     pub(super) async fn read_first_chunk(&self, message: MessageId, view: &SpoolView) -> Bytes {
         let reader = self.node.store.blob_reader(self.tenant, &view.blob);
         let chunk = self.node.try_read(move |_| reader.chunk(0)).await;

@@ -1,4 +1,5 @@
-//! Keeps a message whose forwarding has failed for good. Its author may be a program that reads no bounces, so a bounce is not enough.
+//! Keeps a message whose forwarding has failed permanently. A bounce is not enough, because the author may be a program that reads
+//! no bounces.
 //!
 //! | forwarder | the message | the author |
 //! |---|---|---|
@@ -6,8 +7,9 @@
 //! | an alias or a catch-all | is held | gets a bounce that names the alias |
 //! | a mailing list | is held, unless the member's address is at fault | is not concerned: the list counts the bounce |
 //!
-//! The [notice](super::notice) and the account's copy are queued before the command that ends the attempt. After a kill before that
-//! command, the recipient is still due, and the message is offered to the next server again. Neither is queued a second time.
+//! The [notice](super::notice) and the account's copy are queued before the command that settles the attempt. If the server is
+//! killed before that command, the recipient is still due, and the message is offered to the next server again. Neither the notice
+//! nor the copy is queued a second time.
 
 use std::time::Duration;
 
@@ -36,31 +38,32 @@ use crate::{
     forwarded::{FailedForward, Forwarder, ForwarderKind, failed_forward},
 };
 
-/// How much longer than `outbound.expire` it is remembered that an account has got a message back. The last attempt can be late.
+/// The record that an account has got a message back lives this much longer than `outbound.expire`, because the last delivery
+/// attempt can be late.
 const MEMORY_MARGIN: Duration = Duration::from_hours(24);
 
-/// What happens to a message that cannot be delivered.
+/// Where an undeliverable message is kept after its last attempt.
 pub(super) enum WhereKept {
-    /// It is not kept.
+    /// The message is not kept as forwarded mail, so the usual rules for bounces apply.
     Nowhere,
-    /// It is held in the queue.
+    /// The message is held in the queue for an administrator.
     Held,
-    /// The account that has forwarded it has stored it already, or a copy for it is queued.
+    /// The account that forwarded the message has stored it already, or a copy for that account is queued.
     InAccount,
 }
 
 impl Settler<'_> {
-    /// Decides where a message stays after its last attempt, and tells its recipient.
+    /// Decides where forwarded mail is kept after its last attempt has failed, and notifies the person for whom it was forwarded.
     ///
     /// # Errors
-    /// Fails if the store cannot be read or written. The attempt must then be repeated.
+    /// Fails if the store cannot be read or written. The attempt must then be retried.
     pub(super) async fn keep_forwarded(
         &self,
         id: MessageId,
         view: &SpoolView,
         failure: &Failure,
     ) -> Result<WhereKept, Problem> {
-        // With `queue bounce`, an administrator gives the message up.
+        // Mail that an administrator returns with `queue bounce` is not kept, and neither is mail that a local user has submitted.
         if failure.kind == ReasonKind::Operator || view.message.login.is_some() {
             return Ok(WhereKept::Nowhere);
         }
@@ -78,7 +81,7 @@ impl Settler<'_> {
         };
 
         match forwarder.kind {
-            // A notice would go to the author of the forwarded message.
+            // A bounce on its way back gets no notice, because the notice would go to the author of the forwarded message.
             ForwarderKind::ReturnedBounce => return Ok(WhereKept::Nowhere),
             ForwarderKind::List if concerns_address(failure) => return Ok(WhereKept::Nowhere),
             _ => self.tell_recipient(id, view, &forwarder, failure).await?,
@@ -102,7 +105,8 @@ impl Settler<'_> {
         })
     }
 
-    /// Queues the copy for an account, unless another failed redirect of the same original has done so.
+    /// Queues the returned copy for an account, unless another failed redirect of the same original message has queued a copy
+    /// already.
     async fn queue_once(&self, copy: Accept, account: AccountId, original: MessageId) -> Result<(), Problem> {
         let name = format!("{account}/not-forwarded/{original}");
         let queued = Tracked {
@@ -112,13 +116,13 @@ impl Settler<'_> {
 
         let batch = Batch(vec![Command::Save(queued), Command::Accept(copy)]);
         match self.node.propose_until_taken(Command::Batch(batch)).await {
-            // With `Stale`, the record exists, and so does the copy that was accepted with it.
+            // `Stale` means that the tracking record exists already, and so does the copy that was committed with that record.
             Ok(()) | Err(ProposeError::Rejected(Rejected::Stale(_))) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// The message for the account that has redirected it, with the same data.
+    /// Builds the copy that returns an undeliverable message to the account that redirected it. The copy shares the stored text.
     async fn build_returned_copy(
         &self,
         id: MessageId,
@@ -140,7 +144,8 @@ impl Settler<'_> {
         copy.arrival.add_mark(Mark::MadeFrom(Relation::Copy, id));
         copy.arrival.add_mark(Mark::NotForwarded);
 
-        // The recorded recipient chooses the sender of a reply, so mail to a mask must arrive at the mask again.
+        // The recorded recipient address becomes the sender of a reply, so mail to a masked address must arrive at that masked
+        // address again.
         copy.recipients = vec![Addressee {
             address: forwarder.address.clone(),
             original: address_written_to(view, forwarder).to_string(),

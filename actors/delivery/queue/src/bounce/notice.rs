@@ -1,4 +1,5 @@
-//! Tells the recipient of forwarded mail that a message was [kept](super::keeping). The author never gets this notice.
+//! Tells the intended reader of forwarded mail that a message could not be forwarded and was [kept](super::keeping). The author
+//! never gets this notice.
 //!
 //! | forwarder | who is told |
 //! |---|---|
@@ -8,9 +9,9 @@
 //!
 //! Administrators see held mail in any case. Strangers can cause notices, so:
 //!
-//! - Each of these gets at most one in a day, and none about junk.
-//! - A notice has no text of the message.
-//! - A notice causes no further one, also if it is forwarded and fails.
+//! - Each reader gets at most one notice a day, and no notice about junk.
+//! - A notice quotes no text of the message.
+//! - A notice causes no further notice, even if it is forwarded and fails.
 
 use std::time::Duration;
 
@@ -39,21 +40,23 @@ use crate::{
     provenance::original_address,
 };
 
-/// The least time between two notices for the same readers.
+/// The minimum time between two forwarding-failure notices to the same readers.
 const NOTICE_INTERVAL: Duration = Duration::from_hours(24);
 
-/// A record from further in the future was written under a wrong clock, and holds back no notice.
+/// A record of a sent notice that is dated more than this far in the future was written under a wrong clock, and does not suppress
+/// new notices.
 const CLOCK_TOLERANCE: Duration = Duration::from_hours(1);
 
-/// Who gets a notice.
+/// The people who get a notice that forwarding has failed.
 struct NoticeReaders {
-    /// The name of the record that they were told.
+    /// The name of the store record that remembers the last notice to these readers.
     record_name: String,
     routes: Routes,
 }
 
 impl Settler<'_> {
-    /// Queues the notice, if one is due, together with the record that it was sent.
+    /// Queues the notice that a message could not be forwarded, unless its readers have had such a notice within a day. The record
+    /// of the notice is committed in the same batch.
     pub(super) async fn tell_recipient(
         &self,
         about: MessageId,
@@ -64,7 +67,8 @@ impl Settler<'_> {
         let message = &view.message;
         let directory = self.directory.snapshot();
         let junk = directory.junk_at_arrival(self.tenant, &message.reverse_path, &message.screening);
-        // Only notices of this server have this priority, and they keep it when they are forwarded.
+        // Send no notice about junk or about another notice. Only this server's notices have high priority, and they keep that
+        // priority when they are forwarded.
         if junk.is_some() || message.priority == Priority::High {
             return Ok(());
         }
@@ -93,7 +97,7 @@ impl Settler<'_> {
 
         let batch = Batch(vec![Command::Save(told), Command::Accept(notice.await?)]);
         match self.node.propose_until_taken(Command::Batch(batch)).await {
-            // With `Stale`, the attempt for another message was faster.
+            // `Stale` means that the attempt for another message has queued a notice first.
             Ok(()) | Err(ProposeError::Rejected(Rejected::Stale(_))) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -117,7 +121,8 @@ impl Settler<'_> {
             ForwarderKind::List => {
                 let mut routes = Routes::new();
                 for moderator in directory.list(&forwarder.address)?.settings.moderators {
-                    // A list would tell all its members who else is one.
+                    // Skip a moderator address that is itself a mailing list: the notice would reveal a member's address to
+                    // everybody on that list.
                     if directory.list(&moderator).is_none()
                         && let Some((route, _)) = route(self.directory, &moderator)
                     {
@@ -149,7 +154,8 @@ impl Settler<'_> {
         }
     }
 
-    /// The notice comes from the postmaster of the forwarding domain, with that domain's signature.
+    /// Writes the notice into the store. The notice comes from the postmaster of the forwarding domain, and has that domain's DKIM
+    /// signature.
     async fn write_notice(
         &self,
         about: MessageId,
@@ -184,7 +190,8 @@ impl Settler<'_> {
     }
 }
 
-/// Names of records are not encrypted, so this one has a checksum in place of the address.
+/// The name of the record that limits the notices to an address. Record names are not encrypted, so the name contains a checksum
+/// instead of the address.
 fn record_name(address: &EmailAddress) -> String {
     let checksum = crc32fast::hash(address.lookup_key().as_bytes());
     format!("forwarding-notice/{checksum:08x}")
@@ -195,7 +202,7 @@ fn notice_body(about: MessageId, view: &SpoolView, forwarder: &Forwarder, failur
         ReversePath::Address(sender) if forwarder.kind != ForwarderKind::List => format!(" from {sender}"),
         _ => String::new(),
     };
-    // A redirect to an alias on this server must not tell where that leads.
+    // If a redirect went to an alias on this server, name the alias: the notice must not reveal where the alias leads.
     let target = match view.recipient.route {
         Route::Local(_) => original_address(&view.recipient),
         _ => view.recipient.address.clone(),
@@ -214,7 +221,7 @@ fn notice_body(about: MessageId, view: &SpoolView, forwarder: &Forwarder, failur
         ForwarderKind::Account { has_copy: true, .. } => {
             "The message was also delivered to your account on the forwarding server.\n".to_owned()
         }
-        // The copy is not delivered yet.
+        // The account's copy is only queued so far, so the text must not claim that it has arrived.
         ForwarderKind::Account { account: Some(_), .. } => {
             "The message is being returned to your account on the forwarding server.\n\
              If the account is full, the message stays in that server's queue:\n\
@@ -226,17 +233,18 @@ fn notice_body(about: MessageId, view: &SpoolView, forwarder: &Forwarder, failur
     body + "You get at most one such notice a day, so further messages may have been kept.\n"
 }
 
-/// Whether a failure is about the recipient's address or mailbox, and not about one message. RFC 3463 §3.2 and §3.3
+/// Whether a failure concerns the recipient's address or mailbox, rather than this one message. RFC 3463 §3.2 and §3.3
 pub(super) const fn concerns_address(failure: &Failure) -> bool {
     let status = failure.status;
     // X.1.7 and X.1.8 are about the sender's address, and X.2.3 is about the size of the message.
     !matches!((status.subject, status.detail), (1, 7 | 8) | (2, 3)) && matches!(status.subject, 1 | 2)
 }
 
-/// The address to which the author has written.
+/// The local address to which the author wrote the message that was then forwarded.
 pub(super) fn address_written_to(view: &SpoolView, forwarder: &Forwarder) -> EmailAddress {
     let named = original_address(&view.recipient);
-    // A redirect records that address only if it is an alias, and only on the way to another server.
+    // A redirect records the address that the author wrote to only if that address is an alias and the redirect goes to another
+    // server. Otherwise use the forwarder's address.
     if named == view.recipient.address || view.recipient.route.remote_domain().is_none() {
         return forwarder.address.clone();
     }

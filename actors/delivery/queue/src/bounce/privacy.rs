@@ -1,4 +1,4 @@
-//! Keeps the address to which an alias or a redirect leads out of a report to the sender.
+//! Keeps the target address of an alias or a redirect out of the bounces that senders get.
 
 use bytes::Bytes;
 use memchr::memmem;
@@ -8,7 +8,8 @@ use crate::attempt::Cause;
 
 const REDIRECTED_FROM: &[u8] = b"X-Sieve-Redirected-From:";
 
-/// The cause with the `named` address in place of the `target`. `None` if it would still tell the target's local part.
+/// Replaces the `target` address by the `named` address in a server's reply. Returns `None` if the reply would still reveal the
+/// target's local part.
 pub(super) fn hide_target_in_cause(
     cause: Cause,
     target: &EmailAddress,
@@ -28,7 +29,8 @@ pub(super) fn hide_target_in_cause(
     })
 }
 
-/// The beginning of a message without the fields that a member's redirect has added.
+/// Removes the header fields that reveal an alias's `target` from the beginning of a returned message: the Received fields that
+/// name the target, and the fields added by redirects.
 pub(super) fn hide_target_in_header(message: &[u8], target: &EmailAddress) -> Bytes {
     let (header, body) = header_and_body(message);
     let target = format!("<{target}>");
@@ -45,7 +47,8 @@ pub(super) fn hide_target_in_header(message: &[u8], target: &EmailAddress) -> By
     kept.into()
 }
 
-/// The beginning of a message without the two fields that each redirect has added, whatever its target was.
+/// Removes the Received and X-Sieve-Redirected-From fields that each redirect has added to a returned message, whatever the
+/// redirect's target was.
 pub(super) fn without_redirects(message: &[u8]) -> Bytes {
     let (header, body) = header_and_body(message);
 
@@ -61,7 +64,7 @@ pub(super) fn without_redirects(message: &[u8]) -> Bytes {
     kept.concat().into()
 }
 
-/// The empty line belongs to the body.
+/// Splits a message into header and body. The empty line between them goes to the body.
 fn header_and_body(message: &[u8]) -> (&[u8], &[u8]) {
     let end = memmem::find(message, b"\r\n\r\n").map_or(message.len(), |end| end + 2);
     message.split_at(end)

@@ -42,7 +42,7 @@ impl Test {
         }
     }
 
-    /// Accepts a message that the account has submitted so long ago, unless `edit` changes that.
+    /// Accepts a message as if the account had submitted it `ago` in the past. `edit` can change the envelope.
     async fn submit(&self, ago: Duration, edit: impl FnOnce(&mut Spooled)) -> Arc<Spooled> {
         let submitted = |spooled: &mut Spooled| {
             spooled.reverse_path = ReversePath::Address(address(LOGIN));
@@ -135,7 +135,7 @@ async fn senders_who_are_known_learn_of_failures() {
             "Bounced",
             "",
         ),
-        // It may be somebody who never wrote the message.
+        // An unverified sender may never have written the message, so the mail is held instead of bounced.
         (0, "5.1.1", &|it| it.arrival.login = None, "Held", ""),
         (121, "4.2.2", &|it| it.arrival.login = None, "Held", ""),
         (

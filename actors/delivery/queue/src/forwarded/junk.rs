@@ -1,4 +1,5 @@
-//! Junk is not forwarded to other servers, unless `outbound.forward_junk` is set. Their operators would blame it on this server.
+//! Keeps junk from being forwarded to other servers, unless `outbound.forward_junk` is set. The operators of those servers would
+//! blame this server for the spam.
 //!
 //! | path | where junk stays |
 //! |---|---|
@@ -18,16 +19,17 @@ use store::record::{
 use super::classify;
 use crate::attempt::truncate_for_record;
 
-/// The reason in the trail, on every path.
+/// The reason that a message's trail shows when an alias, a script or a forwarding rule does not forward junk.
 pub(crate) const JUNK_NOT_FORWARDED: &str = "junk is not forwarded (outbound.forward_junk)";
 
-/// Whether junk may go to an address that is not on this server.
+/// Whether junk may be forwarded to this address on another server.
 pub(crate) fn may_get_junk(config: &Config, directory: &DirectorySnapshot, to: &EmailAddress) -> bool {
-    // A server behind a gateway, or the other half of a split domain, belongs to the same operator and has its own Junk.
+    // A relay domain (a server behind this gateway, or the other half of a split domain) belongs to the same operator and has its
+    // own Junk folders.
     config.outbound.forward_junk || directory.resolve(to) == Resolution::Relay
 }
 
-/// The hold that takes the place of an attempt, if the recipient would get forwarded junk.
+/// Returns the settlement that quarantines the message instead of attempting delivery, if the recipient would get forwarded junk.
 pub(crate) fn hold_junk(
     config: &Config,
     directory: &DirectorySnapshot,
@@ -35,11 +37,12 @@ pub(crate) fn hold_junk(
     message: &SpoolMessage,
     recipient: &SpoolRecipient,
 ) -> Option<Settlement> {
-    // Holding counts as an attempt, so junk that somebody has released leaves.
+    // Quarantining counts as an attempt, so junk that somebody has released from quarantine is sent.
     if recipient.attempts > 0 {
         return None;
     }
-    // The envelope is enough: only redirects and lists need the arrival, and they have passed on no junk.
+    // The envelope is enough to classify the message. Only redirects and lists need the arrival record, and they never pass junk
+    // on.
     classify(directory, None, message, recipient)?;
 
     let junk = directory.junk_at_arrival(tenant, &message.reverse_path, &message.screening)?;

@@ -1,8 +1,9 @@
-//! Decides whether a bounce counts. Anybody can write one, and each recipient of a message has seen its header.
+//! Decides whether an incoming bounce is genuine. Anybody can write a bounce, and each recipient of a message has seen its header.
 //!
-//! So a bounce must go to the return path, return the random id of the message, and name a recipient that another server has
-//! taken. Nor may one recipient speak for another: if there were several, the bounce must come from that server's operator or
-//! from the recipient's domain, or have the queue id that the server gave to this recipient alone.
+//! So a bounce must go to the return path, quote the random id of the message, and name a recipient whom another server has
+//! accepted. One recipient must not be able to fake a bounce for another: if the message had several recipients, the bounce must
+//! come from the accepting server's operator or from the recipient's domain, or quote a queue id that the server gave to this
+//! recipient alone.
 
 use std::{net::IpAddr, ops::ControlFlow};
 
@@ -27,13 +28,13 @@ use store::{
 use super::report::{FailureReport, ReportedFailure, is_mail_system};
 use crate::{provenance::original_address, replies::status_for_envelope};
 
-/// The newest messages among which a Message-ID is looked for. There is no index of them.
+/// How many of the newest messages are searched for the Message-ID that a bounce quotes. Message-IDs have no index.
 const MAX_SEARCHED_MESSAGES: usize = 1000;
 
-/// A shorter queue id could be guessed.
+/// The minimum length of another server's queue id that counts as proof. A shorter id could be guessed.
 const MIN_QUEUE_ID_LENGTH: usize = 8;
 
-/// Smart hosts that send their bounces from another domain.
+/// Smart hosts that send their bounces from another domain, as pairs of the smart host's domain and the domain of its bounces.
 const BOUNCE_DOMAINS: [(&str, &str); 5] = [
     ("amazonaws.com", "amazonses.com"),
     ("gmail.com", "google.com"),
@@ -51,15 +52,15 @@ pub(super) struct Bounce {
     pub(super) recipient: SpoolRecipient,
 }
 
-/// What a bounce proves.
+/// The delivery failures that an incoming bounce proves, with the message that it is about.
 pub(super) struct Findings {
     pub(super) sent: SentMessage,
     pub(super) failures: Vec<ProvenFailure>,
-    /// Whether it names a recipient whose first attempt is not recorded yet.
+    /// Whether the bounce names a recipient whose first delivery attempt is not recorded yet.
     pub(super) is_early: bool,
 }
 
-/// The message that has bounced, from its trail.
+/// The original message that a bounce is about, as its trail describes it.
 pub(super) struct SentMessage {
     pub(super) id: MessageId,
     pub(super) sender: EmailAddress,
@@ -70,10 +71,10 @@ pub(super) struct SentMessage {
     steps: Vec<(TrailKey, TrailStep)>,
 }
 
-/// A recipient whom the message has not reached after all.
+/// A recipient whom another server accepted, but for whom a genuine bounce has come back later.
 pub(super) struct ProvenFailure {
     pub(super) address: EmailAddress,
-    /// The step after that of the delivery.
+    /// The key for the new trail step, which follows the step of the delivery.
     pub(super) step: TrailKey,
     pub(super) delivered: Timestamp,
     pub(super) reporter: IpAddr,
@@ -82,17 +83,19 @@ pub(super) struct ProvenFailure {
     pub(super) may_suppress: bool,
 }
 
-/// What the trail says about the server that has taken a message.
+/// Facts from a message's trail about the server that accepted the message.
 struct Receipt<'t> {
     host: &'t str,
     address: IpAddr,
     queue_id: Option<&'t str>,
-    /// Whether a user has chosen the server. Its reports must not suppress an address for the whole tenant.
+    /// Whether the server is the provider of a connected account, which a user has chosen. Bounces from such a server must not
+    /// suppress an address for the whole tenant.
     is_provider: bool,
 }
 
 impl Bounce {
-    /// `None` if it is about no message of this tenant and sender. Blocks.
+    /// Checks each failure that the bounce claims against the original message's trail. Returns `None` if the bounce is not about a
+    /// message of this tenant, or not addressed to that message's sender. Does blocking reads of the store.
     pub(super) fn prove(
         &self,
         view: &View,
@@ -127,7 +130,8 @@ impl Bounce {
         }))
     }
 
-    /// The first id counts: later ones are those of attached messages.
+    /// Finds the original message by the ids that the bounce quotes. The first known id wins, because later ids belong to attached
+    /// messages.
     fn find_message(&self, view: &View, report: &FailureReport) -> Result<Option<SentMessage>, Problem> {
         for id in &report.ids {
             if let Some(sent) = SentMessage::read(view, self.tenant, *id)? {
@@ -135,7 +139,7 @@ impl Bounce {
             }
         }
 
-        // Some smart hosts remove our Received field.
+        // Some smart hosts remove our Received field, which holds the id. Then search the newest trails for the quoted Message-ID.
         let Some(wanted) = report.message_id() else {
             return Ok(None);
         };
@@ -168,6 +172,8 @@ impl Bounce {
         is_to_return_path || is_to_submitter
     }
 
+    /// Checks one claimed failure. The writer of the bounce must have seen the message, and must be either the accepting server or
+    /// the only party who could know the quoted ids.
     fn prove_failure(
         &self,
         client: IpAddr,
@@ -180,9 +186,11 @@ impl Bounce {
         let receipt = Receipt::of(last)?;
         let is_from_server = self.is_from_server(client, report, &receipt, &sent.sender, address);
         let has_queue_id = receipt.queue_id.is_some_and(|id| report.contains(id));
-        // A Message-ID is no secret: replies and archives repeat it.
+        // A quoted Message-ID proves nothing, because replies and archives repeat it. Only our own id or the other server's queue
+        // id counts.
         let has_seen_message = report.ids.contains(&sent.id) || has_queue_id;
-        // The sender of forwarded mail knows its id too, from our reply.
+        // Knowing the id proves something only for submitted mail with one recipient. The sender of forwarded mail knows the id
+        // too, from our SMTP reply.
         let is_only_witness = (sent.recipients.len() == 1 && sent.login.is_some())
             || (has_queue_id && sent.count_with_queue_id(receipt.queue_id) == 1);
         if !has_seen_message || !(is_from_server || is_only_witness) {
@@ -190,7 +198,7 @@ impl Bounce {
             return None;
         }
 
-        // The only recipient may be a public list, whose readers must not be able to suppress it.
+        // The only recipient may be a public mailing list, whose readers must not be able to get its address suppressed.
         let is_trusted = is_from_server || !self.screening.is_checked;
         let reply = failure.reply_about(address);
         let status = status_for_envelope(
@@ -213,7 +221,8 @@ impl Bounce {
         })
     }
 
-    /// Whether the server that has taken the message has written it, or SPF or DKIM proves that server's or the recipient's domain.
+    /// Whether the bounce comes from the server that accepted the message, or SPF or DKIM verifies that it comes from that server's
+    /// domain or the recipient's domain.
     fn is_from_server(
         &self,
         client: IpAddr,
@@ -222,7 +231,8 @@ impl Bounce {
         sender: &EmailAddress,
         recipient: &EmailAddress,
     ) -> bool {
-        // The users of those servers come from the same addresses, and so does everybody if the server is our gateway.
+        // From must name a mail system. The IP address alone is not enough: ordinary users of that server send from the same
+        // address, and so does everybody if the server is our gateway.
         if !report.author.as_ref().is_none_or(is_mail_system) {
             return false;
         }
@@ -240,7 +250,8 @@ impl Bounce {
         );
         sites.push(server);
 
-        // Each customer of a provider has a postmaster.
+        // Each customer domain of a provider has a postmaster, so the From domain must belong to the sender, the recipient or the
+        // accepting server.
         let is_concerned = report.author.as_ref().is_none_or(|author| {
             author.domain() == sender.domain() || sites.contains(&site_of(&author.domain().to_string()))
         });
@@ -288,7 +299,7 @@ impl SentMessage {
 }
 
 impl<'t> Receipt<'t> {
-    /// Reads `host [address] (…) replied: 250 …`. `None` for other steps.
+    /// Parses a delivery step of the form `host [address] (…) replied: 250 …`. Returns `None` for other steps of the trail.
     fn of(step: &'t TrailStep) -> Option<Self> {
         let TrailEvent::Settled(Settlement::Delivered { reply }) = &step.event else {
             return None;
@@ -296,7 +307,7 @@ impl<'t> Receipt<'t> {
         let (host, rest) = reply.split_once(" [")?;
         let (address, reply) = rest.split_once("] ")?;
 
-        // As Postfix, Exim and this server write it.
+        // The queue id follows one of these phrases in the replies of Postfix, Exim and this server.
         let after = ["queued as ", " id=", "accepted as "]
             .iter()
             .find_map(|words| reply.rsplit_once(words));

@@ -1,4 +1,4 @@
-//! Reads a bounce: a delivery status notification (RFC 3464), or the older forms of Exim and qmail. Pure code.
+//! Parses a bounce: a delivery status notification (RFC 3464), or the older plain-text formats of Exim and qmail. Does no I/O.
 
 use message::{
     EmailAddress, MessageId, Structure,
@@ -14,39 +14,39 @@ use store::record::trail::MAX_TRAIL_RECIPIENTS;
 
 use crate::replies::judge;
 
-/// Ids that are looked up for one bounce.
+/// The maximum number of quoted message ids that are looked up for one bounce.
 const MAX_IDS: usize = 8;
 
-/// Bytes at the beginning of the body in which the older forms are read.
+/// How much of a bounce's body is searched for the plain-text formats of Exim and qmail.
 const MAX_EXPLANATION_BYTES: usize = 8 << 10;
 
 const UNKNOWN_CAUSE: EnhancedCode = EnhancedCode::new(5, 0, 0);
 
-/// What a bounce claims.
+/// The claims of a parsed bounce, which are not verified yet.
 pub(super) struct FailureReport {
     failures: Vec<ReportedFailure>,
-    /// Ids like ours in the returned Received and Message-ID fields, from the top.
+    /// The ids in our own format that the returned Received and Message-ID fields contain, from top to bottom.
     pub(super) ids: Vec<MessageId>,
-    /// The address in From, if it has a domain.
+    /// The From address of the bounce, if that address has a domain.
     pub(super) author: Option<EmailAddress>,
-    /// Whether the server that has brought it here got it from another machine.
+    /// Whether the server that delivered the bounce to us had received it from another machine.
     pub(super) was_relayed: bool,
-    /// The body, followed by what was encoded in it.
+    /// The body of the bounce, followed by the returned header in decoded form.
     body: String,
 }
 
-/// A recipient that is said to have failed for good.
+/// A recipient for whom a bounce claims a permanent failure.
 #[derive(Default)]
 pub(super) struct ReportedFailure {
     recipient: Option<EmailAddress>,
-    /// The address before an alias of another server.
+    /// The Original-Recipient: the address before the other server expanded an alias.
     original: Option<EmailAddress>,
     status: Option<EnhancedCode>,
     diagnosis: String,
 }
 
 impl FailureReport {
-    /// `None` if it reports no failure, as a notice of a delay or a vacation reply.
+    /// Parses a bounce. Returns `None` if the message reports no failure, as with a delay notice or a vacation reply.
     pub(super) fn parse(message: &[u8]) -> Option<Self> {
         let parts = Structure::of(message).parts;
         let (header, body) = message.split_at_checked(usize::try_from(parts.first()?.body_start).ok()?)?;
@@ -58,7 +58,7 @@ impl FailureReport {
             body += &decode_part(message, returned).unwrap_or_default();
         }
 
-        // What follows the returned message belongs to it.
+        // MIME parts from the returned message onwards belong to that message, not to the bounce.
         let mut own_parts = parts
             .iter()
             .take_while(|part| part.media.as_str() != "message/rfc822");
@@ -70,7 +70,8 @@ impl FailureReport {
         let author = PostHeader(header).author();
         let failures = match status {
             Some(status) => failures_in_dsn(&status),
-            // A vacation reply has the envelope of a bounce, and any text.
+            // Without a status part, parse the text only if a mail system wrote it. A vacation reply has the envelope of a bounce
+            // too, and can contain any text.
             None if author.as_ref().is_none_or(is_mail_system) => failures_in_plain_text(
                 header,
                 body.get(..body.floor_char_boundary(MAX_EXPLANATION_BYTES))?,
@@ -100,7 +101,7 @@ impl FailureReport {
         self.body.contains(word)
     }
 
-    /// That of the returned message, with its brackets.
+    /// The Message-ID of the returned message, including its angle brackets.
     pub(super) fn message_id(&self) -> Option<&str> {
         const NAME: &str = "\nmessage-id:";
         let start = self.body.to_ascii_lowercase().find(NAME)? + NAME.len();
@@ -113,7 +114,7 @@ impl ReportedFailure {
         is_same_address(self.recipient.as_ref().or(self.original.as_ref()), address)
     }
 
-    /// What the same reply would have meant in a session.
+    /// The status code of the failure, judged as if the quoted reply had been given to RCPT in an SMTP session.
     pub(super) fn status(&self) -> EnhancedCode {
         match ReplyReader::default().receive(format!("{}\n", self.reply()).as_bytes()) {
             Ok((_, Some(reply))) => judge(ClientPhase::Recipient, &reply, true).status,
@@ -121,7 +122,7 @@ impl ReportedFailure {
         }
     }
 
-    /// The reply, which says so if only an address behind this one has failed.
+    /// The quoted SMTP reply, with a remark if the failed address is not `address` itself but an alias target behind it.
     pub(super) fn reply_about(&self, address: &EmailAddress) -> String {
         match &self.recipient {
             Some(other) if !self.is_final_recipient(address) => {
@@ -131,7 +132,8 @@ impl ReportedFailure {
         }
     }
 
-    /// The cause as one line of an SMTP reply. Many servers report 5.0.0, and have the real status only in the reply that they quote.
+    /// Rebuilds the diagnosis as a one-line SMTP reply. Many servers report the status 5.0.0, and have the real status only in the
+    /// reply that they quote.
     fn reply(&self) -> String {
         let mut code = None;
         let mut quoted_status = None;
@@ -163,7 +165,7 @@ impl ReportedFailure {
     }
 }
 
-/// Whether an address is that of a mail server, and of none of its users.
+/// Whether an address belongs to a mail server itself, such as MAILER-DAEMON, rather than to one of its users.
 pub(super) fn is_mail_system(address: &EmailAddress) -> bool {
     let name = address.local().as_str();
     name.eq_ignore_ascii_case("mailer-daemon")
@@ -171,7 +173,8 @@ pub(super) fn is_mail_system(address: &EmailAddress) -> bool {
         || name.starts_with("MicrosoftExchange329e71ec88ae4615")
 }
 
-/// Whether a Received field below ours names the IP address of a client. Content filters connect over loopback.
+/// Whether a Received field below our own names a client's IP address. Loopback does not count, because content filters connect
+/// over it.
 fn was_relayed(header: &[u8]) -> bool {
     let received = split_header(header)
         .filter_map(split_field)
@@ -196,7 +199,8 @@ fn decode_part(message: &[u8], part: &MimePart) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Each recipient has a paragraph of fields. RFC 3464 §2.3
+/// Extracts the failed recipients from a `message/delivery-status` part, which has one paragraph of fields for each recipient.
+/// RFC 3464 §2.3
 fn failures_in_dsn(status: &str) -> Vec<ReportedFailure> {
     let mut failures = Vec::new();
     for paragraph in status.split("\r\n\r\n").take(MAX_TRAIL_RECIPIENTS + 1) {
@@ -235,7 +239,8 @@ fn failures_in_dsn(status: &str) -> Vec<ReportedFailure> {
     failures
 }
 
-/// Exim names the recipients in a header field, and qmail and GMX begin a paragraph with `<address>:` for each.
+/// Extracts the failed recipients from a plain-text bounce. Exim lists them in X-Failed-Recipients, while qmail and GMX begin a
+/// paragraph with `<address>:` for each recipient.
 fn failures_in_plain_text(header: &[u8], body: &str) -> Vec<ReportedFailure> {
     let mut names = Vec::new();
     for (name, value) in split_header(header).filter_map(split_field) {
@@ -288,7 +293,8 @@ fn parse_address(text: &str) -> Option<EmailAddress> {
     EmailAddress::parse_utf8(after_route.map_or(text, |(_, address)| address)).ok()
 }
 
-/// Only after the word "id", so that References does not lead to an earlier message.
+/// Finds our message ids in the body of a bounce. Only an id after the word "id" counts, so that a References field does not lead
+/// to an earlier message.
 fn ids_in(body: &str) -> Vec<MessageId> {
     let words = body
         .split(|it: char| !it.is_ascii_alphanumeric())

@@ -1,11 +1,14 @@
 //! A local delivery actor: stores messages in the mailboxes of accounts, one recipient at a time.
 //!
-//! Supervised by `/tenants/<tenant>/queues/local/deliveries`, which restarts it. If it dies, the queue assigns the recipient again. A
-//! message is never appended twice: the store returns the first result.
+//! Supervised by `/tenants/<tenant>/queues/local/deliveries`, which restarts the actor. If the actor dies, the queue assigns its
+//! recipient again. A message is never appended twice: the store returns the first result.
 //!
-//! An attempt makes one command, which `record` proposes: `Append` for ordinary mail, `Deliver` for junk and for accounts with Sieve
-//! scripts (`filter`), a `Batch` if a calendar changes, too (`invitation`), or `Settle` for a copy to another tenant
-//! (`other_tenant`) and for failures. Mail for a mailing list makes a `Batch` (`list`, `members`).
+//! Each attempt builds one store command, which `record` commits:
+//!
+//! - `Append` for ordinary mail;
+//! - `Deliver` for junk and for accounts with Sieve scripts (`filter`);
+//! - a `Batch` if a calendar changes too (`invitation`), and for mail to a mailing list (`list`, `members`);
+//! - `Settle` for a copy to another tenant (`other_tenant`), and for failures.
 
 mod category;
 mod feedback;
@@ -64,67 +67,68 @@ pub use invitation::CalendarLocks;
 pub use recent::{RecentAccounts, RecentDeliveries};
 pub use scripts::CompiledScripts;
 
-/// After this many crashes on a message it is appended without its summary and without scripts: they may be the reason.
+/// After this many crashes, a message is appended without parsing it and without running scripts, because either may be the cause.
 const MAX_CRASHES_SCANNING: u32 = 2;
 
-/// After this many crashes on a message it is held for an administrator.
+/// After this many crashes, a message is held for an administrator.
 const MAX_CRASHES: u32 = 4;
 
-/// A message that was accepted in this time is read without the thread pool, because it is still in memory.
+/// A message that is younger than this is read directly instead of on the thread pool, because the store still has it in memory.
 const IN_MEMORY_AGE: Duration = Duration::from_secs(10);
 
-/// Messages to a local delivery actor.
+/// The actor messages that a local delivery actor handles.
 pub enum Msg {
-    /// Sent by its timer when it can be reached: report to the queue.
+    /// Sent by the actor's own timer as soon as the actor can receive messages. The actor then tells the queue that it is ready.
     Start,
-    /// End: the settings want fewer delivery actors.
+    /// Tells the actor to stop, because the limit of delivery actors was lowered.
     Stop,
-    /// Deliver a message to a recipient.
+    /// Tells the actor to deliver a message to one recipient.
     Deliver {
-        /// The message and the number of the recipient in its envelope.
+        /// Identifies the message, and the recipient within its envelope.
         recipient: DueRecipient,
-        /// The message, if the queue has it in memory; otherwise it is read from the spool.
+        /// The envelope of a newly accepted message, if the queue has it in memory. Otherwise the envelope is read from the spool.
         spooled: Option<Arc<Spooled>>,
-        /// How many delivery actors have died on this message, also killed ones.
+        /// How many delivery actors have died while handling this message, including actors that were killed.
         crashes: u32,
     },
-    /// Sent by its timer: propose the command again that the store did not take.
+    /// The pause after an overload is over: submit the command again that the store refused.
     ProposeAgain,
 }
 
-/// Arguments of a local delivery actor.
+/// The start arguments of a local delivery actor.
 #[derive(Clone)]
 pub struct Args {
-    /// The number by which its queue knows it.
+    /// The number by which the local queue knows this delivery actor.
     pub worker: u32,
-    /// The tenant of its queue.
+    /// The tenant whose mail the actor delivers.
     pub tenant: TenantId,
-    /// Store, clock, ids and threads.
+    /// Gives access to the store, the clock, the id generator and the thread pool.
     pub node: Node,
-    /// Its queue.
+    /// The local queue, to which the actor reports when it is ready or has finished an attempt.
     pub queue: Address<local::Msg>,
-    /// Finds the INBOX of an account.
+    /// The account directory, in which the actor looks up the INBOX of an account.
     pub directory: Directory,
-    /// The models of the spam filter.
+    /// The spam filter's trained models, which are consulted for each account.
     pub spam_filter: SpamFilter,
-    /// Shared by all deliveries of the queue.
+    /// The cache of recently used accounts and parsed messages, shared by all delivery actors of the queue.
     pub recent: RecentDeliveries,
-    /// Shared by all deliveries of the queue.
+    /// The cache of compiled Sieve scripts, shared by all delivery actors of the queue.
     pub scripts: CompiledScripts,
-    /// Shared by all deliveries of the queue.
+    /// The locks that serialise changes to each account's calendars, shared by all delivery actors of the queue.
     pub calendars: CalendarLocks,
-    /// Counts the mail that scripts and rooms send.
+    /// The rate limits, against which the mail that Sieve scripts and meeting rooms send is counted.
     pub limits: Limits,
 }
 
-/// A local delivery actor.
+/// The actor that stores messages in local mailboxes, one recipient at a time.
 pub struct LocalDelivery;
 
-/// The state of a local delivery actor. It has nothing that the spool does not have.
+/// The state of a local delivery actor. Losing it is harmless, because the spool has everything that is needed to repeat the
+/// attempt.
 pub struct State {
     args: Args,
     path: String,
-    /// A command that an overloaded store did not take.
+    /// The attempt whose command the overloaded store refused, with that command. The command is submitted again after a pause.
     refused: Option<(Box<DeliveryAttempt>, Box<Command>)>,
     timer: Timer,
 }
@@ -140,7 +144,8 @@ impl Actor for LocalDelivery {
             path: ctx.path(),
             args,
             refused: None,
-            // The queue assigns a recipient at once, which must not be lost.
+            // Report to the queue by a timer, not directly: the queue answers with a recipient at once, and that answer would be
+            // lost before the actor has started.
             timer: ctx.after(Duration::ZERO, Msg::Start),
         })
     }
@@ -170,67 +175,69 @@ impl Actor for LocalDelivery {
 /// An attempt to deliver a message to one recipient.
 struct DeliveryAttempt {
     recipient: DueRecipient,
-    /// Which attempt for this recipient it is, from 1.
+    /// The number of this attempt for the recipient, counted from 1.
     number: u32,
     started: Instant,
     config: Arc<Config>,
     crashes: Crashes,
-    /// How many delivery actors have died on the message, also killed ones: it may have made them hang.
+    /// How many delivery actors have died on the message. Unlike `crashes`, this includes killed actors, because the message may
+    /// have made them hang.
     deaths: u32,
-    /// How often the store was too overloaded to take the command.
+    /// How often the attempt has paused because the store was too overloaded to accept its command.
     pauses: u32,
-    /// The whole message, if it is small and was accepted a moment ago.
+    /// The whole text of the message, if it fits into one chunk and was accepted moments ago.
     text: Option<Bytes>,
-    /// The envelope.
+    /// The spool records of the message and of the recipient.
     spool: SpoolView,
     restrictions: Restrictions,
-    /// Held from reading the account's calendar until the attempt ends.
+    /// The lock on the account's calendars, held from the first read of a calendar until the attempt ends.
     calendar_lock: OnceCell<[OwnedSemaphorePermit; 2]>,
 }
 
 impl DeliveryAttempt {
-    /// Set if the message comes from a connected account.
+    /// Returns the message's original date and flags if it was fetched from a connected (external) account.
     fn fetched(&self) -> Option<FetchedMark> {
         FetchedMark::of_fields(&self.spool.message.screening.fields)
     }
 }
 
-/// What the filters say about a message for one account.
+/// The verdicts of the spam filters and sender rules about a message, for one account.
 #[derive(Clone)]
 struct Findings {
-    /// Return-Path, X-Original-To, Delivered-To, and other header fields that are only for this account.
+    /// Return-Path, X-Original-To, Delivered-To, and the other header fields that are added only to this account's copy.
     private_fields: String,
-    /// Why it is junk.
+    /// The reason why the message is junk, or `None` if it is not junk.
     junk: Option<String>,
-    /// Of the built-in signals, if it was examined.
+    /// The spam score from the built-in signals, or `None` if the message was not scored.
     points: Option<Points>,
-    /// Whether it goes to the folder for reports, in place of the INBOX.
+    /// Whether the message is a DMARC or TLS report that goes to the Reports folder instead of the INBOX.
     is_report: bool,
 }
 
-/// What an attempt has learned from rejected commands.
+/// The features that an attempt leaves out when it runs again, after the store has rejected its earlier commands.
 #[derive(Clone, Default)]
 struct Restrictions {
     reruns: u32,
-    /// Why scripts cannot send mail.
+    /// If set, Sieve scripts may not send mail, for this reason.
     no_sending: Option<String>,
-    /// Why scripts are not run.
+    /// If set, Sieve scripts are not run, for this reason.
     no_scripts: Option<String>,
-    /// How often a change of the calendar was rejected.
+    /// How often the store has rejected this attempt's change of the calendar.
     races: u32,
-    /// Why the calendar is not changed.
+    /// If set, the calendar is left unchanged, for this reason.
     no_calendar: Option<String>,
-    /// Set if the message or its mailbox may have no room for the keyword of its category.
+    /// Set if the category keyword is left out, because the message or its mailbox may have reached the limit of keywords.
     no_category: bool,
 }
 
-/// Why an attempt has made no command.
+/// The reason why a delivery attempt has produced no store command.
 enum AttemptError {
-    /// The recipient is deferred or bounced.
+    /// The delivery failed, so the recipient is deferred or bounced.
     Failed(Failure),
-    /// Work on the thread pool has panicked.
+    /// Work on the thread pool has panicked, so the delivery actor crashes too.
     Crash(ActorError),
-    /// Mail of a script cannot be sent. The scripts run again without sending: a broken key must not hold back incoming mail.
+    /// Mail from a Sieve script cannot be sent. The scripts then run again with sending disabled, because a broken DKIM key must
+    /// not hold back incoming mail.
     CannotSend(String),
 }
 
@@ -285,7 +292,8 @@ impl State {
         self.record(ctx, attempt, command).await
     }
 
-    /// Takes the envelope from the notification, or else from the spool. `None` if there is nothing to do, or not yet.
+    /// Prepares an attempt. The envelope comes from the queue's notification, or else from the spool. Returns `None` if the
+    /// recipient has left the queue, is not due yet, or cannot be read.
     async fn begin(
         &self,
         ctx: &Context<Msg>,
@@ -303,11 +311,12 @@ impl State {
             let view = view.ok_or_else(|| ActorError::because("the message has no such recipient"))?;
             let is_in_memory = spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < IN_MEMORY_AGE;
             if is_in_memory && deaths == 0 && !matches!(view.recipient.route, Route::Discard) {
-                // After an error it is read again on the thread pool, which reports the error.
+                // A read error is ignored here. The chunk is then read again on the thread pool, where the error is reported.
                 let tenant = self.args.tenant;
                 let blob = spooled.blob.id;
                 let read = move |store: &Store| store.blob_chunk(tenant, blob, 0).ok();
-                // Another node may have received it, and a database may not answer.
+                // With a remote database the read needs the thread pool: another node may have received the message, and the
+                // database may not answer.
                 text = if node.store.is_remote() {
                     node.read(read).await?
                 } else {
@@ -343,7 +352,8 @@ impl State {
         })))
     }
 
-    /// Makes an attempt. Nothing is recorded yet. Rare cases are boxed, so that they do not enlarge the future of each delivery.
+    /// Builds the store command for one delivery attempt, without committing it. The futures of rare cases are boxed, so that they
+    /// do not enlarge the future of every delivery.
     async fn attempt(&self, attempt: &DeliveryAttempt) -> AttemptResult {
         let args = &self.args;
         let message = &attempt.spool.message;
@@ -388,7 +398,8 @@ impl State {
         }
     }
 
-    /// The command that stores the message for an account: `Append` to the INBOX, unless `filter` has to decide.
+    /// Builds the command that stores the message for an account. Plain mail gets an `Append` to the INBOX; junk, invitations and
+    /// mail for accounts with scripts go through `filter`.
     async fn append(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult {
         let directory = self
             .args
@@ -400,6 +411,7 @@ impl State {
             return Err(self.explain_missing_inbox(account).await.into());
         };
 
+        // Collect the verdicts and the header fields that only this account's copy gets.
         let mut findings = self.judge_for_account(attempt, account, owner).await?;
         if directory
             .tenant_of_mask(&attempt.spool.recipient.address)
@@ -433,7 +445,7 @@ impl State {
         let scanned = self
             .scan(attempt, &prefix, findings.private_fields.len(), 0)
             .await?;
-        // An invitation may change the account's calendar.
+        // An invitation may change the account's calendar, which only `filter` can do.
         if scanned.may_have_calendar {
             return Box::pin(self.filter(attempt, account, findings)).await;
         }
@@ -458,7 +470,7 @@ impl State {
         }))
     }
 
-    /// The directory has no INBOX for an account that was deleted, or whose records are damaged.
+    /// Finds out why the directory has no INBOX for an account: either the account was deleted, or its records are damaged.
     async fn explain_missing_inbox(&self, account: AccountId) -> Failure {
         let tenant = self.args.tenant;
         let read = move |store: &Store| read_account(&store.snapshot(), tenant, account);
@@ -469,7 +481,7 @@ impl State {
         }
     }
 
-    /// Reads a chunk of the message.
+    /// Reads one chunk of the message's text, from memory if the attempt has the text there.
     async fn chunk(&self, attempt: &DeliveryAttempt, number: u32) -> AttemptResult<Bytes> {
         if let Some(text) = &attempt.text {
             return Ok(text.clone());
@@ -481,7 +493,7 @@ impl State {
         Ok(self.args.node.read(read).await??)
     }
 
-    /// The Received field of a copy that this server passes on itself.
+    /// Composes the Received field for a copy of the message that this server passes on internally.
     fn trace_field(&self, attempt: &DeliveryAttempt, id: MessageId, to: &EmailAddress) -> String {
         let trace = Received {
             helo: b"",
@@ -504,7 +516,7 @@ impl State {
         });
     }
 
-    /// If the queue is down, this actor is restarted with it.
+    /// Sends a report to the local queue. Failure is harmless: if the queue is down, this actor is restarted with it.
     fn tell_queue(&self, report: local::Msg) {
         let _ = self.args.queue.cast(report);
     }

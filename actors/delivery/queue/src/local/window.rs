@@ -1,5 +1,5 @@
-//! The active window of a queue: the due recipients that are in memory, and which delivery actor handles each. Knows no actor and
-//! no clock.
+//! The active window of the local queue: the due recipients that are held in memory, and the delivery actor that handles each
+//! recipient. This is a plain data structure without actors or clocks.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -11,24 +11,23 @@ use store::command::Spooled;
 
 use crate::attempt::DueRecipient;
 
-/// A recipient for a free delivery actor.
+/// A due recipient that is handed to an idle delivery actor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Assignment {
-    /// The number of the delivery actor.
+    /// The number of the delivery actor that gets the recipient.
     pub(super) worker: u32,
-    /// The recipient.
     pub(super) recipient: DueRecipient,
-    /// How many delivery actors have died on this message.
+    /// How many delivery actors have died while handling this message.
     pub(super) crashes: u32,
-    /// The message, if it was just accepted.
+    /// The envelope of the message, if the message was just accepted and is still in memory.
     pub(super) spooled: Option<Arc<Spooled>>,
 }
 
-/// A bounded number of due recipients. Each is in the window at most once, so no two deliveries handle the same recipient.
+/// A bounded set of due recipients. Each recipient is in the window at most once, so no two deliveries handle the same recipient.
 #[derive(Debug)]
 pub(super) struct ActiveWindow {
     limit: usize,
-    /// All recipients in the window.
+    /// All recipients in the window, waiting or assigned, with their message's envelope if it is in memory.
     recipients: HashMap<DueRecipient, Option<Arc<Spooled>>>,
     waiting: VecDeque<DueRecipient>,
     assigned: HashMap<u32, DueRecipient>,
@@ -38,7 +37,7 @@ pub(super) struct ActiveWindow {
 }
 
 impl ActiveWindow {
-    /// A window for at most `limit` recipients.
+    /// Creates an empty window that holds at most `limit` recipients.
     pub(super) fn new(limit: usize) -> Self {
         Self {
             limit,
@@ -64,8 +63,8 @@ impl ActiveWindow {
         self.waiting.push_back(recipient);
     }
 
-    /// A delivery actor has started. Returns the recipient on which its predecessor died; it waits again, behind the others, so that
-    /// a message that crashes deliveries does not delay them.
+    /// Marks a newly started delivery actor as idle. If its predecessor died during an attempt, returns that attempt's recipient.
+    /// The recipient goes to the back of the queue, so that a message that crashes deliveries does not delay other mail.
     pub(super) fn ready(&mut self, worker: u32) -> Option<DueRecipient> {
         let interrupted = self.assigned.remove(&worker);
         if let Some(recipient) = interrupted {
@@ -78,7 +77,8 @@ impl ActiveWindow {
         interrupted
     }
 
-    /// A delivery actor has finished its attempt. Returns false if the recipient was not assigned to it.
+    /// Removes a recipient whose attempt has finished, and marks its delivery actor as idle. Returns `false` if the recipient was
+    /// not assigned to that actor.
     pub(super) fn done(&mut self, worker: u32, recipient: DueRecipient) -> bool {
         if self.assigned.get(&worker) != Some(&recipient) {
             return false;
@@ -91,7 +91,7 @@ impl ActiveWindow {
         true
     }
 
-    /// Assigns nothing more to a delivery actor if it is free, and returns whether it is.
+    /// Takes an idle delivery actor out of service, so that it gets no more recipients. Returns `false` if the actor is not idle.
     pub(super) fn retire(&mut self, worker: u32) -> bool {
         let Some(index) = self.free.iter().position(|free| *free == worker) else {
             return false;
@@ -100,7 +100,7 @@ impl ActiveWindow {
         true
     }
 
-    /// Removes the recipients that wait, unless their message is wanted.
+    /// Keeps only the waiting recipients whose message satisfies `is_wanted`. Recipients that are being delivered stay.
     pub(super) fn retain_waiting(&mut self, is_wanted: impl Fn(MessageId) -> bool) {
         for recipient in std::mem::take(&mut self.waiting) {
             if is_wanted(recipient.message) {
@@ -112,12 +112,12 @@ impl ActiveWindow {
         }
     }
 
-    /// Changes the limit. Recipients above it stay in the window.
+    /// Changes the capacity of the window. Recipients beyond the new capacity stay in the window.
     pub(super) fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
     }
 
-    /// Assigns the next recipient to a free delivery actor.
+    /// Assigns the longest-waiting recipient to an idle delivery actor, if both exist.
     pub(super) fn assign(&mut self) -> Option<Assignment> {
         let worker = *self.free.last()?;
         let recipient = self.waiting.pop_front()?;
@@ -134,12 +134,12 @@ impl ActiveWindow {
         })
     }
 
-    /// Whether a recipient did not fit into the window since the last call.
+    /// Returns whether a recipient was turned away by the full window since the last call, and resets that flag.
     pub(super) fn take_overflow(&mut self) -> bool {
         std::mem::take(&mut self.has_overflowed)
     }
 
-    /// The limit.
+    /// The maximum number of recipients in the window.
     pub(super) const fn limit(&self) -> usize {
         self.limit
     }
@@ -149,7 +149,7 @@ impl ActiveWindow {
         self.recipients.len() <= self.limit / 2
     }
 
-    /// Whether there are no recipients.
+    /// Whether no recipient is waiting or being delivered.
     pub(super) fn is_empty(&self) -> bool {
         self.recipients.is_empty()
     }

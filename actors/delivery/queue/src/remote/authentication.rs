@@ -1,7 +1,7 @@
-//! The sites that refuse mail for something that only the operator can mend: the SPF, DKIM or DMARC of one of our domains, or the
-//! reverse name (PTR) of one of our addresses. `today` and the alerts show them.
+//! Tracks the sites that refuse our mail for a fault that only the operator can fix: the SPF, DKIM or DMARC setup of one of our
+//! domains, or the reverse DNS (PTR) of one of our IP addresses. The command `today` and the alerts show these refusals.
 //!
-//! Such a refusal ends when the site takes mail of that domain or from that address, or when it was not repeated for three days.
+//! A refusal ends when the site accepts mail of that domain or from that address, or when it has not been repeated for three days.
 //! Any server can claim such a fault, so a small site raises alerts for only a few domains and addresses.
 
 use std::{collections::BTreeSet, time::Duration};
@@ -23,17 +23,17 @@ use store::{
 use super::saved_refusals::{SavedRefusals, is_current, read_current};
 use crate::{attempt::truncate_for_record, replies::RefusalCause, schedule::is_waiting};
 
-/// Precedes the names of the saved refusals, which are `SITE CAUSE SUBJECT`.
+/// The key prefix of saved authentication refusals. The rest of each key is `SITE CAUSE SUBJECT`.
 const PREFIX: &str = "unauthenticated/";
 
-/// For so long a repeated refusal is not saved again, and an address without a reverse name is avoided.
+/// For this long after a refusal, a repetition is not saved again, and an IP address refused for its reverse DNS is avoided.
 const HOLD_TIME: Duration = Duration::from_hours(1);
 
-/// For how many of our domains, and for how many of our addresses, a site that is not a large provider can raise an alert.
+/// A site that is not a large provider can raise alerts for at most this many of our domains, and this many of our IP addresses.
 const MAX_SUBJECTS_OF_SMALL_SITE: usize = 2;
 
-/// The ends of the names of the mail servers of large providers. Outlook.com comes first, because it asks more of senders than
-/// Microsoft 365, whose servers are in the same domain.
+/// The domain suffixes of the mail servers of large providers. Outlook.com must come first, because its servers are in the same
+/// domain as those of Microsoft 365, and it has stricter rules for senders.
 const LARGE_PROVIDER_DOMAINS: [&str; 9] = [
     "olc.protection.outlook.com",
     "outlook.com",
@@ -46,7 +46,7 @@ const LARGE_PROVIDER_DOMAINS: [&str; 9] = [
     "web.de",
 ];
 
-/// The causes with the words that stand for them in saved names. The words are a stored format.
+/// The word that stands for each refusal cause in the keys of saved refusals. These words are part of the stored format.
 const CAUSES: [(RefusalCause, &str); 6] = [
     (RefusalCause::Spf, "spf"),
     (RefusalCause::Dkim, "dkim"),
@@ -56,25 +56,25 @@ const CAUSES: [(RefusalCause, &str); 6] = [
     (RefusalCause::UnverifiedAuthor, "author"),
 ];
 
-/// A site's refusal of mail of one domain, or from one address.
+/// A receiving site's refusal of mail from one of our domains or IP addresses, because SPF, DKIM, DMARC or reverse DNS fails.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct AuthenticationRefusal {
-    /// The domain of the servers that have refused.
+    /// The domain of the mail servers that refused the mail.
     pub site: String,
-    /// Our domain or, for a reverse name, our address.
+    /// Our domain whose authentication failed or, for a reverse DNS failure, our IP address.
     pub subject: String,
-    /// When the site has refused. It may have done so again in the hour after that.
+    /// When the site refused the mail. Repetitions within the following hour are not recorded.
     pub at: Timestamp,
-    /// The site's reply.
+    /// The SMTP reply with which the site refused the mail.
     pub reply: String,
     cause: RefusalCause,
 }
 
-/// The refusals that still count. Blocks.
+/// Reads the authentication refusals of the last three days that have not ended. Does blocking reads of the store.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub fn current_refusals(view: &View, now: Timestamp) -> Result<Vec<AuthenticationRefusal>, StoreError> {
     let saved = read_current(view, PREFIX, now)?.into_iter();
     Ok(saved
@@ -83,7 +83,7 @@ pub fn current_refusals(view: &View, now: Timestamp) -> Result<Vec<Authenticatio
 }
 
 impl AuthenticationRefusal {
-    /// `None` if a newer release has saved it with a cause that this one does not know.
+    /// Parses a saved refusal. Returns `None` if a newer release saved it with a cause that this release does not know.
     fn read(name: &str, record: SiteLimit) -> Option<Self> {
         let (site, rest) = name.split_once(' ')?;
         let (word, subject) = rest.split_once(' ')?;
@@ -97,19 +97,19 @@ impl AuthenticationRefusal {
         })
     }
 
-    /// Whether the subject is an address, and not a domain.
+    /// Whether `subject` is one of our IP addresses rather than one of our domains.
     #[must_use]
     pub fn is_about_address(&self) -> bool {
         self.cause == RefusalCause::ReverseName
     }
 
-    /// Whether the site has so many users that the refusal is urgent.
+    /// Whether the refusing site is a large provider, which has so many users that the refusal is urgent.
     #[must_use]
     pub fn is_of_large_provider(&self) -> bool {
         LARGE_PROVIDER_DOMAINS.contains(&self.site.as_str())
     }
 
-    /// The reason in a few words, which follow "because".
+    /// The failed check in a few words, written to follow "because" in a sentence.
     #[must_use]
     pub const fn fault(&self) -> &'static str {
         match self.cause {
@@ -122,7 +122,7 @@ impl AuthenticationRefusal {
         }
     }
 
-    /// A sentence that names the record to check.
+    /// A sentence for the operator that names the DNS record to check.
     #[must_use]
     pub fn advice(&self) -> String {
         let subject = &self.subject;
@@ -149,7 +149,8 @@ impl AuthenticationRefusal {
     }
 }
 
-/// The refusals as deliveries know them. A `host` is the server that has replied, so no domain can speak for a provider.
+/// The in-memory table of authentication refusals that deliveries consult. Each `host` argument is the server that actually
+/// replied, so that no recipient domain can speak for a provider.
 pub(super) struct AuthenticationRefusals(SavedRefusals);
 
 impl Default for AuthenticationRefusals {
@@ -167,7 +168,7 @@ impl AuthenticationRefusals {
         self.0.is_empty()
     }
 
-    /// The refusals of the site of a server, also those that no longer count.
+    /// All recorded refusals by the site to which `host` belongs, including expired refusals.
     pub(super) fn of_site(&self, host: &str) -> Vec<AuthenticationRefusal> {
         let saved = self.0.starting_with(&format!("{} ", site_name(host))).into_iter();
         saved
@@ -175,7 +176,7 @@ impl AuthenticationRefusals {
             .collect()
     }
 
-    /// Whether the site of a server has given this refusal within [`HOLD_TIME`].
+    /// Whether the site of `host` has refused `subject` for this cause within the last [`HOLD_TIME`].
     pub(super) fn was_refused_recently(
         &self,
         host: &str,
@@ -187,7 +188,8 @@ impl AuthenticationRefusals {
         record.is_some_and(|record| is_waiting(record.since, record.until, now))
     }
 
-    /// Notes a refusal. Returns whether it was saved, which a repetition within [`HOLD_TIME`] is not.
+    /// Records a refusal, and returns whether it was saved. A repetition within [`HOLD_TIME`] is not saved, and neither is a
+    /// refusal beyond a small site's limit.
     pub(super) async fn note_refusal(
         &self,
         node: &Node,
@@ -217,7 +219,7 @@ impl AuthenticationRefusals {
         true
     }
 
-    /// Ends a refusal, because its site has taken such mail.
+    /// Deletes a refusal, because its site has now accepted mail of the same domain or from the same IP address.
     pub(super) async fn end(&self, node: &Node, refusal: &AuthenticationRefusal) {
         let AuthenticationRefusal { site, subject, .. } = refusal;
         if self
@@ -229,7 +231,7 @@ impl AuthenticationRefusals {
         }
     }
 
-    /// Whether a site may raise an alert for this domain or address.
+    /// Whether a site may still raise an alert for this domain or IP address, given [`MAX_SUBJECTS_OF_SMALL_SITE`].
     fn has_room(&self, site: &str, cause: RefusalCause, subject: &str, now: Timestamp) -> bool {
         if LARGE_PROVIDER_DOMAINS.contains(&site) {
             return true;
@@ -250,12 +252,12 @@ impl AuthenticationRefusals {
     }
 }
 
-/// Whether a server belongs to a large provider.
+/// Whether the mail server `host` belongs to a large provider, such as Gmail or Outlook.com.
 pub(super) fn is_of_large_provider(host: &str) -> bool {
     LARGE_PROVIDER_DOMAINS.contains(&site_name(host).as_str())
 }
 
-/// The servers that judge mail alike.
+/// The name of the site (the group of servers with the same rules for senders) to which a mail server belongs.
 fn site_name(host: &str) -> String {
     let host = host.to_ascii_lowercase();
     let is_within = |domain: &&str| {

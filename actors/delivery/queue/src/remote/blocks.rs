@@ -1,10 +1,11 @@
-//! The sites that refuse mail because of the address of this server.
+//! Tracks the sites that block this server's IP address, for example because it is on a DNS blocklist.
 //!
-//! A block begins with such a refusal, and ends when the site takes a message. Meanwhile mail that may take the fallback route is
-//! offered to the site only at the intervals of `queue.retry`. Blocks are saved, so that every node can show them.
+//! A block begins with such a refusal, and ends when the site accepts a message. Meanwhile, mail that may take the fallback route
+//! is offered to the site only at the intervals of `queue.retry`. Blocks are saved, so that every node can show them.
 //!
-//! A refusal of mail that a stranger has caused diverts nothing. It is shown only if it comes from a large provider or a smart host,
-//! because a stranger can have any number of servers that claim a block.
+//! If the refused mail was caused by a stranger (forwarded mail, bounces, automatic replies), no mail is diverted. Such a block is
+//! shown only if it comes from a large provider or a smart host, because a stranger can run any number of servers that claim a
+//! block.
 
 use std::time::Duration;
 
@@ -33,14 +34,14 @@ use crate::{
     schedule::{is_waiting, retry_wait},
 };
 
-/// Precedes the name of the site in a saved block.
+/// The key prefix of saved IP blocks. The rest of each key is the name of the blocking site.
 const PREFIX: &str = "blocked/";
 
-/// For so long after a saved refusal, one of mail that a stranger has caused is not saved.
+/// For this long after a saved block, a further refusal of mail that a stranger has caused is not saved.
 const REPEAT_TIME: Duration = Duration::from_hours(1);
 
-/// The blocks by site. `since` is the last refusal, and `until` the next direct attempt. `failures` does not count the mail that
-/// strangers have caused.
+/// The blocks of this server's IP address, by site. In each record, `since` is the time of the last refusal, and `until` is the
+/// time of the next direct attempt. `failures` does not count refusals of mail that strangers have caused.
 pub(super) struct Blocks(SavedRefusals);
 
 impl Default for Blocks {
@@ -49,10 +50,10 @@ impl Default for Blocks {
     }
 }
 
-/// The sites that block this server, each with its last refusal. Blocks.
+/// Reads the sites that currently block this server's IP address, each with its last refusal. Does blocking reads of the store.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub fn current_blocks(view: &View, now: Timestamp) -> Result<Vec<(String, SiteLimit)>, StoreError> {
     read_current(view, PREFIX, now)
 }
@@ -62,7 +63,7 @@ impl Blocks {
         self.0.load(node).await
     }
 
-    /// Whether a server is taken to block this one without asking it again.
+    /// Whether the server `host` is assumed to still block our IP address, so that no direct attempt is due yet.
     pub(super) fn is_blocked_by(&self, target: &Target, host: &str, now: Timestamp) -> bool {
         let site = site_name(target, host);
         self.0
@@ -70,7 +71,7 @@ impl Blocks {
             .is_some_and(|block| is_waiting(block.since, block.until, now))
     }
 
-    /// A server has refused the address of this one.
+    /// Records that the server `host` has refused our IP address, and sets the time of the next direct attempt.
     pub(super) async fn note_refusal(
         &self,
         node: &Node,
@@ -101,7 +102,8 @@ impl Blocks {
         self.0.insert(node, &site, block).await;
     }
 
-    /// A server has refused the address of this one, for mail that a stranger has caused.
+    /// Records that the server `host` has refused our IP address for mail that a stranger has caused. The record is only for
+    /// display, and diverts no mail.
     pub(super) async fn note_refusal_of_strangers_mail(
         &self,
         node: &Node,
@@ -134,7 +136,7 @@ impl Blocks {
         self.0.insert(node, &site, block).await;
     }
 
-    /// A server has taken a message.
+    /// Ends the block by a site, if there is one, because the site's server `host` has accepted a message.
     pub(super) async fn note_acceptance(&self, node: &Node, target: &Target, host: &str) {
         if self.0.is_empty() {
             return;
@@ -147,14 +149,15 @@ impl Blocks {
     }
 }
 
-/// The servers that block together, and the source address. It follows from the server that has replied, so that no domain can
-/// speak for a provider by naming it in its MX records.
+/// The name under which a block is saved: the group of servers that share a blocklist, and our source address. The name comes from
+/// the server that actually replied, so that no domain can speak for a provider by naming it in its MX records.
 fn site_name(target: &Target, host: &str) -> String {
     let host = host.to_ascii_lowercase();
     let domain = site_of(&host);
     let site = match (&target.server, host.split_once('.')) {
         (ServerChoice::SmartHost { port, .. }, _) => format!("{host} port {port}"),
-        // Outlook.com and Microsoft 365 have separate lists, and a hoster's customers have names below its domain.
+        // Use the host's parent domain, not the registered domain: Outlook.com and Microsoft 365 have separate blocklists, and a
+        // hoster's customers have names below the hoster's domain.
         (_, Some((_, parent))) if parent.len() > domain.len() => parent.to_owned(),
         _ => domain,
     };

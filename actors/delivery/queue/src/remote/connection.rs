@@ -1,4 +1,4 @@
-//! A connection to another mail server, over which messages are sent one after the other.
+//! An SMTP or LMTP client connection to another mail server, over which messages are sent one after the other.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -31,44 +31,45 @@ use crate::{
     secret_links::redact_secret_links,
 };
 
-/// Octets that are read at once. Replies are short.
+/// The size of the buffer for reading from the other server. SMTP replies are short.
 const READ_BUFFER_BYTES: usize = 4096;
-/// How long to wait for a server with which the session has ended.
+/// How long to wait for a last reply from a server once the session has ended or failed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A connection over which messages can be sent.
+/// An established SMTP or LMTP session, over which messages can be sent.
 pub(crate) struct Connection {
     client: SmtpClient,
-    /// With or without TLS.
+    /// The socket to the other server, with or without TLS.
     stream: Socket,
     input: Box<[u8; READ_BUFFER_BYTES]>,
     clock: Clock,
-    /// Name and address of the server.
+    /// The server's name and IP address in the form `host [address]`, for trails and logs.
     pub(super) server: String,
     pub(super) host: String,
     pub(super) address: IpAddr,
-    /// How it is encrypted.
+    /// Whether and how the connection is protected by TLS.
     pub(super) security: ConnectionSecurity,
-    /// Which messages may use it.
+    /// The key by which the pool matches messages to this connection for reuse.
     pub(super) key: ConnectionKey,
-    /// Messages that it has carried.
+    /// How many messages have been sent over this connection.
     pub(super) messages: u32,
-    /// Whether the envelope of the next message was sent.
+    /// Whether the envelope of the next message has been sent already, so that its transaction must be completed.
     pub(super) has_begun: bool,
-    /// Why the session has failed.
+    /// The error text, once the session has failed.
     failure: Option<String>,
-    /// The meaning of the refusal with which the server has ended the session.
+    /// The classification of the refusal with which the server ended the session, if it did.
     pub(super) last_refusal: Option<Judgement>,
-    /// Whether it has ended at RCPT or DATA, which may be the server's answer to one address.
+    /// Whether the session ended at RCPT or DATA. That may be the server's reaction to one address, and not a fault of the server.
     pub(super) has_failed_after_mail: bool,
-    /// Whether it has carried a message with a [secret link](crate::secret_links). Then it carries no further message.
+    /// Whether the connection has carried a message with a [secret link](crate::secret_links). Such a connection carries no further
+    /// message.
     pub(super) has_secret_link: bool,
 }
 
-/// Messages with equal keys can use the same connection.
+/// Identifies connections that are interchangeable: messages with equal keys can use the same connection.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct ConnectionKey {
-    /// With the MX host instead of the domain: many domains share one.
+    /// The target, with the MX host in place of the recipient domain, because many domains share one MX host.
     target: Target,
     tls: TlsRequirement,
 }
@@ -93,20 +94,20 @@ fn tls_error(error: TlsFailure) -> (HostError, ReasonKind) {
     (error.into(), ReasonKind::Tls)
 }
 
-/// How a connection is encrypted.
+/// The TLS protection of a connection to another mail server.
 pub(super) struct ConnectionSecurity {
-    /// Whether the server is proven to be the right one, as REQUIRETLS demands. RFC 8689 §4.2.1
+    /// Whether the server's identity is verified as REQUIRETLS demands. RFC 8689 §4.2.1
     pub(super) is_proven: bool,
-    /// For the history of messages.
+    /// A description of the encryption, for the trails of messages.
     pub(super) shown: String,
-    /// For TLS reports: why it does not meet the policy of the domain. Without a policy, any TLS is enough.
+    /// Why the connection does not meet the domain's TLS policy, for TLS reports. Without a policy, any TLS is enough.
     failure: Option<TlsFailure>,
 }
 
-/// What is sent before the text of a message.
+/// The arguments of the MAIL command and the RCPT commands of one transaction.
 pub(super) type Envelope = (Mail, Vec<(EmailAddress, RecipientOptions)>);
 
-/// Whether STARTTLS is used.
+/// Maps the required TLS level to the SMTP client's use of STARTTLS.
 const fn start_tls(required: TlsRequired) -> StartTls {
     match required {
         TlsRequired::None => StartTls::Never,
@@ -116,8 +117,8 @@ const fn start_tls(required: TlsRequired) -> StartTls {
 }
 
 impl Connection {
-    /// Connects to the first server that takes mail. All addresses of all servers are tried. `mechanism` is the one of AUTH that has
-    /// worked before.
+    /// Tries the addresses of all the target's servers in turn, and returns the first session that is ready for mail. `mechanism`
+    /// is the SASL mechanism that has worked for this target before.
     pub(super) async fn open(
         connector: &Connector,
         mut attempt: ConnectAttempt<'_>,
@@ -140,6 +141,7 @@ impl Connection {
                 Self::greet(&tls, settings, mechanism, stream, key.clone(), peer, clock)
             };
 
+            // Greet the server, and count the outcome of TLS for the domain's TLS report.
             let mut greeted = connect(found.stream, found.tls.level).await;
             match &greeted {
                 Ok(connection) => {
@@ -152,7 +154,8 @@ impl Connection {
                 Err(_) => {}
             }
 
-            // Whoever can break the handshake must not get a password for it.
+            // With opportunistic TLS, retry in clear text after a failed handshake. Never do so with a login, because an attacker
+            // who breaks the handshake would get the password.
             if let Err((HostError::Tls(error), _)) = &greeted
                 && found.tls.level == TlsRequired::Optional
                 && client.login.is_none()
@@ -181,7 +184,7 @@ impl Connection {
         Err(Unreachable::all_failed(kind, &attempt.failures))
     }
 
-    /// Begins a session.
+    /// Begins an SMTP session on a connected socket: greeting, EHLO, TLS and login, as the settings require.
     pub(super) async fn greet(
         tls: &TlsClient,
         mut settings: ClientSettings,
@@ -245,44 +248,44 @@ impl Connection {
         }
     }
 
-    /// How mail is sent over this connection. The target names the MX host instead of the domain.
+    /// The settings with which mail is sent over this connection. The target names the MX host instead of the recipient domain.
     pub(super) const fn target(&self) -> &Target {
         &self.key.target
     }
 
-    /// What the server offers.
+    /// The SMTP extensions that the server has announced in its EHLO reply.
     pub(super) const fn extensions(&self) -> &ServerExtensions {
         self.client.extensions()
     }
 
-    /// The mechanism with which it has logged in.
+    /// The SASL mechanism with which this connection has logged in, if any.
     pub(super) const fn login_mechanism(&self) -> Option<&'static str> {
         self.client.login_mechanism()
     }
 
-    /// Whether the server may offer more extensions another time.
+    /// Whether the server refused EHLO only temporarily, so that it may offer more extensions on another attempt.
     pub(super) fn has_deferred_ehlo(&self) -> bool {
         self.client.has_deferred_ehlo()
     }
 
-    /// Whether another message can be sent.
+    /// Whether the session is idle and can begin another message.
     pub(super) fn is_open(&self) -> bool {
         !self.has_begun && self.client.phase() == ClientPhase::Idle
     }
 
-    /// Why the session has ended.
+    /// The reason why the session has ended, for trails and logs.
     pub(super) fn failure(&self) -> &str {
         self.failure.as_deref().unwrap_or("the connection was closed")
     }
 
-    /// Sends the envelope of a message. [`Connection::complete`] follows.
+    /// Begins a transaction with the MAIL and RCPT commands of a message. The caller must then call [`Connection::complete`].
     pub(super) fn begin(&mut self, (mail, recipients): &Envelope) {
         self.has_begun = true;
         self.client.send(mail, recipients, self.clock.tick());
     }
 
-    /// Sends the rest of a message, with the envelope of the next one if the server allows that. The results are in the order of
-    /// the recipients, of whom there are `count`.
+    /// Completes the transaction that has begun, and pipelines the envelope of the `next` message if the server allows that (RFC
+    /// 2920). Returns one result for each of the `count` recipients, in envelope order.
     pub(super) async fn complete(
         &mut self,
         count: usize,
@@ -292,7 +295,7 @@ impl Connection {
     ) -> Vec<RecipientResult> {
         self.messages += 1;
         self.has_begun = false;
-        // From the envelope on: the server may remember the link from an earlier attempt.
+        // Redact replies from the envelope onwards, because the server may remember the secret link from an earlier attempt.
         self.has_secret_link |= text.has_secret_link;
         let next = next.filter(|_| !self.has_secret_link);
 
@@ -326,6 +329,8 @@ impl Connection {
         }
     }
 
+    /// Sends the message's text and its end marker. After a local error the connection is dropped without the end marker, so that
+    /// the server discards the message.
     async fn send_text(&mut self, text: &MessageText<'_>, next: Option<&Envelope>, permit: &mut SendPermit) {
         self.client.text(&text.fields, self.clock.tick());
         let mut converter = text.conversion.map(EncodingConverter::new);
@@ -336,7 +341,7 @@ impl Connection {
             };
             if let (Some(octets), Some(converter)) = (&mut chunk, &mut converter) {
                 let mut lines = Vec::new();
-                // It has succeeded when the message was signed.
+                // A conversion error is not expected here, because the same conversion succeeded when the message was signed.
                 let converted = converter.feed(octets, &mut lines);
                 chunk = if converted.is_ok() {
                     Some(lines.into())
@@ -345,12 +350,12 @@ impl Connection {
                 };
             }
             let Some(chunk) = chunk else {
-                // Without its end, the server does not deliver the message.
+                // Drop the connection. A server does not deliver a message whose end marker is missing.
                 return self.client.disconnected();
             };
 
             self.client.text(&chunk, self.clock.tick());
-            // The last chunk goes with the end of the message.
+            // The last chunk is not flushed here, but sent together with the end marker.
             if number + 1 < text.blob.chunks {
                 self.flush().await;
             }
@@ -367,7 +372,7 @@ impl Connection {
             self.client.text(&lines, self.clock.tick());
         }
 
-        // Another node may have become the leader, and would send the message, too.
+        // Confirm leadership before the end marker. If another node has become the leader, that node will send the message too.
         if !permit.confirm().await {
             return self.client.disconnected();
         }
@@ -375,7 +380,7 @@ impl Connection {
         self.client.end_text(self.clock.tick());
     }
 
-    /// Sends a small message that is not in the store to one recipient, and ends the session.
+    /// Sends a small message from memory to one recipient, and then ends the session.
     pub(super) async fn send_last(mut self, envelope: &Envelope, text: &[u8]) -> Result<(), String> {
         self.begin(envelope);
         let failure = loop {
@@ -397,14 +402,14 @@ impl Connection {
         result
     }
 
-    /// Sends QUIT.
+    /// Ends the session with QUIT, and waits briefly for the server's reply.
     pub(super) async fn quit(mut self) {
         self.client.quit(self.clock.tick());
-        // The reply does not matter.
+        // The reply to QUIT does not matter, and neither does a timeout.
         let _ = timeout(CLOSE_TIMEOUT, self.next_event()).await;
     }
 
-    /// Exchanges data with the server until something has happened.
+    /// Writes to and reads from the server until the SMTP client has an event.
     async fn next_event(&mut self) -> ClientEvent {
         loop {
             self.flush().await;
@@ -418,7 +423,8 @@ impl Connection {
         }
     }
 
-    /// The next event, if there is one. Every reply of the server passes here before it is judged or recorded.
+    /// Takes the SMTP client's next event, if there is one. Every reply passes through here, so secret links are redacted before a
+    /// reply is classified or recorded.
     fn poll(&mut self) -> Option<ClientEvent> {
         let mut event = self.client.poll()?;
         redact_secret_links(&mut event, self.has_secret_link);
@@ -430,7 +436,7 @@ impl Connection {
         limit.unwrap_or_else(|| Instant::now() + CLOSE_TIMEOUT)
     }
 
-    /// Sends the output.
+    /// Writes the SMTP client's pending output to the server.
     async fn flush(&mut self) {
         let output = self.client.output();
         if output.is_empty() {
@@ -443,7 +449,7 @@ impl Connection {
             self.stream.flush().await
         };
         if !matches!(timeout_at(limit, write).await, Ok(Ok(()))) {
-            // The server may have said why.
+            // The write has failed. Read once more, because the server may have sent a reply that explains why.
             self.receive(Instant::now() + CLOSE_TIMEOUT).await;
             self.client.disconnected();
         }
@@ -464,7 +470,7 @@ impl Connection {
     }
 }
 
-/// Why a session has ended before it could take mail.
+/// Classifies the error that ended a session before it was ready for mail.
 fn classify_greeting_failure(
     target: &Target,
     phase: ClientPhase,
@@ -472,12 +478,13 @@ fn classify_greeting_failure(
 ) -> (HostError, ReasonKind) {
     let kind = match error {
         ClientError::TlsNotOffered => return tls_error(TlsFailure::NotOffered),
-        // Some servers offer TLS and close the connection when it begins.
+        // Some servers offer STARTTLS but close the connection when TLS begins. That counts as a failed handshake.
         _ if phase == ClientPhase::StartTls => {
             return tls_error(TlsFailure::Handshake(error.to_string().into()));
         }
         ClientError::Refused(reply) if is_throttled(phase, reply) => ReasonKind::Throttled,
-        // A failed login at a provider returns the message, which a temporary refusal must not do.
+        // A login failure at a connected account's provider bounces the message, so a temporary (4xx) refusal must not count as a
+        // login failure.
         ClientError::LoginRefused(reply) if target.is_provider && reply.code < 500 => ReasonKind::Refused,
         ClientError::LoginNotOffered if target.is_provider => ReasonKind::Unsupported,
         ClientError::LoginNotOffered | ClientError::LoginRefused(_) | ClientError::LoginUnproven => {
@@ -489,7 +496,7 @@ fn classify_greeting_failure(
     (HostError::Smtp(format!("{phase}: {error}").into()), kind)
 }
 
-/// Does the TLS handshake. The bindings tie a log-in to this connection.
+/// Performs the TLS handshake. The returned channel bindings tie a SASL login to this connection.
 async fn do_tls_handshake(
     client: &TlsClient,
     stream: Socket,

@@ -1,12 +1,14 @@
-//! Deliveries: tasks of the queue of a domain that send its messages, each to all its recipients of the domain at once.
+//! A delivery is a task of a remote domain's queue. It sends a batch of messages, each message to all its recipients in the domain
+//! at once.
 //!
-//! [`Delivery::run`] reads each `mail`, sends it (`transaction` for SMTP and LMTP, `maildir`, `webhook`, `provider`), and has the
-//! results stored (`record`). `signing` makes what depends on the next server: signatures and the ARC seal.
-//! `authorship` and `new_author` replace From of forwarded mail that would be refused for its author.
-//! When no server can be reached, `pause` defers the whole domain. `detours` tries another server, or the fallback route.
+//! [`Delivery::run`] reads each message (`mail`), sends it (`transaction` for SMTP and LMTP, `maildir`, `webhook`, `provider`),
+//! interprets the replies (`outcomes`), and stores the results (`record`). `signing` creates the DKIM signatures and the ARC seal,
+//! which depend on the next server. `authorship` and `new_author` replace the From field of forwarded mail that would be refused
+//! because of its author. When no server can be reached, `pause` defers the whole domain. `detours` tries another server, or the
+//! fallback route.
 //!
-//! They are not actors, because nobody sends them messages. A panic is still reported like the crash of an actor, and
-//! counted for its message.
+//! Deliveries are not actors, because nobody sends them messages. A panic is still reported like the crash of an actor, and is
+//! counted against the mail that caused it.
 
 mod authentication;
 mod authorship;
@@ -65,16 +67,18 @@ use crate::{
     scheduled::{self, AttemptedMail},
 };
 
-/// A message on which deliveries have crashed so often is held for an administrator.
+/// After this many crashed deliveries, a message is held for an administrator.
 const MAX_CRASHES: u32 = 2;
 
-/// Messages that were read longer ago are read again before they are sent, as an administrator may have changed them.
+/// Messages that were read from the spool longer ago than this are read again before sending, because an administrator may have
+/// changed them.
 const REREAD_AFTER: Duration = Duration::from_secs(1);
 
-/// How long a shutdown waits for the response to a webhook. Events may arrive twice, so the next process repeats the request.
+/// How long a shutdown waits for the response to a webhook request. Webhook events may arrive twice, so the next process simply
+/// repeats the request.
 const WEBHOOK_GRACE: Duration = Duration::from_secs(1);
 
-/// Delivers messages to one domain, one after the other.
+/// A task that delivers a batch of messages to one domain, one after the other.
 pub(super) struct Delivery {
     pub(super) node: Node,
     pub(super) directory: Directory,
@@ -83,43 +87,46 @@ pub(super) struct Delivery {
     pub(super) tenant: TenantId,
     pub(super) domain: DomainName,
     pub(super) lane: Lane,
-    /// Keeps the next delivery of the lane from starting until this one has a connection.
+    /// Keeps the lane's next delivery from starting until this delivery has a connection.
     pub(super) connecting: Connecting,
-    /// The path of the queue.
+    /// The supervision path of the domain's queue, which is recorded in the trails of messages.
     pub(super) actor: Arc<str>,
-    /// Why no connection is made now. Only recipients that have waited for too long are settled.
+    /// The domain's current pause, if any. During a pause no connection is made, and only recipients that need a delay notice or a
+    /// bounce are settled.
     pub(super) pause: Option<Pause>,
-    /// Those of its messages that have caused crashes.
+    /// The crash counts of those messages in the batch that have crashed a delivery before.
     pub(super) crashes: HashMap<MessageId, Crashes>,
     /// Whether the queue is shutting down.
     pub(super) is_draining: watch::Receiver<bool>,
-    /// Gets the settings of each reload.
+    /// Receives the new settings after each reload of the configuration.
     pub(super) newest_config: watch::Receiver<Arc<Config>>,
 }
 
-/// How a delivery has ended.
+/// The result of a delivery task, which tells the queue what to do with the task's messages.
 #[derive(Default)]
 pub struct DeliverySummary {
     /// The lane from which the delivery has taken its messages.
     pub(super) lane: Lane,
-    /// Messages that were not tried, because they belong in [`Lane::Forwarded`].
+    /// Messages that were not tried, because they turned out to belong in [`Lane::Forwarded`].
     pub(super) forwarded: Vec<MessageId>,
-    /// Whether there was a connection.
+    /// Whether the delivery has obtained a connection to a server.
     pub(super) has_connected: bool,
-    /// Messages that were not tried, or have more recipients.
+    /// Messages that need another delivery, because they were not tried or have further recipients.
     pub(super) again: Vec<MessageId>,
-    /// Whether no server can be reached, so that the domain is paused now.
+    /// Whether the delivery has paused the domain because no server could be reached.
     pub(super) is_paused: bool,
-    /// Whether it has stopped waiting for a connection: too many queues wait for the same servers, or the queue is shutting down.
+    /// Whether the delivery gave up waiting for a connection, because too many queues wait for the same servers or the queue is
+    /// shutting down.
     pub(super) is_crowded: bool,
-    /// Whether messages are still due, and must not be tried again at once.
+    /// Whether some messages are still due without a recorded result. Those must be retried only after a delay.
     pub(super) is_unsettled: bool,
-    /// The message on which it has crashed, and the text of the panic.
+    /// The message on which the delivery crashed, and the text of the panic.
     pub(super) crash: Option<(MessageId, String)>,
 }
 
 impl DeliverySummary {
-    /// The end of a delivery that has failed outside an attempt. Each message is read, and the first may be the cause.
+    /// The summary of a delivery that crashed outside an attempt, for example while it read its messages. The crash is blamed on
+    /// the first message, and the others are tried again.
     pub(super) fn crashed(lane: Lane, messages: &[MessageId], panic_text: String) -> Self {
         Self {
             lane,
@@ -130,47 +137,53 @@ impl DeliverySummary {
     }
 }
 
-/// The state of a delivery between its messages.
+/// The mutable state that a delivery carries from one message to the next.
 struct Progress {
     permit: SendPermit,
     lease: Option<Lease>,
-    /// The last pause of the domain, until a server is reached.
+    /// The domain's most recent pause, which is cleared once a server has been reached.
     pause: Option<Pause>,
     summary: DeliverySummary,
     servers: MailServers,
-    /// Whether a server of the domain has refused the address of this one.
+    /// Whether a server of the domain has blocked our IP address during this delivery.
     was_blocked: bool,
-    /// Whether a second server has failed, too. Further messages do not wait for it.
+    /// Whether a second server of the domain has failed too. Later messages then do not wait for a second server.
     has_other_server_failed: bool,
-    /// When the current message is tried again, if a pause holds it back and not its whole domain.
+    /// The retry time of the current message, if a site's pause holds back only this kind of mail and not the whole domain.
     held_until: Option<Timestamp>,
-    /// The limits of sites for which the domain or some of its messages now wait, by their names.
+    /// The site limits for which the domain or some of its messages now wait, by the name of the limit.
     awaited: HashMap<String, AwaitedLimit>,
 }
 
-/// What an attempt for a message has led to.
+/// How the attempt to send one message has ended.
 enum AttemptEnd {
-    /// A connection was leased. That may have taken long, so the message is tried anew.
+    /// A connection was leased, but nothing was sent. Connecting may have taken long, so the attempt starts over with fresh data.
     Connected,
-    /// The servers refuse the address of this one, so the message is tried anew on the fallback route, or over the other IP version.
+    /// The servers refuse our IP address, so the attempt starts over on the fallback route or over the other IP version.
     Diverted,
-    /// Nothing can be sent now.
+    /// Nothing can be sent now, so the delivery ends and leaves its remaining messages to the queue.
     Stopped,
-    /// The results are being recorded.
+    /// The attempt is finished, and these results have been submitted to the store.
     Proposed(Vec<Proposed>),
 }
 
-/// What happened to a recipient; `None` if it is left as it is, and no attempt is counted.
+/// The result of an attempt for one recipient. With `None` the recipient stays unchanged, and no attempt is counted.
 type Outcome = Option<Result<Settlement, Failure>>;
 
 impl Delivery {
-    /// Tries the messages in turn. Their results are stored meanwhile, and awaited at the end.
+    /// Delivers a batch of messages.
+    ///
+    /// 1. Reads the messages, and hands forwarded mail back to the queue if this delivery is in the main lane.
+    /// 2. Tries the messages in turn, reusing one connection as long as possible. The store commits each result while the next
+    ///    message is sent.
+    /// 3. Returns the connection to the pool, and waits until all results are committed.
     pub(super) async fn run(
         &self,
         messages: Vec<MessageId>,
         queue: &Address<Msg>,
     ) -> Result<DeliverySummary, ActorError> {
-        // A queue that has died may have sent some of them.
+        // An earlier run of this queue may have sent some of the messages before it died. Wait for those results, or the messages
+        // would be sent twice.
         self.pool.uncommitted().wait_for(&messages).await;
 
         let needs_servers =
@@ -185,7 +198,7 @@ impl Delivery {
         let permit = self.node.send_permit().await;
         let (mut mails, pause) = self.read(messages).await?;
         let mut read_at = Instant::now();
-        // Some may be unreadable.
+        // Messages that were not returned may have been unreadable, so the queue must look at them again later.
         let is_unsettled = mails.len() < count;
 
         let mut forwarded = Vec::new();
@@ -217,6 +230,7 @@ impl Delivery {
 
         let mut tried = Vec::new();
         while let Some(mail) = mails.pop_front() {
+            // Reread stale messages, unless the envelope of this message has been sent already.
             let has_begun = progress
                 .lease
                 .as_ref()
@@ -230,7 +244,7 @@ impl Delivery {
                 continue;
             }
 
-            // The envelope of the next message is pipelined, unless that message is large, may have changed, or may have to be held.
+            // Pipeline the next envelope only if the next message was read recently, because it may have changed since.
             let next = mails.front().filter(|next| is_fresh && self.may_pipeline(next));
             let attempted = catching(pin!(self.attempt(&mail, next, &mut progress))).await;
             match attempted {
@@ -238,7 +252,7 @@ impl Delivery {
                 Ok(AttemptEnd::Connected) => {
                     if !mem::replace(&mut progress.summary.has_connected, true) {
                         self.connecting.set(false);
-                        // The queue is there as long as its tasks.
+                        // The cast cannot fail: this task is cancelled when the queue actor stops.
                         let _ = queue.cast(Msg::Connected);
                     }
                     mails.push_front(mail);
@@ -250,7 +264,7 @@ impl Delivery {
                     break;
                 }
                 Err(error) => {
-                    // Its connection may have sent a part of the message.
+                    // Drop the connection, because it may be in the middle of the message that caused the panic.
                     progress.lease = None;
                     progress.summary.crash = Some((mail.id, error));
                     break;
@@ -314,7 +328,11 @@ impl Delivery {
         }
     }
 
-    /// Tries to deliver a message. The envelope of `next` may be pipelined behind it.
+    /// Tries to deliver one message, and submits the results to the store. The envelope of `next` may be pipelined behind the
+    /// message.
+    ///
+    /// The first case that applies decides: a hold (for crashes or forwarded junk), a webhook, stopped scheduled mail, a paused
+    /// domain, a connected account's provider, and otherwise the message's route.
     async fn attempt(&self, mail: &DueMail, next: Option<&DueMail>, progress: &mut Progress) -> AttemptEnd {
         let started = Instant::now();
         let crashes = self.crashes.get(&mail.id);
@@ -347,7 +365,7 @@ impl Delivery {
                 && crashes.is_none()
                 && late_bounce::has_bounce_envelope(&mail.message)
             {
-                // The bounce of forwarded mail, on its way back to the sender.
+                // This may be the bounce of forwarded mail, on its way back to the sender. Record the failures that it proves.
                 Box::pin(late_bounce::record_failures(
                     &self.node,
                     self.tenant,
@@ -380,7 +398,7 @@ impl Delivery {
         AttemptEnd::Proposed(proposed)
     }
 
-    /// Ends so long after the queue has begun to shut down.
+    /// Completes when `time` has passed since the queue began to shut down.
     async fn wait_past_shutdown(&self, time: Duration) {
         drop(self.is_draining.clone().wait_for(|is| *is).await);
         sleep(time).await;

@@ -1,4 +1,5 @@
-//! Sends a message of this server at once, without the queue and on any node: an alert must leave when the store takes nothing.
+//! Sends a message of this server immediately, bypassing the queue, from any node. Alerts need this, because they must leave even
+//! when the store accepts no writes.
 
 use config::Config;
 use directory::Directory;
@@ -17,10 +18,11 @@ use super::{
 };
 use crate::generated::postmaster;
 
-/// Makes one attempt, by the routes of the configuration. `text` is in ASCII, and begins with further header fields.
+/// Makes one attempt to send a message, using the routes of the configuration. `text` must be ASCII, and must begin with the
+/// remaining header fields, such as Subject.
 ///
 /// # Errors
-/// Why no server has taken it.
+/// Fails if no server has accepted the message. The error says why.
 pub async fn send_directly(
     (node, directory, pool): (&Node, &Directory, &ConnectionPool),
     config: &Config,
@@ -64,7 +66,7 @@ pub async fn send_directly(
     let servers = pool.mail_servers(config, facts.domain).await;
     let route = super::routing::choose(config, facts, &servers).map_err(failed)?;
     let hop = NextHop::find(config, route, facts, &|_| false).map_err(failed)?;
-    // The alert of a block must not be stopped by that block.
+    // Use the fallback route if our IP address is blocked, because the alert about a block must not be stopped by that block.
     let NextHop::Server(target) = pool
         .avoid_block(hop, config, route, facts, &servers, false)
         .map_err(failed)?

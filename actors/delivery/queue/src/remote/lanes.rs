@@ -1,7 +1,7 @@
-//! The two lanes in which the messages of a queue wait for a delivery, so that submitted mail never waits behind forwarded mail.
+//! The two lanes in which a remote queue's messages wait for a delivery, so that submitted mail never waits behind forwarded mail.
 //!
-//! The due index does not tell the class of a message. So each begins in the main lane, and the delivery that reads it hands it back
-//! if it is forwarded. Submitted mail is read only once that way.
+//! The due index does not say whether a message is forwarded. So each message begins in the main lane, and the delivery that reads
+//! it hands it back if it is forwarded. This way submitted mail is read only once.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -15,14 +15,15 @@ use message::MessageId;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Lane {
-    /// Submitted mail, and messages that were not read yet.
+    /// The lane for submitted mail, and for messages that have not been classified yet.
     #[default]
     Main,
-    /// Forwarded mail, and what else counts as [such](super::traffic).
+    /// The lane for forwarded mail and for the [other mail that strangers can cause](super::traffic), such as bounces.
     Forwarded,
 }
 
-/// Whether a delivery of a lane waits for a connection. Only one does, so that the queues of a site take turns. Clones share it.
+/// A shared flag that is set while one of a lane's deliveries waits for a connection. Only one delivery of a lane waits at a time,
+/// so that the queues for the same site take turns.
 #[derive(Clone, Default)]
 pub(super) struct Connecting(Arc<AtomicBool>);
 
@@ -36,7 +37,7 @@ impl Connecting {
     }
 }
 
-/// The due messages of a lane for which there is no delivery yet. Each is in it once.
+/// A FIFO queue, without duplicates, of a lane's due messages that no delivery has taken yet.
 #[derive(Default)]
 pub(super) struct Waiting {
     order: VecDeque<MessageId>,
@@ -57,7 +58,7 @@ impl Waiting {
         self.members.contains(&message)
     }
 
-    /// Whether another delivery may start.
+    /// Whether the lane may start another delivery: messages are waiting, and no delivery is still connecting.
     pub(super) fn is_ready(&self) -> bool {
         !self.is_empty() && !self.connecting.get()
     }
@@ -74,7 +75,8 @@ impl Waiting {
         }
     }
 
-    /// Removes the messages for one delivery: a quarter at a time, so that further deliveries can use more connections.
+    /// Removes up to `most` messages for one delivery. It takes only a quarter of the lane, so that further deliveries can use more
+    /// connections in parallel.
     pub(super) fn take(&mut self, most: usize) -> Vec<MessageId> {
         let count = self.len().div_ceil(4).min(most);
         let messages: Vec<_> = self.order.drain(..count).collect();

@@ -8,29 +8,29 @@ use runtime::node::Node;
 use smtp::client::DeliveryFailure;
 use store::{blob::BlobRef, store::Store};
 
-/// The text of a message in the store.
+/// The stored text of a message that is being sent, with the changes that apply to it on this connection.
 pub(super) struct MessageText<'m> {
     pub(super) node: &'m Node,
     pub(super) tenant: TenantId,
     pub(super) blob: &'m BlobRef,
-    /// Header fields that precede the data: its seal, the results of its checks, and its signatures.
+    /// The header fields that are sent before the stored text: the ARC seal, the results of the checks, and the DKIM signatures.
     pub(super) fields: Bytes,
-    /// The first chunk, which is read only once.
+    /// A cache for the message's first chunk, so that this chunk is read from the store only once.
     pub(super) first: &'m OnceLock<Bytes>,
     pub(super) conversion: Option<ConversionTarget>,
     pub(super) beginning: Option<Arc<NewBeginning>>,
     pub(super) has_secret_link: bool,
 }
 
-/// What is sent in place of the first chunks of a message whose header is replaced.
+/// The bytes that are sent in place of the first chunks of a message whose header is replaced.
 pub(super) struct NewBeginning {
-    /// The new header, and the part of the body that those chunks have.
+    /// The new header, followed by the part of the body that the replaced chunks contain.
     pub(super) text: Bytes,
     pub(super) replaced_chunks: u32,
 }
 
 impl NewBeginning {
-    /// `None` if the stored chunk with this number is sent.
+    /// Returns the replacement for the chunk with this number, or `None` if the stored chunk is sent unchanged.
     pub(super) fn chunk(&self, number: u32) -> Option<Bytes> {
         if number == 0 {
             return Some(self.text.clone());
@@ -64,7 +64,7 @@ impl MessageText<'_> {
         Some(chunk)
     }
 
-    /// Whether its body has a line that is too long for SMTP.
+    /// Whether the message's body has a line that is too long for SMTP.
     pub(super) async fn has_long_lines(&self) -> Result<bool, DeliveryFailure> {
         let mut finder = LongLineFinder::default();
         for number in 0..self.blob.chunks {
@@ -76,7 +76,7 @@ impl MessageText<'_> {
         Ok(false)
     }
 
-    /// Whether it can be sent to a server that takes only ASCII.
+    /// Whether the whole message is ASCII, so that a server without 8BITMIME can take it unchanged.
     pub(super) async fn is_ascii(&self) -> bool {
         for number in 0..self.blob.chunks {
             if !self.chunk(number).await.is_some_and(|chunk| chunk.is_ascii()) {

@@ -1,4 +1,5 @@
-//! Connections to other servers, shared by all queues. A delivery leases one when the limit of its site allows that.
+//! The pool of connections to other mail servers, shared by all queues. A delivery leases a connection when the connection limit of
+//! its site (the servers of one provider) allows that.
 
 mod connector;
 mod hops;
@@ -35,16 +36,17 @@ use super::{
     warm_up::WarmUp,
 };
 
-/// Messages over one connection.
+/// A connection is closed after it has carried this many messages.
 const MAX_MESSAGES_PER_CONNECTION: u32 = 50;
-/// Sites that are remembered. When there are more, the limits of those without connections begin anew.
+/// How many sites the pool keeps in memory. Beyond this number, sites without connections are evicted, and their limits are learned
+/// again.
 const MAX_SITES: usize = 16_384;
-/// Queues that are woken when a limit ends early.
+/// How many queues can be registered to be woken when a site's limit ends early.
 const MAX_WAITERS: usize = 16_384;
-/// An attempt to connect that took so long has shown that the site does not answer, unlike one that was refused.
+/// A failed connection attempt that took at least this long shows that the site does not answer. A refused connection fails faster.
 const SILENCE_THRESHOLD: Duration = Duration::from_secs(10);
 
-/// The connections. Copies share them.
+/// The pool of connections to other mail servers. Clones share the same pool.
 #[derive(Clone)]
 pub struct ConnectionPool(Arc<PoolParts>);
 
@@ -54,22 +56,23 @@ struct PoolParts {
     sites: Mutex<HashMap<String, Arc<Site>>>,
     uncommitted: UncommittedResults,
     blocks: Blocks,
-    /// The failures and pauses of forwarded mail and of single sending domains, by [`Traffic::name_at`].
+    /// The failure counts and pauses that apply only to forwarded mail or to one sending domain, keyed by [`Traffic::name_at`].
     partial_pauses: SavedRefusals,
-    /// The queues that wait for a limit, each with its copy of that limit.
+    /// The queues that wait for a site's limit to end, each with a copy of that limit as it was when the wait began.
     waiters: SavedRefusals,
-    /// Asks for a comparison of the waiters with their limits.
+    /// Wakes the background task that checks whether the limits of `waiters` have ended.
     review: Notify,
     authentication: AuthenticationRefusals,
     checked_sources: CheckedSources,
-    /// The mechanism of AUTH that has worked for each smart host. One that fails at every connection would get this server banned.
+    /// The SASL mechanism that has worked for each smart host. Trying a failing mechanism on every connection would get this server
+    /// banned.
     mechanisms: Mutex<HashMap<Target, &'static str>>,
     warm_up: WarmUp,
     web: WebClients,
     edges: Edges,
 }
 
-/// A pool also serves for requests to the URLs of users.
+/// The pool also provides the HTTP clients for requests to URLs that users have configured, such as webhooks.
 impl Deref for ConnectionPool {
     type Target = WebClients;
 
@@ -78,20 +81,20 @@ impl Deref for ConnectionPool {
     }
 }
 
-/// A connection in use.
+/// A connection that one delivery has borrowed from the pool.
 pub(super) struct Lease {
-    /// Boxed, because a lease is moved through several futures for each message.
+    /// The connection is boxed, because a lease is moved through several futures for each message.
     pub(super) connection: Box<Connection>,
-    /// For which target it was made.
+    /// The target for which the connection was leased.
     pub(super) target: Target,
-    /// Whether the target has further addresses.
+    /// Whether the target has further IP addresses that could be tried after a temporary failure.
     pub(super) has_other_servers: bool,
     permit: Permit,
     begun: Timestamp,
 }
 
 impl ConnectionPool {
-    /// Creates a pool without connections.
+    /// Creates a pool that has no connections yet.
     #[must_use]
     pub fn new(node: Node) -> Self {
         Self(Arc::new(PoolParts {
@@ -112,19 +115,22 @@ impl ConnectionPool {
         }))
     }
 
-    /// Those through which its connections go.
+    /// The edges (rented servers that lend us their public IP address) through which outgoing connections are made.
     #[must_use]
     pub fn edges(&self) -> &Edges {
         &self.0.edges
     }
 
-    /// They are kept here, because the pool outlives the queues.
+    /// The delivery results that the store has not committed yet. The pool holds them because it outlives the queues.
     pub(super) fn uncommitted(&self) -> &UncommittedResults {
         &self.0.uncommitted
     }
 
-    /// A connection to a target, as soon as its site takes another one. `None` if too many queues wait for that. `is_last` tells that
-    /// mail is returned if there is none. `avoided` is a server that has just deferred the message.
+    /// Leases a connection to a target, waiting until the target's site allows another connection. Reuses an idle connection if
+    /// possible. Returns `None` if too many queues are already waiting for the site.
+    ///
+    /// `is_last` says that mail will bounce if this attempt fails. `avoided` is the address of a server that has just deferred the
+    /// message.
     pub(super) async fn connect(
         &self,
         target: &Target,
@@ -147,7 +153,7 @@ impl ConnectionPool {
         self.avoid_missing_reverse_name(&connector, target, &mut attempt, clock.timestamp())
             .await;
 
-        // Each source address has its own limits at a site.
+        // Each of our source addresses has its own limits at a site, so the address is part of the site's name.
         let source = target.source.addresses.first();
         let source = source.map(|source| format!(" from {source}"));
         let site = self.site(attempt.site() + &source.unwrap_or_default()).await;
@@ -162,7 +168,7 @@ impl ConnectionPool {
         else {
             return Ok(None);
         };
-        // The site may have been paused during the wait.
+        // Check again, because the site may have been paused while this delivery waited for its permit.
         self.check_pauses(&site, origin)?;
 
         let begun = clock.timestamp();
@@ -181,12 +187,12 @@ impl ConnectionPool {
             return Ok(Some(lease(connection)));
         }
 
-        // An idle connection to the site makes room for the new one.
+        // Close an idle connection to the site if the new connection would otherwise exceed the site's limit.
         if let Some(other) = site.take_surplus() {
             other.quit().await;
         }
         match self.open(&connector, attempt, target).await {
-            // A backup MX that does not answer says nothing about the site.
+            // A backup MX that does not answer says nothing about the site, so this failure is not counted.
             Err(unreachable) if avoided.is_some() => Err(unreachable),
             Ok(connection) => Ok(Some(lease(connection))),
             Err(mut unreachable) => {
@@ -201,7 +207,7 @@ impl ConnectionPool {
         }
     }
 
-    /// Opens a connection, and remembers how it has logged in.
+    /// Opens a new connection, and remembers the SASL mechanism with which its login has worked.
     pub(super) async fn open(
         &self,
         connector: &Connector,
@@ -233,7 +239,7 @@ impl ConnectionPool {
         &self.0.authentication
     }
 
-    /// Reads what was saved about source addresses, pauses and blocks.
+    /// Loads the saved state of IP warm-up, pauses, waiting queues, authentication refusals and blocks from the store.
     async fn load(&self) -> Result<(), operation_schema::Problem> {
         self.0.warm_up.load(&self.0.node).await?;
         self.0.partial_pauses.load(&self.0.node).await?;
@@ -242,8 +248,8 @@ impl ConnectionPool {
         self.0.blocks.load(&self.0.node).await
     }
 
-    /// Adjusts the limits of the site to the replies for a message, and counts the message for the warm-up. Returns the limit of
-    /// the site if the replies have lowered it.
+    /// Adjusts the site's limits to the replies for a message, and counts an accepted message for the IP warm-up. Returns the
+    /// site's limit if the replies count against all mail for the site.
     pub(super) async fn learn_from_replies(
         &self,
         lease: &Lease,
@@ -254,7 +260,8 @@ impl ConnectionPool {
         let site = &lease.permit.site;
         let connection = &lease.connection;
         if let Some((traffic, why)) = find_blamed_traffic(connection, results, origin) {
-            // Connections are halved once for all that were open. For a part of the mail each refusal counts.
+            // The connection limit is halved only once for all connections that were open at the time. For a pause of only some
+            // mail, every refusal counts.
             let begun = if traffic == Traffic::All {
                 lease.begun
             } else {
@@ -269,7 +276,7 @@ impl ConnectionPool {
                 .blocks
                 .note_acceptance(&self.0.node, &lease.target, &connection.host)
                 .await;
-            // Smart hosts do not judge the address.
+            // Only direct delivery counts for the IP warm-up, because smart hosts do not judge the reputation of our address.
             if let ServerChoice::Domain(_) = lease.target.server {
                 self.0
                     .warm_up
@@ -289,7 +296,7 @@ impl ConnectionPool {
             return Arc::clone(site);
         }
 
-        // Loaded without the lock. If another delivery was faster, its site is used.
+        // The site is loaded without holding the lock. If another delivery has inserted the site meanwhile, that entry is used.
         let site = Arc::new(Site::load(&self.0.node, name.clone()).await);
         let mut sites = self.sites();
         if sites.len() >= MAX_SITES {
@@ -298,7 +305,7 @@ impl ConnectionPool {
         Arc::clone(sites.entry(name).or_insert(site))
     }
 
-    /// Removes the connections that were not used since then.
+    /// Removes and returns the idle connections that have not been used after `since`.
     pub(super) fn take_unused(&self, since: Instant) -> Vec<Connection> {
         let sites: Vec<_> = self.sites().values().cloned().collect();
         sites.iter().flat_map(|site| site.take_unused(since)).collect()
@@ -311,7 +318,7 @@ const fn is_used_up(connection: &Connection) -> bool {
 }
 
 impl Lease {
-    /// Keeps the connection for others, if it can be used again.
+    /// Ends the lease. The connection goes back to the pool if it can be reused, and is closed otherwise.
     pub(super) async fn end(self) {
         let Self {
             connection, permit, ..
@@ -326,22 +333,22 @@ impl Lease {
         permit.site.keep_idle(*connection);
     }
 
-    /// Lets the connection begin no further message.
+    /// Marks the connection as used up, so that it begins no further message.
     pub(super) fn use_up(&mut self) {
         self.connection.messages = self.connection.messages.max(MAX_MESSAGES_PER_CONNECTION);
     }
 
-    /// Whether it can carry another message.
+    /// Whether the leased connection can carry another message.
     pub(super) fn is_usable(&self) -> bool {
         self.connection.has_begun || (self.connection.is_open() && !is_used_up(&self.connection))
     }
 
-    /// Whether it can carry two more messages.
+    /// Whether the connection may carry another message after the current message, so that the next envelope can be pipelined.
     pub(super) fn has_room(&self) -> bool {
         self.connection.messages + 1 < MAX_MESSAGES_PER_CONNECTION && !self.permit.holds_up_submissions()
     }
 
-    /// Whether forwarded mail must leave the connection to submitted mail now. An envelope that was pipelined is completed first.
+    /// Whether forwarded mail must now yield this connection to waiting submitted mail. A pipelined envelope is completed first.
     pub(super) fn must_give_way(&self) -> bool {
         !self.connection.has_begun && self.permit.holds_up_submissions()
     }

@@ -1,4 +1,4 @@
-//! Begins SMTP sessions as a delivery would, and ends them before MAIL.
+//! Tests outgoing connections: begins SMTP sessions as a delivery would, and ends them before MAIL.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -19,10 +19,11 @@ use super::{
     target::{RouteFacts, Target, Unreachable},
 };
 
-/// Somebody waits for the result. This is enough to give up on one address and to reach the next.
+/// The timeout of a connection test, for whose result a person waits. It leaves enough time to give up on one address and reach the
+/// next.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// Shares no DNS cache and no connection with the queue, so it sees the present state.
+/// Tests SMTP connections. It shares no DNS cache and no connection with the queue, so its results show the current state.
 pub struct Prober<'p> {
     node: &'p Node,
     config: &'p Config,
@@ -31,10 +32,10 @@ pub struct Prober<'p> {
 }
 
 impl<'p> Prober<'p> {
-    /// Connects to nothing yet.
+    /// Creates a prober with its own DNS resolver. No connection is made yet.
     ///
     /// # Errors
-    /// When there is no DNS server, or `outbound.ca_file` cannot be read.
+    /// Fails if there is no DNS server, or `outbound.ca_file` cannot be read.
     pub fn new(context: &'p AdminContext, config: &'p Config) -> Result<Self, Problem> {
         let mut tls = TlsClient::new(public_roots());
         if let Some(path) = &config.outbound.ca_file {
@@ -45,7 +46,7 @@ impl<'p> Prober<'p> {
 
         let node = &context.node;
         let mut connector = Connector::with_tls(node, &DnsSettings::of(config), tls)?;
-        // A refresh token may be valid only once.
+        // Share the queue's OAuth tokens, because a refresh token may be valid for only one use.
         if let Ok(pool) = context.service::<ConnectionPool>() {
             connector.tokens = pool.connector(config)?.tokens.clone();
         }
@@ -57,15 +58,16 @@ impl<'p> Prober<'p> {
         })
     }
 
-    /// Its resolvers and its TLS client.
+    /// The prober's connector, which has its DNS resolvers and its TLS client.
     pub const fn connector(&self) -> &Connector {
         &self.connector
     }
 
-    /// Connects and logs in as for mail to `domain` by this route. Returns the server that has answered.
+    /// Connects and logs in as a delivery to `domain` by this route would. Returns the name and address of the server that
+    /// answered.
     ///
     /// # Errors
-    /// Why mail would wait or be returned.
+    /// Fails with the reason for which mail would be deferred or bounced.
     pub async fn try_route(
         &self,
         route: Option<&RouteConfig>,
@@ -74,10 +76,10 @@ impl<'p> Prober<'p> {
         self.try_route_through(&self.edges, route, domain).await
     }
 
-    /// The same through these edges only.
+    /// Like [`Self::try_route`], but connects only through the given edges.
     ///
     /// # Errors
-    /// Why mail would wait or be returned.
+    /// Fails with the reason for which mail would be deferred or bounced.
     pub async fn try_route_through(
         &self,
         edges: &Edges,
@@ -111,10 +113,10 @@ impl<'p> Prober<'p> {
         Connection::open(&self.connector, attempt, &target, None, self.node.clock).await
     }
 
-    /// Greets a mail server, and starts TLS that meets a requirement.
+    /// Greets a mail server over `stream`, and tests that STARTTLS meets the requirement `tls`.
     ///
     /// # Errors
-    /// Why a sender with this requirement would not deliver.
+    /// Fails with the reason for which a sender with this TLS requirement would not deliver.
     pub async fn try_server(
         &self,
         stream: Socket,

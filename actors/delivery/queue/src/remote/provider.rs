@@ -1,7 +1,7 @@
-//! Connects and logs in to the SMTP server of a connected account.
+//! Connects and logs in to the SMTP server of a connected (external) account.
 //!
-//! A user has chosen this server, so its address is checked before each connection, and its replies must not affect other users'
-//! mail. That is why these connections stay out of the pool, which learns limits and blocks from replies.
+//! A user has chosen this server, so its IP address is checked before each connection, and its replies must not affect other users'
+//! mail. These connections therefore stay out of the pool, which learns limits and blocks from replies.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -25,27 +25,27 @@ use super::{
     target::{Target, Unreachable},
 };
 
-/// How the trail and the queue name the server of a connected account.
+/// The words by which trails and queue listings refer to the SMTP server of a connected account.
 pub const PROVIDER: &str = "the provider of a connected account";
 
-/// The time for resolving, connecting and logging in.
+/// The timeout for resolving a provider's server, connecting to it and logging in.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// The status after a refused password. The message is returned at once: that tells the user, whereas further attempts could lock
-/// the account at the provider. RFC 4954 §6
+/// The status after a provider has refused the password. It is permanent, so the message bounces at once: the bounce tells the
+/// user, whereas retries could lock the account at the provider. RFC 4954 §6
 pub(super) const WRONG_PASSWORD: EnhancedCode = EnhancedCode::new(5, 7, 8);
 
-/// A user's login at a provider.
+/// The server, user name and password with which a connected account sends mail through its provider.
 pub(super) struct ProviderLogin<'a> {
     pub(super) server: &'a ProviderServer,
     pub(super) user: &'a str,
     pub(super) password: &'a Secret,
 }
 
-/// Logs in as a delivery would, and sends nothing.
+/// Tests a connected account's SMTP login as a delivery would use it, without sending mail.
 ///
 /// # Errors
-/// Why mail could not be sent.
+/// Fails if the provider's server cannot be reached or refuses the login.
 pub async fn check_login(
     context: &AdminContext,
     config: &Config,
@@ -70,7 +70,7 @@ pub async fn check_login(
 }
 
 impl ProviderLogin<'_> {
-    /// A connection that is ready for MAIL.
+    /// Connects to the provider and logs in. The returned connection is ready for MAIL.
     pub(super) async fn connect(
         &self,
         network: &dyn WebAccess,
@@ -98,7 +98,7 @@ impl ProviderLogin<'_> {
         config: &Config,
         clock: Clock,
     ) -> Result<Connection, Unreachable> {
-        // The rules for the URLs that users name apply to the host.
+        // Check the host by the same rules as the URLs that users configure, so that a user cannot reach internal addresses (SSRF).
         let url = WebhookUrl {
             has_tls: true,
             authority: self.server.to_string(),

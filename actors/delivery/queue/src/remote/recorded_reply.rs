@@ -1,20 +1,21 @@
-//! Judges a refusal of which only the recorded text is left.
+//! Classifies an SMTP refusal from the text that was recorded in the store, after the session has ended.
 
 use smtp::client::{ClientPhase, ReplyReader};
 use store::record::marks::ReplyMark;
 
 use crate::replies::{Judgement, judge};
 
-/// Judges the reply in the reason of a recipient, or in that of a refused session. `None` if the reason has no reply.
+/// Classifies the SMTP reply quoted in the recorded failure reason of a recipient or of a refused session. Returns `None` if the
+/// reason quotes no reply.
 ///
-/// The phase of a transaction is not recorded, so the result does not tell a refused recipient from a refused message.
+/// The phase of the transaction is not recorded, so the result cannot tell a refused recipient from a refused message.
 pub(crate) fn judge_recorded(reason: &str) -> Option<Judgement> {
     let (phase, text) = match ReplyMark::read(reason) {
         Some(mark) => (ClientPhase::EndOfText, mark.reply),
         None => (ClientPhase::Greeting, reason),
     };
 
-    // A slash stands between the lines of a reply.
+    // In recorded text, a slash separates the lines of a multi-line reply.
     let mut words = text
         .split(' ')
         .skip_while(|word| !is_refusal_code(word))

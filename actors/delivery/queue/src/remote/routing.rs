@@ -16,13 +16,14 @@ use store::{
 use super::target::{RouteFacts, Unreachable};
 use crate::provenance::original_address;
 
-/// The primary mail servers of a domain, or why they are unknown. Empty if no setting needs them.
+/// The host names of a domain's primary MX servers, or the error of their lookup. The list is empty if no setting needs those
+/// names.
 pub(crate) type MailServers = Result<Vec<String>, Unreachable>;
 
-/// The route of a message. Without one it goes to the mail servers of the domain.
+/// Chooses the configured route for a message. `None` means direct delivery to the domain's MX hosts.
 ///
 /// # Errors
-/// If the MX records decide, and are unknown.
+/// Fails if the route depends on MX records that could not be looked up.
 pub(crate) fn choose<'c>(
     config: &'c Config,
     facts: RouteFacts<'_>,
@@ -41,7 +42,7 @@ pub(crate) fn choose<'c>(
     Ok(config.routes.get("*"))
 }
 
-/// The return path with which a recipient gets a message.
+/// The envelope sender (MAIL FROM) with which a message is sent on this route.
 pub(crate) fn return_path(message: &SpoolMessage, route: &Route) -> ReversePath {
     match route {
         Route::Forward { return_path, .. } => ReversePath::Address(return_path.clone()),
@@ -50,7 +51,7 @@ pub(crate) fn return_path(message: &SpoolMessage, route: &Route) -> ReversePath 
     }
 }
 
-/// The sender whose route a message in the spool takes. Blocks.
+/// Finds the sender address by which the route of a spooled message is chosen. Does blocking reads of the store.
 pub(crate) fn read_sender(
     view: &View,
     config: &Config,
@@ -66,7 +67,8 @@ pub(crate) fn read_sender(
     }
 
     let account = match message.login {
-        // The user has chosen the return path, and the smart host of the account may refuse or replace it.
+        // Route by the return path that the user has chosen, because the smart host for the account's own address may refuse or
+        // replace that return path.
         Some(_) if return_path != ReversePath::Null => return return_path,
         Some(login) if !directory.is_loaded(tenant) => {
             let stored = store::read::directory::account(view, tenant, login);
@@ -91,8 +93,8 @@ fn sent_for(view: &View, tenant: TenantId, id: MessageId) -> Result<Option<Email
     Ok(arrival.sent_for())
 }
 
-/// The sender whose route a message takes. `account` has caused it, or submitted it without a return path.
-/// `alias` has led it to its recipient.
+/// Picks the sender address by which the route of a message is chosen. `account` is the address of the account that caused the
+/// message, or submitted it without a return path. `alias` is the alias that led the message to its recipient.
 pub fn sender(
     config: &Config,
     return_path: ReversePath,
@@ -101,7 +103,8 @@ pub fn sender(
     alias: Option<EmailAddress>,
 ) -> ReversePath {
     if let ReversePath::Address(path) = &return_path {
-        // Only within its domain: the SPF record of another one need not allow the account's smart host.
+        // Use the account's route only if the return path is in the account's domain. Another domain's SPF record need not allow
+        // the account's smart host.
         let account = account.filter(|account| {
             account.domain() == path.domain()
                 && config.has_address_route(account)

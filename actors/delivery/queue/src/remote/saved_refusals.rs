@@ -1,8 +1,8 @@
-//! Refusals that outlast an attempt, such as blocks and pauses. They are kept in memory for deliveries, and saved so that they survive a
-//! restart and every node can show them.
+//! Stores refusals that outlast a delivery attempt, such as blocks and pauses. They are kept in memory for deliveries, and saved so
+//! that they survive a restart and every node can show them.
 //!
-//! Each kind has its own prefix in [`SITE_LIMITS`], which nodes that do not know the kind never read. A refusal that a crash keeps
-//! from being saved is noted again when it is repeated.
+//! Each kind of refusal has its own key prefix in [`SITE_LIMITS`], so nodes that do not know a kind never read its records. If a
+//! crash keeps a refusal from being saved, the refusal is recorded again when the site repeats it.
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
@@ -20,26 +20,26 @@ use store::{
 
 use crate::schedule::is_waiting;
 
-/// A refusal that was not repeated for so long no longer counts.
+/// A saved refusal expires when the site has not repeated it for this long.
 const LIFETIME: Duration = Duration::from_hours(3 * 24);
 
-/// The usual capacity for one kind of refusals.
+/// The default number of refusals of one kind that are kept.
 const MAX_REFUSALS: usize = 1000;
 
-/// The refusals of one kind, by name. In each record, `since` is the time of the last refusal that was noted.
+/// The saved refusals of one kind, by name. In each record, `since` is the time of the last recorded refusal.
 pub(super) struct SavedRefusals {
     prefix: &'static str,
-    /// With more refusals, the oldest is forgotten.
+    /// The maximum number of refusals. Beyond it, the oldest refusal is evicted.
     capacity: usize,
     by_name: Mutex<BTreeMap<String, SiteLimit>>,
 }
 
-/// Whether a refusal is recent enough to count. One that was noted while the clock was ahead is not.
+/// Whether a refusal is recent enough to count. A refusal that was recorded while the clock was ahead does not count.
 pub(super) fn is_current(refusal: &SiteLimit, now: Timestamp) -> bool {
     is_waiting(refusal.since, refusal.since + LIFETIME, now)
 }
 
-/// The refusals of one kind that still count, with their names. Blocks.
+/// Reads the unexpired refusals with this key prefix, each with its name. Does blocking reads of the store.
 pub(super) fn read_current(
     view: &View,
     prefix: &str,
@@ -92,7 +92,7 @@ impl SavedRefusals {
         self.by_name.lock().get(name).cloned()
     }
 
-    /// The refusals whose names have this beginning.
+    /// Returns the refusals whose names start with `beginning`.
     pub(super) fn starting_with(&self, beginning: &str) -> Vec<(String, SiteLimit)> {
         self.by_name
             .lock()
@@ -111,7 +111,7 @@ impl SavedRefusals {
         }
     }
 
-    /// Returns whether there was such a refusal.
+    /// Deletes a refusal from memory and from the store. Returns whether the refusal existed.
     pub(super) async fn remove(&self, node: &Node, name: &str) -> bool {
         let existed = self.by_name.lock().remove(name).is_some();
         if existed {

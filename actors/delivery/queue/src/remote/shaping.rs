@@ -1,4 +1,5 @@
-//! Traffic shaping: how many connections a site takes at once, learnt from its replies. Pure code: the time is an argument.
+//! Traffic shaping: learns from a site's replies how many concurrent connections the site accepts, and when to pause. Does no I/O,
+//! and takes the time as an argument.
 
 use std::time::Duration;
 
@@ -6,36 +7,36 @@ use message::time::Timestamp;
 use store::record::{outbound::SiteLimit, reason::Reason};
 use supervision::Backoff;
 
-/// Connections to a site at first.
+/// The connection limit for a site about which nothing is known yet.
 const INITIAL_CONNECTIONS: u32 = 2;
-/// Messages that a site takes before it gets one connection more.
+/// A site's connection limit grows by one each time it has accepted this many messages.
 const MESSAGES_PER_INCREASE: u32 = 20;
-/// With so many failures in a row, no more connections are made for a while.
+/// After this many consecutive failures, a site is paused with exponential backoff.
 const FAILURES_BEFORE_PAUSE: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_secs(10 * 60);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2 * 60 * 60);
 const PAUSE_BACKOFF: Backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
 
-/// Mail that a pause holds back is due after it in the order in which it came, with the distances divided by this.
+/// After a pause, the deferred messages become due in their original order, with the gaps between them divided by this number.
 const TURN_DIVISOR: u32 = 100;
 
-/// When mail is tried that a pause holds back now. Mail that has waited longer goes first, so that a few messages that are refused
-/// each time cannot begin every new pause before the others have had their turn.
+/// The retry time for mail that a pause defers now. Mail that has waited longer goes first, so that a few messages that are always
+/// refused cannot start every new pause before other mail has had its turn.
 pub(super) fn retry_time_after_pause(pause: &SiteLimit, now: Timestamp) -> Timestamp {
     pause.until + now.since(pause.since) / TURN_DIVISOR
 }
 
-/// The limit of a site, or the pause of a part of its mail.
+/// The adaptive connection limit and pause of a site, or the pause of one class of its mail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Shaping {
-    /// What is saved.
+    /// The part of the state that is saved in the store.
     pub(super) limit: SiteLimit,
-    /// Messages since the limit has changed.
+    /// How many messages the site has accepted since the connection limit last changed.
     messages: u32,
 }
 
 impl Shaping {
-    /// Begins with what was saved.
+    /// Starts from the saved limit, or from the initial limit if nothing was saved.
     pub(super) fn new(saved: Option<SiteLimit>) -> Self {
         let first = || SiteLimit {
             connections: INITIAL_CONNECTIONS,
@@ -47,7 +48,8 @@ impl Shaping {
         }
     }
 
-    /// The site has taken a message, which ends its pause. Returns whether it gets more connections, of which there are at most `most`.
+    /// Records that the site has accepted a message, which ends its pause. Returns whether the connection limit has grown. The
+    /// limit grows only up to `most`.
     pub(super) fn note_success(&mut self, most: u32) -> bool {
         self.limit.failures = 0;
         self.limit.until = self.limit.since;
@@ -60,8 +62,9 @@ impl Shaping {
         is_more
     }
 
-    /// The site is throttling this server, or does not answer. Returns whether that is new: connections that had begun before its last failure
-    /// tell nothing more.
+    /// Records that the site throttles this server or does not answer: halves the connection limit, and may start a pause. Returns
+    /// `false` and changes nothing if the connection began before the last recorded failure, because it then brings no new
+    /// information.
     pub(super) fn note_failure(
         &mut self,
         begun: Timestamp,
@@ -70,7 +73,7 @@ impl Shaping {
         wants_long_pause: bool,
     ) -> bool {
         let limit = &mut self.limit;
-        // A failure in the future was noted while the clock was ahead.
+        // A last failure that lies in the future was recorded while the clock was ahead, and does not hide new failures.
         if limit.failures > 0 && begun < limit.since && limit.since <= now {
             return false;
         }
@@ -89,7 +92,7 @@ impl Shaping {
         true
     }
 
-    /// Ends a pause that began before an administrator's retry. Returns whether there was one.
+    /// Ends the current pause if it began before an administrator's `queue retry`. Returns whether a pause was ended.
     pub(super) fn end_pause(&mut self, retried_at: Timestamp, now: Timestamp) -> bool {
         let is_concerned = self.pause(now).is_some_and(|pause| pause.since <= retried_at);
         if is_concerned {
@@ -98,9 +101,9 @@ impl Shaping {
         is_concerned
     }
 
-    /// Why no connection is made now.
+    /// Returns the limit record if the site is paused at the time `now`.
     pub(super) fn pause(&self, now: Timestamp) -> Option<&SiteLimit> {
-        // One that was saved while the clock was ahead does not count.
+        // A pause that begins in the future was saved while the clock was ahead, and does not count.
         Some(&self.limit).filter(|limit| limit.since <= now && now < limit.until)
     }
 }
@@ -116,7 +119,8 @@ mod tests {
     fn a_site_gets_what_it_takes() {
         let mut shaping = Shaping::new(None);
         let mut now = Timestamp::EPOCH + LONGEST_PAUSE;
-        // Messages that are taken, or a failure; the connections after that, and the pause in minutes.
+        // Each step has a number of accepted messages or a failure with its reply, then the expected connection limit and pause in
+        // minutes.
         let (taken, fails) = (Some, None::<u32>);
         let steps = [
             (taken(19), "", 2, 0),
@@ -147,7 +151,7 @@ mod tests {
                 None => {
                     let is_long = asks_for_long_pause(why);
                     assert!(shaping.note_failure(begun, now, why.into(), is_long), "{why}");
-                    // Other connections are told the same.
+                    // The same failure on another connection that was already open changes nothing.
                     assert!(!shaping.note_failure(begun, now, why.into(), is_long));
                 }
             }

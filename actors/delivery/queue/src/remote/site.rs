@@ -1,8 +1,8 @@
-//! A site is a group of servers that limit mail together: those of a provider, or a smart host. This enforces its limit of
-//! connections, saves that limit, and keeps its idle connections.
+//! A site is a group of servers that share their limits for incoming mail: the servers of one provider, or a smart host. This
+//! module enforces and saves a site's connection limit, and keeps its idle connections.
 //!
-//! Forwarded mail leaves one connection to submitted mail, unless there is only one. While submitted mail waits, forwarded mail
-//! sends one message in each of its turns.
+//! Forwarded mail leaves one connection free for submitted mail, unless the limit is one connection. While submitted mail waits,
+//! forwarded mail sends only one message in each of its turns.
 
 use std::sync::Arc;
 
@@ -23,49 +23,52 @@ use super::{
     shaping::Shaping,
 };
 
-/// Queues that use or await connections to one site. More would leave no room for the queues of other sites.
+/// How many deliveries of submitted mail may use or await connections to one site. With more, no room would be left for the queues
+/// of other sites.
 const MAX_DELIVERIES: usize = 128;
 
-/// The same for forwarded mail, which is counted apart so that it cannot crowd out submitted mail.
+/// How many deliveries of forwarded mail may use or await connections to one site. They are counted separately, so that they cannot
+/// crowd out submitted mail.
 const MAX_FORWARDING_DELIVERIES: usize = 80;
 
 pub(super) struct Site {
-    /// With the address of this machine, as sites limit each sender.
+    /// The site's name, followed by our source address if one is configured, because sites limit each sending IP address
+    /// separately.
     name: String,
-    /// Each delivery of submitted mail holds a clone while it waits for a connection.
+    /// Its reference count tells how many deliveries of submitted mail wait for a connection: each holds a clone while it waits.
     waiting_submissions: Arc<()>,
     state: Mutex<SiteState>,
 }
 
 struct SiteState {
     shaping: Shaping,
-    /// The highest limit: `outbound.connections`.
+    /// The upper bound for the connection limit, from the setting `outbound.connections`.
     most: u32,
     connections: Slots,
-    /// Forwarded mail needs one of these before it waits for one of `connections`.
+    /// The slots for forwarded mail, which must get one of these slots before it waits for a slot of `connections`.
     forwarding_share: Slots,
-    /// The most recently used one is last.
+    /// The idle connections with the time of their last use. The most recently used connection is last.
     idle: Vec<(Connection, Instant)>,
 }
 
-/// A semaphore whose size follows a limit.
+/// A semaphore of connection slots that can be resized to follow a changing limit.
 struct Slots {
-    /// Connections that may be used now, whether they are open already or not.
+    /// The unused slots. Each slot allows using one connection, whether that is already open or not.
     free: Arc<Semaphore>,
-    /// Connections that are in use, and those that may be.
+    /// The number of slots, both used and unused.
     total: u32,
 }
 
-/// The permission to use a connection to a site.
+/// The right to use one connection to a site. Dropping the permit frees the slot.
 pub(super) struct Permit {
     pub(super) site: Arc<Site>,
     connection: Option<OwnedSemaphorePermit>,
-    /// `None` for submitted mail.
+    /// The slot from the share for forwarded mail, or `None` for submitted mail.
     forwarding_share: Option<OwnedSemaphorePermit>,
 }
 
 impl Site {
-    /// A site with the limit that was saved for it, if any.
+    /// Creates a site with the connection limit that the store has saved for it, if any.
     pub(super) async fn load(node: &Node, name: String) -> Self {
         let saved = node.read_saved(SITE_LIMITS, SYSTEM_TENANT, &name).await;
         let saved = saved.unwrap_or_else(|error| {
@@ -94,12 +97,12 @@ None
         self.lock().shaping.limit.clone()
     }
 
-    /// Why the site gets no mail now.
+    /// Returns the site's limit record if the site is paused for all mail at the time `now`.
     pub(super) fn pause(&self, now: Timestamp) -> Option<SiteLimit> {
         self.lock().shaping.pause(now).cloned()
     }
 
-    /// Ends a pause that began before an administrator's retry. Returns whether there was one.
+    /// Ends the site's pause if it began before an administrator's `queue retry`. Returns whether a pause was ended.
     pub(super) async fn end_pause(&self, node: &Node, retried_at: Timestamp) -> bool {
         let has_ended = self.lock().shaping.end_pause(retried_at, node.clock.timestamp());
         if has_ended {
@@ -112,14 +115,16 @@ None
         self.state.lock()
     }
 
-    /// Waits for its turn. `None` if too many others of its class do.
+    /// Waits for a free connection slot. Returns `None` at once if too many deliveries of the same class (submitted or forwarded)
+    /// already use or await the site.
     pub(super) async fn permit(self: &Arc<Self>, most: u32, is_forwarded: bool) -> Option<Permit> {
         let (connections, share) = {
             let mut state = self.lock();
             state.most = most;
             state.resize();
 
-            // Each delivery of forwarded mail has a reference to the share, whether it waits or sends.
+            // The reference count gives the number of deliveries of forwarded mail: each holds a reference to the share, whether it
+            // waits or sends.
             let forwarding_users = Arc::strong_count(&state.forwarding_share.free) - 1;
             let is_crowded = if is_forwarded {
                 forwarding_users >= MAX_FORWARDING_DELIVERIES
@@ -162,7 +167,8 @@ None
         Some(idle.remove(place).0)
     }
 
-    /// An idle connection that must be closed before another one is opened.
+    /// Removes the oldest idle connection if opening a new connection would otherwise exceed the site's limit. The caller closes
+    /// it.
     pub(super) fn take_surplus(&self) -> Option<Connection> {
         let mut state = self.lock();
         let has_surplus = state.idle.len() > state.connections.free.available_permits();
@@ -177,7 +183,7 @@ None
         self.lock().idle.push((connection, Instant::now()));
     }
 
-    /// Removes the connections that were not used since then.
+    /// Removes and returns the idle connections that have not been used after `since`.
     pub(super) fn take_unused(&self, since: Instant) -> Vec<Connection> {
         let idle = &mut self.lock().idle;
         let count = idle.partition_point(|(_, used)| *used <= since);
@@ -188,7 +194,8 @@ None
         self.lock().idle.len()
     }
 
-    /// The site has accepted a message. A reduced limit that was saved is deleted. Returns whether there was one.
+    /// Records that the site has accepted a message, and deletes the reduced limit that earlier failures have saved. Returns
+    /// whether there were such failures.
     pub(super) async fn note_success(&self, node: &Node) -> bool {
         let had_failed = {
             let mut state = self.lock();
@@ -207,7 +214,7 @@ None
         had_failed
     }
 
-    /// The site has throttled a connection that was leased at `begun`, or has not answered it.
+    /// Records that the site has throttled or not answered a connection that was leased at `begun`, and saves the reduced limit.
     pub(super) async fn note_failure(
         &self,
         node: &Node,
@@ -264,7 +271,7 @@ impl Slots {
         }
     }
 
-    /// Follows the limit. Connections above it end with their lease.
+    /// Changes the number of slots to `limit`. Surplus slots that are in use disappear when their leases end.
     fn resize(&mut self, limit: u32) {
         match limit.checked_sub(self.total) {
             Some(more) => self.free.add_permits(more as usize),
@@ -273,7 +280,7 @@ impl Slots {
         self.total = self.total.max(limit);
     }
 
-    /// Frees a slot, or removes it if there are more than the limit.
+    /// Returns a slot to the semaphore, or removes the slot if there are more slots than `limit`.
     fn give_back(&mut self, slot: Option<OwnedSemaphorePermit>, limit: u32) {
         if let Some(slot) = slot
             && self.total > limit
@@ -285,7 +292,7 @@ impl Slots {
 }
 
 impl Permit {
-    /// Whether forwarded mail has this permit while submitted mail waits for one.
+    /// Whether this permit belongs to forwarded mail while submitted mail is waiting for a permit.
     pub(super) fn holds_up_submissions(&self) -> bool {
         self.forwarding_share.is_some() && Arc::strong_count(&self.site.waiting_submissions) > 1
     }

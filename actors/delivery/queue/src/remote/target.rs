@@ -1,6 +1,7 @@
-//! Where a message goes next, and how: by the route of the configuration, or else to the mail servers of the recipient's domain.
+//! Turns a message's route into its next hop: the server and the settings for connecting to it. Without a configured route, mail
+//! goes to the MX hosts of the recipient's domain.
 //!
-//! The first route that exists is used whole. Routes are not merged, so each means the same whatever others there are.
+//! The first matching route is used as a whole. Routes are not merged, so a route means the same whatever other routes exist.
 
 use std::{net::IpAddr, path::PathBuf};
 
@@ -29,30 +30,30 @@ use crate::replies::{RefusalCause, block_texts::is_block};
 /// The status when no server could be connected to. RFC 3463 §3.5
 pub(crate) const NO_ANSWER: EnhancedCode = EnhancedCode::new(4, 4, 1);
 
-/// The status of mail that a route refuses. RFC 3463 §3.8
+/// The enhanced status code for mail that a `reject` route refuses. RFC 3463 §3.8
 const REFUSED: EnhancedCode = EnhancedCode::new(5, 7, 1);
 
-/// The field before the signatures of a message that must arrive even if TLS fails. RFC 8689 §5
+/// The header field that this server puts before the signatures of a message that must arrive even if TLS fails. RFC 8689 §5
 pub(crate) const TLS_OPTIONAL_FIELD: &str = "TLS-Required: No\r\n";
 
-/// Why a message cannot be sent on.
+/// The error when no server can be reached for a message, or its route forbids sending it.
 #[derive(Clone)]
 pub(crate) struct Unreachable {
-    /// With class 5 it never can.
+    /// The enhanced status code. Class 5 means that the message can never be sent, and so bounces.
     pub(crate) status: EnhancedCode,
-    /// The reason.
+    /// The category and the text of the error, for trails and `queue why`.
     pub(crate) why: Reason,
-    /// When the next attempt makes sense, if that is known.
+    /// The earliest time at which another attempt makes sense, if that is known.
     pub(crate) until: Option<Timestamp>,
-    /// A server that has refused the address of this one, and its reply.
+    /// The host name and the reply of a server that has blocked our IP address, if there was one.
     pub(crate) block: Option<(String, String)>,
-    /// The limit of a site whose end makes an earlier attempt worthwhile.
+    /// The site limit that holds the message back. If that limit ends early, an earlier attempt is worthwhile.
     pub(crate) awaited: Option<Box<AwaitedLimit>>,
-    /// A server that has refused the session for the reverse name of this one.
+    /// A server that refused the session because of our reverse DNS, if there was one.
     pub(crate) reverse_name: Option<Box<RefusedSession>>,
 }
 
-/// A refusal in the greeting or after EHLO.
+/// A server's refusal of a whole SMTP session, in its greeting or in its reply to EHLO.
 #[derive(Clone)]
 pub(crate) struct RefusedSession {
     pub(crate) host: String,
@@ -88,7 +89,8 @@ impl Unreachable {
         }
     }
 
-    /// All servers have failed. `kind` is that of the last SMTP session, if there was one.
+    /// Builds the error after all servers have failed. `kind` is the failure category of the last SMTP session, if any session
+    /// began.
     pub(super) fn all_failed(kind: Option<ReasonKind>, failures: &[HostFailure]) -> Self {
         let kind = kind.unwrap_or(match failures.last().map(|last| &last.why) {
             Some(HostError::Dns(_)) => ReasonKind::Dns,
@@ -113,7 +115,7 @@ impl Unreachable {
         }
     }
 
-    /// A new source address has reached its daily limit.
+    /// Builds the error for a new source address that has reached its daily warm-up limit.
     pub(super) fn spent(source: &MailSource, until: Timestamp) -> Self {
         let reason =
             format!("mail is sent from a new address, {source}, which has sent its messages of today");
@@ -123,7 +125,7 @@ impl Unreachable {
         }
     }
 
-    /// The site gets none of this mail for a while.
+    /// Builds the error for mail of a class for which the site is paused.
     pub(super) fn paused(site: &str, traffic: Traffic<'_>, limit: SiteLimit) -> Self {
         let reason = format!(
             "{site} gets no {traffic} until {}, because of: {}",
@@ -152,58 +154,58 @@ impl From<RouteError> for Unreachable {
     }
 }
 
-/// What decides about the route of a message, beside the settings.
+/// The facts about a message that, together with the settings, decide its route.
 #[derive(Clone, Copy)]
 pub struct RouteFacts<'e> {
-    /// The domain of the recipients.
+    /// The domain of the recipients, which selects a route by destination.
     pub domain: &'e DomainName,
-    /// The sender whose route it takes; usually its return path.
+    /// The sender address that selects a route by sender. This is usually the return path.
     pub sender: &'e ReversePath,
-    /// The name of the tenant.
+    /// The name of the message's tenant, which selects a route by tenant.
     pub tenant: &'e str,
-    /// The header fields that are sent before the message; they may say `TLS-Required: No`.
+    /// The header fields that are sent before the stored text. They may begin with `TLS-Required: No`.
     pub signatures: &'e [u8],
-    /// The message, which keeps its source address over all attempts.
+    /// The id of the message. The source address is derived from the id, so that all attempts use the same address.
     pub message: MessageId,
 }
 
-/// What happens to a message next.
+/// The place to which a message's route sends it next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NextHop {
-    /// It is sent to a server.
+    /// The message is sent to a server by SMTP or LMTP.
     Server(Box<Target>),
-    /// It is written into a Maildir. The path has placeholders for the recipient.
+    /// The message is written into a Maildir. The path has placeholders for the recipient.
     Maildir(PathBuf),
-    /// It is deleted.
+    /// The message is discarded without a bounce.
     Discard,
 }
 
-/// A server, and how mail is sent to it. Messages with equal targets can share connections.
+/// A destination server with all settings for sending mail to it. Messages with equal targets can share connections.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Target {
-    /// The server.
+    /// Where to connect: the MX hosts of a domain, a smart host, or a Unix socket.
     pub(crate) server: ServerChoice,
-    /// The name in EHLO, and the addresses of this machine.
+    /// Our side of the connection: the name in EHLO, and the local IP addresses to connect from.
     pub(crate) source: MailSource,
     tls: TlsRequired,
-    /// Whether TLS begins before the greeting.
+    /// Whether TLS begins before the greeting (implicit TLS), rather than with STARTTLS.
     pub(crate) has_implicit_tls: bool,
-    /// Whether the server speaks LMTP, and so answers a message for each recipient.
+    /// Whether the server speaks LMTP, and so replies to a message once for each recipient.
     pub(crate) is_lmtp: bool,
-    /// Whether it gets only one of our DKIM signatures.
+    /// Whether the server gets only one of our DKIM signatures, because some smart hosts refuse a second signature.
     pub(crate) takes_one_signature: bool,
-    /// Whether it takes forwarded mail only with one of our addresses in From.
+    /// Whether the server accepts forwarded mail only with one of our own addresses in From.
     pub(crate) rewrites_from: bool,
-    /// Whether it stands in for servers that block this one.
+    /// Whether this target is the fallback route, used because the domain's own servers block our IP address.
     pub(crate) is_fallback: bool,
-    /// Whether a user has named the server for a connected account.
+    /// Whether the server is the provider of a connected account, which a user has chosen.
     pub(crate) is_provider: bool,
     ca_file: Option<PathBuf>,
     ignores_policies: bool,
     login: Option<Login>,
 }
 
-/// The account of this server on a smart host.
+/// The credentials with which this server logs in to a smart host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Login {
     name: String,
@@ -211,7 +213,7 @@ struct Login {
     mechanism: Option<LoginMechanism>,
 }
 
-/// Where the proof comes from that the account may be used.
+/// The source of the secret for logging in to a smart host: a password or an OAuth token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Proof {
     Password(SecretReference),
@@ -257,10 +259,11 @@ impl Login {
 }
 
 impl NextHop {
-    /// Follows the route of a message. `is_spent` tells whether a source address has reached its daily limit.
+    /// Determines the next hop from a message's route. `is_spent` tells whether a source address has reached its daily warm-up
+    /// limit.
     ///
     /// # Errors
-    /// [`Unreachable`] if a route refuses the message.
+    /// Fails if the route rejects the message or names an invalid host.
     pub(crate) fn find(
         config: &Config,
         route: Option<&RouteConfig>,
@@ -289,7 +292,8 @@ impl NextHop {
     }
 }
 
-/// The source address of a message. It follows from the id, because servers that greylist want each attempt from the same address.
+/// Chooses the source address for a message, skipping addresses that have reached their warm-up limit. The choice is derived from
+/// the message id, because greylisting servers want each attempt to come from the same address.
 fn choose_source(
     config: &Config,
     route: Option<&RouteConfig>,
@@ -345,7 +349,7 @@ impl Target {
             _ => target.tls,
         });
 
-        // A forged MX record must not choose a route that turns DANE and MTA-STS off.
+        // A route that was chosen by MX host never turns off DANE and MTA-STS, because a forged MX record could choose that route.
         let is_by_mx = config
             .routes
             .iter()
@@ -372,7 +376,8 @@ impl Target {
         Ok(target)
     }
 
-    /// The server of a connected account. The login is left out, because the password must not outlive the connection.
+    /// Creates the target for the provider of a connected account. The login is left out, because the password must not outlive the
+    /// connection.
     pub(super) fn of_provider(config: &Config, host: ServerName<'static>, server: &ProviderServer) -> Self {
         let source = config.outbound.sources.first().cloned();
         Self {
@@ -394,7 +399,7 @@ impl Target {
         }
     }
 
-    /// How to connect. `is_last` tells that mail is returned if that fails.
+    /// Builds the settings for one attempt to connect. `is_last` says that mail will bounce if this attempt fails.
     pub(crate) fn attempt(&self, config: &Config, is_last: bool) -> AttemptSettings {
         let listeners = config.listeners.values().flat_map(|listener| &listener.bind);
         let mut own_names = Vec::from_iter(config.hostnames().into_iter().cloned());
@@ -418,7 +423,8 @@ impl Target {
         }
     }
 
-    /// The client that verifies the server's certificate. Blocks for a moment if the route names a file.
+    /// Returns the TLS client that verifies the server's certificate. If the route has a `ca_file`, this does a short blocking read
+    /// of that file.
     pub(crate) fn tls_client(&self, connector: &Connector) -> Result<TlsClient, Unreachable> {
         let Some(path) = &self.ca_file else {
             return Ok(connector.tls.clone());
@@ -427,15 +433,15 @@ impl Target {
             .map_err(|error| Unreachable::temporary(ReasonKind::Tls, error))
     }
 
-    /// The mechanism of AUTH that its route prescribes.
+    /// The SASL mechanism that the route prescribes for AUTH, if any.
     pub(crate) fn mechanism(&self) -> Option<&'static str> {
         Some(self.login.as_ref()?.mechanism?.as_str())
     }
 
-    /// The settings of the SMTP session.
+    /// Builds the SMTP client's settings for a session with this target, including the login.
     ///
     /// # Errors
-    /// [`Unreachable`] if there is no password or token.
+    /// Fails if the password cannot be read or no OAuth token can be obtained.
     pub(crate) async fn session(&self, connector: &Connector) -> Result<ClientSettings, Unreachable> {
         let login = match &self.login {
             None => None,
@@ -453,7 +459,7 @@ impl Target {
         })
     }
 
-    /// Called when the server has refused the log-in: a token may have been revoked.
+    /// Drops the cached OAuth token after the server has refused the login, because the token may have been revoked.
     pub(crate) async fn forget_token(&self, connector: &Connector) {
         if let Some(Proof::Token(source)) = self.login.as_ref().map(|login| &login.proof) {
             connector.tokens.forget(source).await;

@@ -34,11 +34,11 @@ use tokio::{
 use super::{pool::keeper::PoolKeeper, *};
 use crate::scheduler::{self, Scheduler};
 
-/// Far more than loopback needs, as the machine may be busy.
+/// The timeout for each wait. It is far more than loopback needs, because the machine may be busy.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// What a mail server replies to a line of a connection, which have numbers: nothing if it is empty; `None` closes the connection. After `220` it is
-/// closed, too: then the handshake fails.
+/// Gives the fake mail server's reply to a line, from the connection's number and the line. An empty reply sends nothing, and
+/// `None` closes the connection. The connection is also closed after `220`, so that the TLS handshake fails.
 type Answer = fn(usize, &str) -> Option<&'static str>;
 
 /// The replies of a server that takes everything.
@@ -51,7 +51,7 @@ fn usual(line: &str) -> Option<&'static str> {
     })
 }
 
-/// Serves connections one after the other or at once, and tells all lines with the number of their connection.
+/// Runs the fake mail server, and reports each received line to `lines` with the number of its connection.
 async fn serve(listener: TcpListener, answer: Answer, lines: mpsc::UnboundedSender<String>) {
     for number in 0..=usize::MAX {
         let (stream, _) = listener.accept().await.unwrap();
@@ -112,7 +112,7 @@ struct Test {
     fixture: Fixture,
     pool: ConnectionPool,
     changes: Changes,
-    /// Of the last group, those that no test has waited for.
+    /// The changes of the last committed group that the test has not consumed yet.
     committed: Vec<Change>,
     config: Config,
     lines: mpsc::UnboundedReceiver<String>,
@@ -205,7 +205,7 @@ impl Test {
         (running, queues, address)
     }
 
-    /// Waits for the next change of a kind.
+    /// Waits for the next committed change that satisfies `is_it`.
     async fn until(&mut self, is_it: impl Fn(&Change) -> bool) {
         let wait = async {
             loop {

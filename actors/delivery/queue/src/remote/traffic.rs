@@ -1,4 +1,4 @@
-//! Which mail a refusal holds back at a site. Pure code.
+//! Decides which other mail for a site is paused after a refusal. Does no I/O.
 //!
 //! | refusal of | for submitted mail | for forwarded mail |
 //! |---|---|---|
@@ -6,8 +6,8 @@
 //! | the sending domain | the mail of that domain | the forwarded mail of that domain |
 //! | the address of this server | all mail | all forwarded mail |
 //!
-//! Strangers decide what is forwarded, so no answer to such mail may reach the mail of users. They also cause bounces, automatic
-//! replies and reports, which therefore count as forwarded mail here.
+//! Strangers decide what is forwarded, so no reply to forwarded mail may affect the users' own mail. Strangers also cause bounces,
+//! automatic replies and reports, which therefore count as forwarded mail here.
 
 use std::fmt;
 
@@ -16,28 +16,28 @@ use store::record::outbound::SiteLimit;
 
 use crate::replies::{Judgement, Scope};
 
-/// What decides about the pauses that apply to a message.
+/// The facts about a message that decide which of a site's pauses apply to it.
 #[derive(Clone, Copy)]
 pub(super) struct Origin<'m> {
     pub(super) is_forwarded: bool,
-    /// The domain of the return path, unless that is empty.
+    /// The domain of the return path, or `None` for the null return path.
     pub(super) domain: Option<&'m DomainName>,
-    /// The time of the last `queue retry` for this message or its destination. A retry ends the pauses that began before it.
+    /// The time of the last `queue retry` for this message or its destination. That command ends the pauses that began before it.
     pub(super) retried_at: Option<Timestamp>,
 }
 
-/// A part of the mail for a site that is paused together.
+/// A class of mail for a site that can be paused as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Traffic<'m> {
     All,
     Forwarded,
-    /// Mail whose return path is in a domain.
+    /// All mail whose return path is in this domain.
     OfDomain(&'m DomainName),
     ForwardedOfDomain(&'m DomainName),
 }
 
 impl<'m> Origin<'m> {
-    /// The parts that the message belongs to, other than [`Traffic::All`].
+    /// The classes of mail to which the message belongs, other than [`Traffic::All`].
     pub(super) fn parts(self) -> impl Iterator<Item = Traffic<'m>> {
         let mut parts = Vec::from_iter(self.domain.map(Traffic::OfDomain));
         if self.is_forwarded {
@@ -56,11 +56,12 @@ impl<'m> Origin<'m> {
         }
     }
 
-    /// The mail that a refusal of this message counts against, if it concerns other messages at all.
+    /// The class of mail that a refusal of this message counts against. Returns `None` if the refusal concerns no other messages.
     pub(super) fn blamed_by(self, refusal: Judgement) -> Option<Traffic<'m>> {
         match refusal.scope {
             Scope::ServerAddress if refusal.is_throttled => Some(self.widest()),
-            // A failed check, such as that of a signature, says nothing about the next message of the domain.
+            // A failed sender check, such as a broken DKIM signature, pauses nothing: it says nothing about the domain's next
+            // message.
             Scope::SenderDomain if refusal.status.class == 4 && refusal.cause.is_none() => {
                 if self.is_forwarded {
                     Some(self.domain.map_or(Traffic::Forwarded, Traffic::ForwardedOfDomain))
@@ -74,7 +75,7 @@ impl<'m> Origin<'m> {
 }
 
 impl Traffic<'_> {
-    /// The name under which the pause of this mail at a site is saved.
+    /// The store key under which the pause of this class of mail at `site` is saved.
     pub(super) fn name_at(self, site: &str) -> String {
         match self {
             Self::All => site.to_owned(),
@@ -85,7 +86,7 @@ impl Traffic<'_> {
     }
 }
 
-/// Whether a result of [`Traffic::name_at`] stands for all mail of a site.
+/// Whether a name from [`Traffic::name_at`] stands for all mail to a site, rather than for one class of mail.
 pub(super) fn is_whole_site(name: &str) -> bool {
     !name.contains('/')
 }
@@ -101,10 +102,10 @@ impl fmt::Display for Traffic<'_> {
     }
 }
 
-/// A limit as it was when a queue began to wait for it.
+/// A copy of a site's limit, taken when a queue began to wait for that limit.
 #[derive(Clone)]
 pub(crate) struct AwaitedLimit {
-    /// From [`Traffic::name_at`](crate::remote::traffic::Traffic::name_at).
+    /// The name under which the limit is saved, from [`Traffic::name_at`].
     pub(crate) name: String,
     pub(crate) limit: SiteLimit,
 }

@@ -1,7 +1,8 @@
-//! The results of attempts that the store has not committed yet.
+//! Tracks the results of delivery attempts that the store has not committed yet.
 //!
-//! A delivery sends its next message while the store syncs, so a slow disk leaves many results waiting. If the queue dies then,
-//! they must not be withdrawn, and its successor must not read the spool before they are in it. Either would send those messages again.
+//! A delivery sends its next message while the store syncs, so a slow disk leaves many results waiting. If the queue dies then, the
+//! results must not be cancelled, and the restarted queue must not read the spool before they are committed. Either mistake would
+//! send those messages again.
 
 use std::collections::{HashMap, hash_map::Entry};
 
@@ -9,12 +10,13 @@ use message::id::MessageId;
 use store::propose::{Answer, ProposeError};
 use tokio::sync::watch;
 
-/// How many results wait for each message. It outlives the queues; clones share it.
+/// Counts the uncommitted delivery results of each message. The counts outlive the queues, and clones share them.
 #[derive(Clone, Default)]
 pub(super) struct UncommittedResults(watch::Sender<HashMap<MessageId, usize>>);
 
 impl UncommittedResults {
-    /// Waits for the answer of the store in a task of its own, which goes on if the returned future is dropped.
+    /// Awaits the store's answer for a delivery result in a separate task, which keeps running even if the returned future is
+    /// dropped.
     pub(super) fn track<F>(
         &self,
         message: MessageId,
@@ -23,7 +25,7 @@ impl UncommittedResults {
     where
         F: Future<Output = Answer> + Send + 'static,
     {
-        // Nobody waits for a count to grow, so nobody is woken.
+        // Returning `false` wakes no watcher: watchers only wait for counts to reach zero.
         self.0.send_if_modified(|counts| {
             *counts.entry(message).or_default() += 1;
             false
@@ -42,10 +44,10 @@ impl UncommittedResults {
         async move { task.await.unwrap_or(Err(ProposeError::Unknown)) }
     }
 
-    /// Waits until the store has answered for all results of these messages.
+    /// Waits until the store has answered for all pending results of these messages.
     pub(super) async fn wait_for(&self, messages: &[MessageId]) {
         let mut changes = self.0.subscribe();
-        // This cannot fail, because `self` keeps the channel open.
+        // Waiting cannot fail, because `self` keeps the channel open.
         let _ = changes
             .wait_for(|counts| messages.iter().all(|message| !counts.contains_key(message)))
             .await;

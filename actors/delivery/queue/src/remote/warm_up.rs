@@ -1,7 +1,7 @@
-//! IP warm-up: a new source address may send `outbound.warm_up` messages on its first day, and twice as many on each further one.
+//! IP warm-up: a new source address may send `outbound.warm_up` messages on its first day, and the limit doubles each day.
 //!
-//! It is off by default, because a server that migrates keeps an address that is new only to us. The first use of each
-//! address is always remembered, so that turning it on does not limit the older ones.
+//! Warm-up is off by default, because a migrated server keeps an address that is new only to this program. The first use of each
+//! address is always recorded, so that turning warm-up on later does not limit older addresses.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -16,18 +16,18 @@ use store::{
     record::outbound::SourceAddress,
 };
 
-/// Source addresses that are remembered.
+/// How many saved source addresses are loaded from the store.
 const MAX_SOURCES: usize = 1024;
 
-/// Messages of a new source address after which their number is saved: a crash forgets at most so many.
+/// A source address's daily count is saved after this many messages, so a crash loses at most this many from the count.
 const SAVE_EVERY: u32 = 20;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// After so many days, the limit of a source address does not matter any more.
+/// The daily limit stops doubling after this many days, when it is too high to matter.
 const MAX_DOUBLINGS: u32 = 31;
 
-/// The age of each source address, and how much it has sent today.
+/// The warm-up state of each source address: when it was first used, and how many messages it has sent today.
 #[derive(Default)]
 pub(super) struct WarmUp(Mutex<HashMap<String, SourceAddress>>);
 
@@ -46,19 +46,21 @@ impl WarmUp {
         Ok(())
     }
 
-    /// When a source may send again, if it has reached its limit of today. `first` is the limit of the first day; 0 is none.
+    /// If a source has reached today's warm-up limit, returns when it may send again. `first` is the limit for the first day, and 0
+    /// turns warm-up off.
     pub(super) fn spent_until(&self, source: &MailSource, first: u32, clock: Clock) -> Option<Timestamp> {
         if first == 0 {
             return None;
         }
 
-        // The days of an address are counted in steady time, but the queue waits by the system's.
+        // An address's days are counted in steady time, but the queue waits by the system time, so convert the result.
         let now = clock.steady();
         let until = spent_until(self.lock().get(&source_name(source))?, first, now)?;
         Some(clock.timestamp() + until.since(now))
     }
 
-    /// Counts a message. The age of an address is saved even without a limit, which may be set later.
+    /// Counts a sent message for its source address. The address's first use is saved even while warm-up is off, because it may be
+    /// turned on later.
     pub(super) async fn count(&self, node: &Node, source: &MailSource, first: u32) {
         let name = source_name(source);
         let now = node.clock.steady();
@@ -82,7 +84,7 @@ impl WarmUp {
     }
 }
 
-/// The first address of a source.
+/// The store key of a mail source, which is its first IP address.
 fn source_name(source: &MailSource) -> String {
     let first = source.addresses.first();
     first.map_or_else(|| "chosen by the system".to_owned(), ToString::to_string)
@@ -100,7 +102,7 @@ fn spent_until(address: &SourceAddress, first: u32, now: Timestamp) -> Option<Ti
 }
 
 fn count_sent(address: &mut SourceAddress, now: Timestamp) {
-    // If the first use was noted while the clock was ahead, the first day would not end.
+    // Correct a first use that was recorded while the clock was ahead. Otherwise the first day would not end.
     address.since = address.since.min(now);
     let day = day_of(address, now);
     let before = if address.day == day { address.sent } else { 0 };
@@ -108,7 +110,7 @@ fn count_sent(address: &mut SourceAddress, now: Timestamp) {
     address.sent = before.saturating_add(1);
 }
 
-/// The days that an address is in use.
+/// The number of whole days since a source address was first used.
 fn day_of(address: &SourceAddress, now: Timestamp) -> u32 {
     (now.since(address.since).as_secs() / DAY.as_secs()) as u32
 }

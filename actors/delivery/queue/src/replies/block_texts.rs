@@ -1,17 +1,20 @@
-//! Recognises refusals of the sending address. They have no status code of their own, so their words decide. Pure code.
+//! Recognises SMTP replies that block the sending IP address. Such replies have no status code of their own, so their wording
+//! decides. Does no I/O.
 
-/// A provider or a block list that removes an address on request.
+/// A mail provider or a DNS blocklist that delists an IP address on request.
 #[derive(Debug)]
 pub struct Blocker {
-    /// Its name.
+    /// The name of the provider or blocklist, for display.
     pub name: &'static str,
-    /// Where to ask. It is never taken from a reply, which anybody can write.
+    /// The web page or mail address at which to request delisting. It is never taken from a reply, because anybody can write a
+    /// reply.
     pub page: &'static str,
-    /// Its replies have one of these, in lower case.
+    /// Lower-case phrases, any of which identifies this provider or blocklist in a reply.
     words: &'static [&'static str],
 }
 
-/// The lists come first: a provider that names one cannot remove the address itself.
+/// The known blocklists and providers. Blocklists come first, because a provider that cites a blocklist cannot delist the address
+/// itself.
 const BLOCKERS: &[Blocker] = &[
     Blocker {
         name: "Spamhaus",
@@ -116,7 +119,7 @@ const BLOCKERS: &[Blocker] = &[
     },
 ];
 
-/// Each of these means a block by itself.
+/// Phrases that, on their own, show that a reply blocks our IP address.
 const BLOCK_PHRASES: &[&str] = &[
     "(s3140)",
     "(s3150)",
@@ -137,35 +140,35 @@ const BLOCK_PHRASES: &[&str] = &[
     "none/bad reputation",
     "to clarify.)",
     "mta's poor reputation",
-    // GoDaddy
+    // Phrases in the replies of GoDaddy.
     "blocked for attempting to",
     "blocked for the day",
     "exploits block list",
     "policy block list",
     "rbl reject",
-    // MXroute
+    // Phrases in the replies of MXroute.
     "not allowed from this range",
     "your ip is generating",
     "your ip is sending excessive",
     "your ip address is flooding",
-    // Mimecast, WEB.DE and Titan
+    // Phrases in the replies of Mimecast, WEB.DE and Titan.
     "ip reputation - (reject)",
     "restrictions (ip based)",
     "sender ip rejected",
-    // Proofpoint, Barracuda, Cloudmark and SpamCop
+    // Phrases in the replies that cite Proofpoint, Barracuda, Cloudmark and SpamCop.
     "blocked - see https://ipcheck.proofpoint.com",
     "barracudanetworks.com/reputation",
     "listed on cloudmark",
     "poor reputation on cloudmark",
     "bl.spamcop.net",
-    // Trend Micro and Sophos
+    // Phrases in the replies that cite Trend Micro and Sophos.
     "mail-abuse.com/cgi-bin/lookup",
     "rbl-plus.mail-abuse.",
     "matches (ers)",
     "xgemail_0004",
 ];
 
-/// Each of these does if the reply speaks of an IP address.
+/// Phrases that show a block only if the reply also mentions an IP address.
 const LISTING_PHRASES: &[&str] = &[
     "blocked using",
     "blocked - see",
@@ -192,7 +195,8 @@ const LISTING_PHRASES: &[&str] = &[
     "open proxy",
 ];
 
-/// With one of these it is about a domain, the content, a recipient or a rate, or about a list that refuses the receiver's query.
+/// Phrases that show that a listing is not about our IP address. The reply then concerns a domain, the content, a recipient or a
+/// rate limit, or a blocklist that has refused the receiver's query.
 const OTHER_CAUSES: &[&str] = &[
     "dbl",
     "uribl",
@@ -219,9 +223,9 @@ const OTHER_CAUSES: &[&str] = &[
     "not listed",
 ];
 
-/// Whether a refusal, with its code, is one of the address of this server.
+/// Whether an SMTP refusal, given with its reply code, blocks this server's IP address.
 pub(crate) fn is_block(reply: &str) -> bool {
-    // Replies repeat the addresses of the envelope, which the sender chooses.
+    // Ignore mail addresses: replies repeat the envelope addresses, into which a sender could write the words of a block.
     let text = normalise_reply(reply, |word| !word.contains('@'));
     if text.contains(" 5.1.1 ") {
         return false;
@@ -229,7 +233,7 @@ pub(crate) fn is_block(reply: &str) -> bool {
     if has_any(&text, BLOCK_PHRASES) {
         return true;
     }
-    // With a 4xx code the same words ask for less mail.
+    // This phrase means a block only with the code 550. With a 4xx code it asks for a lower sending rate.
     if text.contains(" 550 ") && text.contains("originating from your ip") {
         return true;
     }
@@ -246,7 +250,7 @@ pub(crate) fn is_block(reply: &str) -> bool {
 }
 
 impl Blocker {
-    /// Who is behind a refusal, or behind the zone of a DNS list.
+    /// Finds the provider or blocklist that an SMTP refusal or the zone of a DNS blocklist names.
     pub fn named_in(text: &str) -> Option<&'static Self> {
         let text = normalise_reply(text, |_| true);
         BLOCKERS.iter().find(|blocker| has_any(&text, blocker.words))
@@ -257,7 +261,8 @@ fn has_any(text: &str, phrases: &[&str]) -> bool {
     phrases.iter().any(|phrase| text.contains(phrase))
 }
 
-/// The wanted words in lower case, without the marks and status codes between the lines: a line can end anywhere in a sentence.
+/// Joins the lines of a reply into one lower-case string of the words that satisfy `is_wanted`. Line separators and repeated status
+/// codes are dropped, because a line can end in the middle of a phrase.
 fn normalise_reply(reply: &str, is_wanted: fn(&str) -> bool) -> String {
     let mut text = " ".to_owned();
     for line in reply.split(" / ") {

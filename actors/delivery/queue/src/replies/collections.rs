@@ -1,5 +1,5 @@
-//! Compares the reading of refusals with public collections of replies, which are not in the repository.
-//! "Replies of other servers" in `docs/reference/smtp.md` says how to run it.
+//! A test that compares our classification of refusals with public collections of SMTP replies, which are not in the repository.
+//! "Replies of other servers" in `docs/reference/smtp.md` says how to run the test.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -13,7 +13,8 @@ use smtp::client::{ClientPhase, ReplyReader};
 
 use super::{Scope, judge, tests::assert_known_words_stand_for};
 
-/// Writes `readings.tsv`, with a reading and a reply on each line. A corrected copy of it is `labels.tsv`.
+/// Writes `readings.tsv`, with our classification and the reply on each line. If there is a corrected copy of that file named
+/// `labels.tsv`, compares the two.
 #[test]
 #[ignore = "needs checkouts of the public collections in the directory REPLY_COLLECTIONS"]
 fn compare_with_public_collections() {
@@ -68,9 +69,10 @@ fn print_comparison(readings: &BTreeMap<String, &str>, labels: &str) {
     );
 }
 
-/// What follows from a reply to RCPT. The collections do not say which command was refused.
+/// Classifies a reply as "address", "wait", "suppress" or "bounce". The collections do not say which command was refused, so RCPT
+/// is assumed.
 fn reading(reply: &str) -> &'static str {
-    // The lines of a reply were joined, each with its code.
+    // The collections have joined multi-line replies into one line, keeping each line's code. Remove the repeated codes.
     let (code, text) = reply.split_at(3);
     let text = text.replace(&format!(" {code}-"), " ");
     let line = format!("{code} {}\r\n", text.trim_start_matches([' ', '-']));
@@ -90,7 +92,8 @@ fn reading(reply: &str) -> &'static str {
     }
 }
 
-/// The replies that begin with a code, each on one line. Of those that differ only in addresses, links and numbers, the first is kept.
+/// Returns the replies that begin with an error code, each on one line. Of replies that differ only in addresses, links and
+/// numbers, only the first is kept.
 fn distinct(replies: &[String]) -> Vec<String> {
     let mut seen = HashSet::new();
     let mut kept = Vec::new();
@@ -121,7 +124,7 @@ fn distinct(replies: &[String]) -> Vec<String> {
     kept
 }
 
-/// Each file lists providers, and each of those its replies.
+/// Reads the replies from a directory of JSON files. Each file lists providers, each with its responses.
 fn documented_replies(directory: &Path) -> Vec<String> {
     let mut replies = Vec::new();
     for text in texts_in(directory) {
@@ -135,7 +138,7 @@ fn documented_replies(directory: &Path) -> Vec<String> {
     replies
 }
 
-/// The values of the Diagnostic-Code fields in bounces.
+/// Reads the SMTP replies from the Diagnostic-Code fields of the bounce messages in a directory.
 fn quoted_replies(directory: &Path) -> Vec<String> {
     let mut replies = Vec::new();
     for text in texts_in(directory) {
@@ -150,7 +153,7 @@ fn quoted_replies(directory: &Path) -> Vec<String> {
     replies
 }
 
-/// In the order of the files' names.
+/// Reads the contents of all files in a directory, sorted by file name.
 fn texts_in(directory: &Path) -> Vec<String> {
     let mut paths = Vec::from_iter(
         fs::read_dir(directory)

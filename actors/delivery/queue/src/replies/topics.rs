@@ -1,21 +1,21 @@
-//! Finds out what the text of a refusal speaks of. Pure code.
+//! Detects the topics that the text of an SMTP refusal mentions, such as a full mailbox or SPF. Does no I/O.
 //!
-//! Each topic is shown by a single phrase. So the phrases that were found can stand for a text that must not be kept.
+//! A single phrase is enough to show a topic. So the phrases that were found can replace a reply text that must not be kept.
 
-/// Something that a refusal can speak of.
+/// A subject that the text of an SMTP refusal can mention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topic {
-    /// An address does not exist or is closed.
+    /// The reply says that an address does not exist or is closed.
     NoSuchAddress,
-    /// A domain does not exist or takes no mail.
+    /// The reply says that a domain does not exist or accepts no mail.
     NoSuchDomain,
     MailboxFull,
-    /// The cause will go away, or is a fault of the server.
+    /// The reply says that the cause is temporary, or is a fault of the server.
     Passing,
     TooManyRecipients,
-    /// Too much mail, without saying whose.
+    /// The reply complains of too much mail, without saying whose mail.
     Rate,
-    /// A limit that a new connection resets.
+    /// The reply names a limit for each session, which a new connection resets.
     PerSession,
     /// The server wants fewer connections, or less mail from this IP address.
     ClientLimit,
@@ -26,16 +26,17 @@ pub(super) enum Topic {
     Recipient,
     Content,
     Spam,
-    /// The header is wrong. Such a reply can name the field DKIM-Signature.
+    /// The reply says that the message's header is malformed. Such a reply can name the field DKIM-Signature without reporting a
+    /// DKIM failure.
     Malformed,
-    /// The name that this server gives in HELO or EHLO.
+    /// The reply mentions the name that this server gives in HELO or EHLO.
     HelloName,
-    /// The server passes no mail on for this client or to this domain.
+    /// The server refuses to relay mail for this client or to this domain.
     Relaying,
-    /// The server has asked another one about an address, usually the sender's, and quotes the answer.
+    /// The server has asked another server to verify an address, usually the sender's (a callout), and quotes that server's answer.
     Callout,
 
-    /// A check of the sender has failed, without saying which.
+    /// The reply says that sender authentication has failed, without naming the check.
     Unauthenticated,
     Spf,
     SpfPassed,
@@ -43,16 +44,16 @@ pub(super) enum Topic {
     DkimPassed,
     Dmarc,
     DmarcPassed,
-    /// SPF or DKIM has passed, but for another domain than the author's.
+    /// The reply mentions DMARC alignment: SPF or DKIM has passed, but for a domain other than the author's.
     Alignment,
-    /// The domain that SPF or DKIM has proven. Gmail limits mail by it.
+    /// The reply mentions the domain that SPF or DKIM has verified. Gmail applies its rate limits to that domain.
     ProvenDomain,
     ReverseName,
-    /// A smart host sends only for authors that it knows.
+    /// The reply comes from a smart host that sends only for verified From addresses.
     UnverifiedAuthor,
 }
 
-/// The phrases of each topic: whole words in lower case, without punctuation.
+/// The phrases that show each topic. They are whole words in lower case, without punctuation.
 #[rustfmt::skip]
 pub(super) const PHRASES: &[(Topic, &[&str])] = &[
     (Topic::NoSuchAddress, &[
@@ -102,7 +103,7 @@ pub(super) const PHRASES: &[(Topic, &[&str])] = &[
     (Topic::Spam, &["spam", "unsolicited"]),
     (Topic::Malformed, &["duplicate header", "illegal header"]),
     (Topic::HelloName, &["helo", "ehlo"]),
-    // Not "relay" alone: Postfix has "User unknown in relay recipient table".
+    // The word "relay" alone is not listed, because Postfix reports an unknown user with "User unknown in relay recipient table".
     (Topic::Relaying, &[
         "relaying", "relay access", "relay denied", "relay disabled", "relay is", "relay not", "no relay", "not relay",
         "to relay",
@@ -110,7 +111,7 @@ pub(super) const PHRASES: &[(Topic, &[&str])] = &[
     (Topic::Callout, &["callout", "callback", "verification failed for"]),
 
     (Topic::Unauthenticated, &["authentication information", "sender is unauthenticated", "authentication level"]),
-    // Each "xgemail" is a code of Sophos.
+    // The "xgemail" phrases here and below are error codes of Sophos.
     (Topic::Spf, &[
         "spf", "sender policy framework", "is not allowed to send mail from", "owner discourages use of this host",
         "neither permitted nor denied", "does not designate", "xgemail 0002",
@@ -130,11 +131,11 @@ pub(super) const PHRASES: &[(Topic, &[&str])] = &[
     (Topic::UnverifiedAuthor, &["email address is not verified", "verified sender identity", "send as this sender"]),
 ];
 
-/// The topics of a text, each with the first phrase that shows it.
+/// The topics found in a reply's text, each with the first phrase that shows it.
 pub(super) struct Topics(Vec<(Topic, &'static str)>);
 
 impl Topics {
-    /// `text` is in lower case.
+    /// Finds the topics of a reply's text, which must be in lower case.
     pub(super) fn of(text: &str) -> Self {
         let words = without_punctuation(text);
 
@@ -160,7 +161,7 @@ impl Topics {
     }
 }
 
-/// `words` has a space before and after each word.
+/// Whether `words` contains the phrase as whole words. `words` must have a space before and after each word.
 fn has_phrase(words: &str, phrase: &str) -> bool {
     words.match_indices(phrase).any(|(start, _)| {
         let before = words.get(..start).unwrap_or_default();
@@ -169,8 +170,8 @@ fn has_phrase(words: &str, phrase: &str) -> bool {
     })
 }
 
-/// The words of a text, with a space before and after each. A domain name or a link stays one word, so that `spf.example` does not
-/// speak of SPF.
+/// Splits a text into words, with a space before and after each word. A domain name or a link stays one word, so that `spf.example`
+/// does not count as a mention of SPF.
 fn without_punctuation(text: &str) -> String {
     let mut words = " ".to_owned();
     for piece in text.split_whitespace() {

@@ -1,4 +1,4 @@
-//! Aggregate reports to the domains in whose name mail has arrived. RFC 9990
+//! Sends DMARC aggregate reports to the domains in whose name mail has arrived here. RFC 9990
 
 use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
@@ -18,12 +18,13 @@ use store::{
 use super::{MAX_REPORTS, ReportAddress, ReportHeader, ReportKind};
 use crate::{remote::pool::ConnectionPool, text_resolver::TextResolver};
 
-/// Octets of XML in memory between two saves. Beyond them, only known rows are counted.
+/// The limit for the XML of the DMARC rows that are held in memory between two saves. Beyond it, only existing rows are counted.
 const MAX_UNSAVED_BYTES: usize = 2 << 20;
-/// The same for the report of a domain: about 500 rows. With addresses and numbers it must fit into a record of the store.
+/// The limit for the XML rows in one domain's DMARC report, which is about 500 rows. With their addresses and counts, the rows must
+/// fit into one store record.
 const MAX_REPORT_BYTES: usize = 200 << 10;
 
-/// Counts messages until the reporter takes the counts. Clones share them.
+/// Counts incoming messages in memory for DMARC reports, until the reporter saves the counts. Clones share the counts.
 #[derive(Clone, Default)]
 pub struct DmarcCounter(Arc<Mutex<UnsavedCounts>>);
 
@@ -35,7 +36,8 @@ struct UnsavedCounts {
 }
 
 impl DmarcCounter {
-    /// Counts a message if its domain wants reports. `applied` is what was done with it because of DMARC.
+    /// Counts an incoming message if its From domain wants DMARC reports. `applied` is the disposition that this server applied
+    /// because of DMARC.
     pub fn count(&self, checked: &Authentication, client: IpAddr, applied: Policy) {
         let Some(entry) = ReportEntry::of(checked, applied) else {
             return;
@@ -64,7 +66,7 @@ impl ReportKind for DmarcCounter {
     const CLASS: &'static str = "dmarc_reporter";
     const TOPIC: ReportTopic = ReportTopic::Dmarc;
     const TABLE: Table<String, DmarcCounts> = DMARC_COUNTS;
-    /// Strangers choose the domains: they must not fill the store faster than reports are sent.
+    /// Strangers choose the From domains, so new domains are limited: they must not fill the store faster than reports are sent.
     const MAX_NEW: usize = MAX_REPORTS;
     type Counts = DmarcCounts;
 

@@ -1,4 +1,5 @@
-//! DMARC aggregate reports about local domains: summarised when they are delivered to a mailbox, and shown by `dmarc reports`.
+//! Handles incoming DMARC aggregate reports about local domains. A report is summarised when it is delivered to a mailbox, and
+//! `dmarc reports` shows the summaries.
 
 use std::{
     cmp::Reverse,
@@ -29,27 +30,27 @@ use store::{
 
 use super::{SECONDS_PER_DAY, daily_record_name, received_tls};
 
-/// Days before today whose reports are kept.
+/// How many days before today the summaries of incoming reports are kept.
 pub(super) const KEPT_DAYS: u64 = 30;
-/// Octets of a mail with a report.
+/// The size limit for a mail that is parsed as a DMARC or TLS report.
 const MAX_MAIL_BYTES: u64 = 4 << 20;
-/// Reports about one domain and day. They must fit into a record of the store.
+/// How many incoming reports are kept about one domain and day. Their summaries must fit into one store record.
 pub(super) const MAX_REPORTS: usize = 100;
-/// Those of one reporter and its subdomains among them.
+/// How many of the reports about one domain and day may come from one reporting organisation, including its subdomains.
 const MAX_PER_REPORTER: usize = 20;
-/// Addresses that are listed; the others are added up.
+/// How many sending IP addresses are listed separately. The remaining addresses are summed up in one row.
 const MAX_SOURCES: usize = 40;
 
 pub(crate) type ReportError = Box<dyn Error + Send + Sync>;
 
-/// A report of another server.
+/// A parsed DMARC or TLS report that another server has sent to us.
 pub(crate) enum Report {
     Dmarc(ReceivedReport),
     Tls(TlsReport),
 }
 
 impl Report {
-    /// Reads the report in a message.
+    /// Parses the DMARC or TLS report in a stored message.
     pub(crate) async fn read(node: &Node, tenant: TenantId, blob: BlobRef) -> Result<Self, ReportError> {
         node.read(move |store| -> Result<Self, ReportError> {
             let message = store.blob_reader(tenant, &blob).whole(MAX_MAIL_BYTES)?;
@@ -65,7 +66,7 @@ impl Report {
         .await?
     }
 
-    /// Keeps its summary for the tenant of the domain. A repeated report is counted once.
+    /// Saves the report's summary for the tenant that owns the reported domain. A report that arrives twice is counted once.
     pub(crate) async fn keep(self, node: &Node) -> Result<(), ReportError> {
         match self {
             Self::Dmarc(report) => keep(node, report).await,
@@ -74,13 +75,13 @@ impl Report {
     }
 }
 
-/// The days whose reports are kept, or only today and so many before it.
+/// The range of day numbers whose reports are kept. With `days`, the range covers only today and that many days before.
 pub(super) fn kept_days(node: &Node, days: Option<u32>) -> std::ops::RangeInclusive<u64> {
     let today = node.clock.steady().as_secs() / SECONDS_PER_DAY;
     today.saturating_sub(days.map_or(KEPT_DAYS, u64::from).min(KEPT_DAYS))..=today
 }
 
-/// The day under which a report is kept.
+/// The day number under which a report whose period starts at `begin` is saved. Fails if that day is not among the kept days.
 pub(super) fn day_of(node: &Node, begin: Timestamp) -> Result<u64, ReportError> {
     let day = begin.as_secs() / SECONDS_PER_DAY;
     if !kept_days(node, None).contains(&day) {
@@ -89,7 +90,8 @@ pub(super) fn day_of(node: &Node, begin: Timestamp) -> Result<u64, ReportError> 
     Ok(day)
 }
 
-/// Refuses a repeated report, and one too many. `known` has the reporter and id of each report of that day.
+/// Fails if a report is a duplicate, or exceeds the limits for its day. `known` has the reporter and the id of each report already
+/// saved for that day.
 pub(super) fn check_room(known: &[(&str, &str)], reporter: &str, id: &str) -> Result<(), ReportError> {
     if known.contains(&(reporter, id)) {
         return Err("it has arrived before".into());
@@ -125,7 +127,8 @@ async fn keep(node: &Node, report: ReceivedReport) -> Result<(), ReportError> {
     .await
 }
 
-/// Makes and proposes a command, again if another report was added meanwhile.
+/// Builds and commits the command that adds a report to its day's record. Retries if another report has changed that record
+/// meanwhile.
 pub(super) async fn add_to_day(
     node: &Node,
     addition: impl FnOnce(&Store) -> Result<Save, ReportError> + Clone + Send + 'static,
@@ -140,7 +143,7 @@ pub(super) async fn add_to_day(
     Err("the record of that day cannot be changed".into())
 }
 
-/// The command that adds a report to those of its day.
+/// Builds the command that adds a DMARC report's summary to the record of its domain and day.
 fn build_save_command(
     store: &Store,
     domain: &DomainName,
@@ -161,10 +164,11 @@ fn build_save_command(
     Ok(Save::new(&DMARC_REPORTS, tenant, &name, &DmarcDay { expires, reports })?.replacing(old.as_ref())?)
 }
 
-/// As in [`DmarcSummary::sources`].
+/// A sending IP address (`None` for "all others"), with the numbers of messages that passed and failed DMARC, as in
+/// [`DmarcSummary::sources`].
 type SourceCounts = (Option<IpAddr>, u64, u64);
 
-/// Adds up by address: those with the most messages, then all others as one.
+/// Sums the counts by IP address. Returns the addresses with the most messages, followed by one row for all other addresses.
 fn main_sources(sources: impl Iterator<Item = SourceCounts>) -> Vec<SourceCounts> {
     let add = |a: SourceCounts, b: SourceCounts| (a.0, a.1 + b.1, a.2 + b.2);
     let mut sums = BTreeMap::new();
@@ -188,39 +192,39 @@ fn main_sources(sources: impl Iterator<Item = SourceCounts>) -> Vec<SourceCounts
 pub struct DmarcReports {
     /// Name of the domain
     domain: Arg<DomainName>,
-    /// Only so many days before today; reports are kept for 30
+    /// Only this many days before today; reports are kept for 30 days
     days: Option<u32>,
 }
 
-/// What the reports about a domain say together.
+/// The totals of the DMARC reports about a domain.
 #[derive(Serialize, JsonSchema)]
 pub struct DmarcOverview {
-    /// Their number.
+    /// The number of reports.
     reports: usize,
-    /// The domains that sent them.
+    /// The domains that sent the reports.
     reporters: BTreeSet<String>,
     /// Messages that passed DMARC.
     pub passed: u64,
-    /// Messages that failed.
+    /// Messages that failed DMARC.
     pub failed: u64,
-    /// Days about which there is a report.
+    /// The number of days for which there is at least one report.
     #[serde(skip)]
     pub days: usize,
-    /// Whether a day has had no room for further reports.
+    /// Whether some day has reached the limit of stored reports, so that further reports may be missing.
     #[serde(skip)]
     pub is_incomplete: bool,
-    /// Who sent the most messages.
+    /// The IP addresses that sent the most messages.
     sources: Vec<DmarcSource>,
 }
 
-/// A sender of mail in the name of the domain.
+/// An IP address that has sent mail in the name of the domain, with its DMARC results.
 #[derive(Serialize, JsonSchema)]
 struct DmarcSource {
-    /// An IP address, or `others`.
+    /// The sending IP address, or `others` for the sum of all unlisted addresses.
     source: String,
     /// Messages that passed DMARC.
     passed: u64,
-    /// Messages that failed.
+    /// Messages that failed DMARC.
     failed: u64,
 }
 
@@ -235,7 +239,7 @@ impl Operation for DmarcReports {
 }
 
 impl DmarcOverview {
-    /// Adds up the reports of today and of so many days before it.
+    /// Adds up a domain's DMARC reports for today and the `days` days before, or for all kept days.
     pub async fn read(
         context: &AdminContext,
         tenant: TenantId,

@@ -1,4 +1,4 @@
-//! Reports of other servers about TLS to local domains: their summaries, and `tls reports`.
+//! Handles incoming TLS reports (RFC 8460) about local domains: saves their summaries, and shows them with `tls reports`.
 
 use std::{
     cmp::Reverse,
@@ -27,7 +27,7 @@ use super::{
     received::{KEPT_DAYS, MAX_REPORTS, ReportError, add_to_day, check_room, day_of, kept_days},
 };
 
-/// Causes of failures that are listed.
+/// How many causes of failed TLS sessions `tls reports` lists.
 const MAX_CAUSES: usize = 40;
 
 pub(super) async fn keep(node: &Node, report: TlsReport) -> Result<(), ReportError> {
@@ -54,7 +54,8 @@ pub(super) async fn keep(node: &Node, report: TlsReport) -> Result<(), ReportErr
     result
 }
 
-/// A policy of DANE may have the name of the mail server. It counts for the domain above that name.
+/// Groups a TLS report's sessions by local domain. A DANE policy may be reported under the mail server's host name, and then counts
+/// for that name's parent domain.
 fn by_local_domain(
     store: &Store,
     named: BTreeMap<String, TlsSessions>,
@@ -99,38 +100,38 @@ fn build_save_command(
 pub struct TlsReports {
     /// Name of the domain
     domain: Arg<DomainName>,
-    /// Only so many days before today; reports are kept for 30
+    /// Only this many days before today; reports are kept for 30 days
     days: Option<u32>,
 }
 
-/// What the TLS reports about a domain say together.
+/// The totals of the TLS reports about a domain.
 #[derive(Default, Serialize, JsonSchema)]
 pub struct TlsOverview {
-    /// Their number.
+    /// The number of reports.
     reports: usize,
-    /// The domains that sent them.
+    /// The domains that sent the reports.
     reporters: BTreeSet<String>,
-    /// Sessions that succeeded.
+    /// The number of TLS sessions that succeeded.
     pub passed: u64,
-    /// Sessions that failed.
+    /// The number of TLS sessions that failed.
     pub failed: u64,
-    /// The most frequent causes.
+    /// The most frequent causes of failed sessions.
     pub failures: Vec<TlsFailureRow>,
-    /// Days on which a sender has applied the MTA-STS policy with success.
+    /// The number of days on which a sender has successfully applied the domain's MTA-STS policy.
     pub mta_sts_days: usize,
-    /// Whether a day has had no room for further reports.
+    /// Whether some day has reached the limit of stored reports, so that further reports may be missing.
     #[serde(skip)]
     pub is_incomplete: bool,
 }
 
-/// A cause of failed sessions.
+/// One cause of failed TLS sessions, as one reporter has seen it.
 #[derive(Serialize, JsonSchema)]
 pub struct TlsFailureRow {
-    /// The domain that reports it.
+    /// The domain that reported the failures.
     pub reporter: String,
     /// A result type of RFC 8460, such as `certificate-expired`.
     pub result: String,
-    /// The mail server, if the report names it.
+    /// The mail server at which TLS failed, if the report names that server.
     host: String,
     sessions: u64,
 }
@@ -146,7 +147,7 @@ impl Operation for TlsReports {
 }
 
 impl TlsOverview {
-    /// Adds up the reports of today and of so many days before it.
+    /// Adds up a domain's TLS reports for today and the `days` days before, or for all kept days.
     pub async fn read(
         context: &AdminContext,
         tenant: TenantId,

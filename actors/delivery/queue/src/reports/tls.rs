@@ -1,4 +1,4 @@
-//! Reports about how connections to other domains were secured. RFC 8460
+//! Sends TLS reports (TLS-RPT) to other domains, about the TLS sessions of our deliveries to them. RFC 8460
 
 use config::{Config, HttpsUrl};
 use message::report::ReportTopic;
@@ -13,10 +13,10 @@ use store::{
 use super::{ReportAddress, ReportHeader, ReportKind};
 use crate::remote::pool::ConnectionPool;
 
-/// Addresses to which a domain gets a report.
+/// The maximum number of a domain's published addresses to which its TLS report is sent.
 const MAX_ADDRESSES: usize = 2;
 
-/// The connector does the counting.
+/// The [`ReportKind`] for outgoing TLS reports. It has no state, because the connector counts the TLS sessions.
 #[derive(Clone)]
 pub struct TlsReports;
 
@@ -55,17 +55,17 @@ impl ReportKind for TlsReports {
     }
 }
 
-/// The addresses that a domain has published; none if it wants no reports.
+/// Looks up the addresses that a domain has published for TLS reports. The list is empty if the domain wants no reports.
 async fn addresses(connector: &Connector, domain: &str) -> Vec<ReportAddress> {
     let answer = connector
         .private_dns
         .txt(&format!("_smtp._tls.{domain}"), false)
         .await;
-    // Without an answer, the next connection is counted.
+    // A failed DNS lookup counts as "no addresses". The domain is looked up again after the next connection to it.
     parse_addresses(&answer.map(|answer| answer.records).unwrap_or_default())
 }
 
-/// Reads the only valid record. RFC 8460 §3
+/// Parses the report addresses from a domain's TLSRPT records. Exactly one record must be valid. RFC 8460 §3
 pub fn parse_addresses(records: &[String]) -> Vec<ReportAddress> {
     let uris = policy_tag(records, "v=TLSRPTv1", "rua").unwrap_or_default();
     let addresses = uris.split(',').filter_map(|uri| match report_address(uri) {

@@ -1,4 +1,5 @@
-//! The trail of a message in sentences. [`trace`](crate::admin::trace) shows the same steps with all technical details.
+//! The command `trail`, which tells a message's delivery history in sentences. [`trace`](crate::admin::trace) shows the same steps
+//! with all technical details.
 
 use message::MessageId;
 use operation_schema::{Level, Problem, Spec, Time, text::size};
@@ -26,28 +27,28 @@ pub struct Trail {
     message: Arg<MessageId>,
 }
 
-/// What happened to a message.
+/// The delivery history of a message, in sentences.
 #[derive(Serialize, JsonSchema)]
 pub struct MessageTrail {
     #[serde(flatten)]
     message: FoundMessage,
-    /// Where the message is now.
+    /// A summary of where the message is now.
     result: String,
     steps: Vec<DescribedStep>,
 }
 
-/// A step of a message.
+/// One step in the delivery history of a message, in words.
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("x-records" = true))]
 struct DescribedStep {
     at: Time,
-    /// connected, checked, accepted, filtered, delivered, deferred, held, bounced, removed or waiting.
+    /// The kind of step: connected, checked, accepted, filtered, delivered, deferred, held, bounced, removed or waiting.
     #[schemars(extend("x-json-only" = true))]
     kind: &'static str,
     what: String,
     why: Option<String>,
     recipient: Option<String>,
-    /// Only for operators.
+    /// The supervision path of the actor that made the step. Only operators see it.
     #[schemars(extend("x-json-only" = true))]
     actor: Option<String>,
 }
@@ -69,7 +70,7 @@ impl Operation for Trail {
         for ((number, recipient), explanation) in
             queued.recipients.iter().zip(explain_all(context, &queued).await?)
         {
-            // A held recipient has a step that says why.
+            // Only due recipients get a "waiting" step. A held recipient already has a step that says why it is held.
             if let (RecipientState::Due(_), Some(name)) =
                 (&recipient.state, visible.name(*number, &call.caller))
             {
@@ -142,7 +143,8 @@ fn connection(arrival: &Arrival) -> Option<DescribedStep> {
     })
 }
 
-/// Without a client the verdicts only name the message that has caused this one.
+/// The step that lists the results of the checks at a message's arrival. Mail without an SMTP client gets no such step, because its
+/// `verdicts` only name the message that caused it.
 fn checks(arrival: &Arrival) -> Option<DescribedStep> {
     if arrival.peer.is_none() || arrival.verdicts.is_empty() {
         return None;
@@ -159,7 +161,8 @@ fn checks(arrival: &Arrival) -> Option<DescribedStep> {
 }
 
 impl VisibleMessage {
-    /// What a recipient is called, if the caller may see it. The archive and webhooks follow the recipients of the envelope.
+    /// The display name of a recipient, if the caller may see that recipient. Numbers beyond the envelope's recipients belong to
+    /// the archive and to webhooks.
     fn name(&self, number: RecipientNumber, caller: &Caller) -> Option<String> {
         match self.recipients.iter().find(|(other, _)| *other == number.get()) {
             Some((_, name)) => Some(name.clone()),
@@ -234,7 +237,7 @@ impl VisibleMessage {
                 ("held", format!("Delivery to {name} was put on hold"), reason(why))
             }
             TrailEvent::Filtered { note } => {
-                // It can quote the message.
+                // The filter's note can quote the message, so only callers who may read mail see the note.
                 let why = if sees_content(caller) {
                     note
                 } else {
@@ -253,7 +256,7 @@ impl VisibleMessage {
             ),
         };
 
-        // The path can name another tenant.
+        // Only operators see the actor, because its path can name another tenant.
         let actor = (caller.reach == Reach::Server && !step.actor.is_empty()).then(|| step.actor.clone());
         Ok(DescribedStep {
             at: step.at.into(),

@@ -1,14 +1,16 @@
-//! What an administrator can do about the refusal of another server, by its scope and its cause.
+//! Advises an administrator on another server's refusal, according to the refusal's scope and cause.
 
 use crate::{
     remote::recorded_reply::judge_recorded,
     replies::{RefusalCause, Scope, block_texts::is_block},
 };
 
-/// The remedy while a pause holds mail back. The reason says whether that is all mail, forwarded mail, or that of one domain.
+/// The advice for mail that a site's pause holds back. The recorded reason says whether the pause is for all mail, for forwarded
+/// mail, or for one domain's mail.
 pub(super) const PAUSED: &str = "the provider has asked for less such mail, or has not answered; if that recurs, look for a stolen account or forwarded spam";
 
-/// The setting behind a recorded refusal, if there is one, and the remedy. `None` if the reason has no reply.
+/// The setting related to a recorded refusal, if any, and the advice for the administrator. Returns `None` if the reason quotes no
+/// SMTP reply.
 pub(super) fn remedy(reason: &str, is_forwarded: bool) -> Option<(Option<&'static str>, &'static str)> {
     let judgement = judge_recorded(reason)?;
     if judgement.cause != Some(RefusalCause::ReverseName) && is_block(reason) {
@@ -44,7 +46,7 @@ pub(super) fn remedy(reason: &str, is_forwarded: bool) -> Option<(Option<&'stati
     Some((None, remedy))
 }
 
-/// The remedy for a session that the server has ended with a reply that names a failed check.
+/// The advice for a session that the server ended with a reply about a failed sender check, such as SPF or reverse DNS.
 pub(super) fn remedy_for_ended_session(
     reason: &str,
     is_forwarded: bool,

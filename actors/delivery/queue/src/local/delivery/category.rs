@@ -1,4 +1,5 @@
-//! Gives a message the keyword of its category in the inbox. If that fails, the message is delivered without a category.
+//! Tags a message with the IMAP keyword of its inbox category. If classification fails, the message is delivered without a
+//! category.
 
 use message::{
     AccountId,
@@ -12,8 +13,9 @@ use store::{command::Command, key::filter::ModelKey, store::Store};
 use super::{DeliveryAttempt, MAX_CRASHES_SCANNING, State};
 
 impl State {
-    /// The flags that mark a message's category: one keyword, or none for mail from people and while categories are off.
-    /// `private_fields` are the header fields that this delivery adds, which the rule reads with the message's own.
+    /// Returns the flags that mark a message's inbox category: one keyword, or none for mail from people and while categories are
+    /// off. `private_fields` are the header fields that this delivery adds; the classifier reads them together with the message's
+    /// own header.
     pub(super) async fn category_flags(
         &self,
         attempt: &DeliveryAttempt,
@@ -52,7 +54,7 @@ impl State {
     }
 }
 
-/// Whether a script or the rule has chosen a category.
+/// Whether the flags contain a category keyword, set by a Sieve script or by the classifier.
 pub(super) fn has_category(flags: &Flags) -> bool {
     Category::of_flags(flags) != Category::People
 }

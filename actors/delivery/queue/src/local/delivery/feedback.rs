@@ -1,6 +1,7 @@
-//! Delivered mail that tells of mail which this server has sent: DMARC reports, and complaints of recipients (ARF, RFC 5965).
+//! Acts on incoming feedback about mail that this server has sent: DMARC and TLS reports, and spam complaints (ARF, RFC 5965).
 //!
-//! Anybody can write a complaint, so it counts only if it returns a message that was submitted here, to the recipient who complains.
+//! Anybody can write a complaint, so a complaint counts only if it quotes a message that was submitted here and was addressed to
+//! the complaining recipient.
 
 use directory::suppressions::suppress;
 use message::{
@@ -25,17 +26,17 @@ use crate::{
     reports::received::{Report, ReportError},
 };
 
-/// The kind of complaint about unwanted mail. RFC 5965 §7.3
+/// The ARF feedback type of a complaint about unwanted mail. RFC 5965 §7.3
 const ABUSE: &str = "abuse";
 
-/// Chunks that are read of a complaint, at least 1 MiB.
+/// How many chunks of a spam complaint are read. These chunks hold at least 1 MiB.
 const MAX_CHUNKS: u32 = 16;
 
-/// Who has complained about which message of which tenant.
+/// A verified spam complaint: the tenant, the message that it is about, and the complaining recipient.
 type ProvenComplaint = (TenantId, MessageId, EmailAddress);
 
 impl State {
-    /// Keeps the summary of a report. The mail is delivered in any case.
+    /// Saves the summary of an incoming DMARC or TLS report. The report mail is delivered even if that fails.
     pub(super) async fn summarise_report(&self, attempt: &DeliveryAttempt) {
         let kept = async { self.read_report(attempt).await?.keep(&self.args.node).await };
         if let Err(error) = kept.await {
@@ -43,7 +44,8 @@ impl State {
         }
     }
 
-    /// Whether it is a report to the address that `domain dns` names. At another address, a program may expect it in the INBOX.
+    /// Whether the message is a DMARC or TLS report to `postmaster@`, the address that `domain dns` publishes. Reports to other
+    /// addresses stay in the INBOX, where a program may expect them.
     pub(super) async fn is_report_to_postmaster(&self, attempt: &DeliveryAttempt) -> bool {
         if attempt.deaths > 0 {
             return false;
@@ -64,7 +66,7 @@ impl State {
         Report::read(&self.args.node, self.args.tenant, attempt.spool.blob.clone()).await
     }
 
-    /// Suppresses the recipients who complain with this message. It is delivered in any case.
+    /// Puts the recipients who complain in this ARF report on the suppression list. The report mail is delivered in any case.
     pub(super) async fn act_on_complaint(&self, attempt: &DeliveryAttempt) -> Result<(), ActorError> {
         let node = &self.args.node;
         let tenant = self.args.tenant;
@@ -73,7 +75,7 @@ impl State {
             let reader = store.blob_reader(tenant, &blob);
             let mut text = Vec::new();
             for number in 0..blob.chunks.min(MAX_CHUNKS) {
-                // If it cannot be read, it is not delivered either.
+                // A read error can be ignored here, because it makes the delivery of the complaint fail too.
                 text.extend_from_slice(&reader.chunk(number).ok()?);
             }
             let complaint = Complaint::parse(&text).filter(|complaint| complaint.kind == ABUSE)?;
@@ -97,7 +99,8 @@ impl State {
     }
 }
 
-/// The recipients of returned messages who complain. Some providers do not say who it is, which is clear if there was only one.
+/// Finds the recipients who complain about messages that were submitted here. Some providers redact the complainant, who is still
+/// known if the message had only one recipient.
 fn find_proven_complaints(view: &View, complaint: &Complaint) -> Result<Vec<ProvenComplaint>, ReadError> {
     let complainants: Vec<String> = complaint
         .recipients

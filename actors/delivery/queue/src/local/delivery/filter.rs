@@ -1,5 +1,5 @@
-//! A delivery that is more than an append to the INBOX: junk, invitations, and mail for accounts with Sieve scripts. All its effects
-//! are one command, so after a crash the scripts simply run again.
+//! Local delivery that needs more than an append to the INBOX: junk, invitations, and mail for accounts with Sieve scripts. All
+//! effects of such a delivery are one store command, so after a crash the scripts simply run again.
 
 use std::sync::Arc;
 
@@ -25,6 +25,8 @@ use super::{
 use crate::attempt::Failure;
 
 impl State {
+    /// Runs the account's Sieve scripts and builds the command for their effects. If mail from a script cannot be sent, the scripts
+    /// run again with sending disabled.
     pub(super) async fn filter(
         &self,
         attempt: &DeliveryAttempt,
@@ -34,7 +36,8 @@ impl State {
         self.args.directory.snapshot().require_loaded(self.args.tenant)?;
 
         let mut restrictions = attempt.restrictions.clone();
-        // A reply would come from an address that the sender has not written to, and a redirect could lead back to the provider.
+        // Scripts may not send mail for a fetched message. A reply would come from an address that the sender never wrote to, and a
+        // redirect could loop back to the provider.
         if attempt.fetched().is_some() {
             restrictions.no_sending = Some("the message was fetched from a connected account".to_owned());
         }
@@ -58,6 +61,8 @@ impl State {
         }
     }
 
+    /// Runs the scripts once, and builds one command from the copies that they store, the mail that they send, and the calendar
+    /// change of an invitation.
     async fn run_scripts(&self, attempt: &DeliveryAttempt, job: ScriptJob) -> AttemptResult {
         let account = job.account;
         let is_junk = job.findings.junk.is_some();
@@ -142,7 +147,8 @@ impl State {
         Ok(Command::Batch(Batch(commands)))
     }
 
-    /// Every copy gets the category, also one in Junk or in a folder: the user may move it to the inbox. A script's own choice stays.
+    /// Adds the inbox category to every stored copy, even in Junk or a folder, because the user may move the copy to the inbox. A
+    /// category that a script has set is kept.
     async fn add_category(
         &self,
         attempt: &DeliveryAttempt,
@@ -162,15 +168,16 @@ impl State {
         }
     }
 
-    /// Prepares copies with the same header. They share the data in the spool, unless the header was edited or too much was added.
-    /// Also says whether the message may have a calendar part.
+    /// Prepares the storing of copies that have the same header. The copies share the text in the spool, unless a script edited the
+    /// header or the added fields are too long for a prefix. Also returns whether the message may have a calendar part.
     async fn prepare_filing(
         &self,
         attempt: &DeliveryAttempt,
         decision: &Decision,
         copies: &[(MailboxId, StoredCopy)],
     ) -> AttemptResult<(Filing, bool)> {
-        // The author has not written a header that a script has edited.
+        // If a script has edited the header, drop the field that certifies a logged-in author: the author did not write the edited
+        // header.
         let mut private = decision.private_fields.clone();
         if copies.first().is_some_and(|(_, copy)| copy.header.is_some()) {
             private = private.replace(message::author_proof::LOGIN_FIELD, "");
@@ -226,7 +233,8 @@ impl State {
         Ok((filing, scanned.may_have_calendar))
     }
 
-    /// Writes the message anew, with other header fields in place of its first octets, and shows each piece to a function.
+    /// Writes a new copy of the message's text in which `fields` replace the first `replaced` bytes. Each piece that is written is
+    /// also passed to `inspect`, for example for signing.
     pub(super) async fn rewrite(
         &self,
         attempt: &DeliveryAttempt,
@@ -248,7 +256,7 @@ impl State {
     }
 }
 
-/// A report to the sender, which has one chunk, with its data.
+/// Pairs a DSN with its stored text, as the `Deliver` command requires. A DSN always fits into one chunk.
 fn with_data(report: Accept) -> (Accept, Arc<PendingBlob>) {
     let sealed = SealedBlob {
         blob: report.spooled.blob.clone(),

@@ -1,4 +1,5 @@
-//! Mail with a calendar part. What it changes in the calendar is committed with its delivery, which never fails because of that.
+//! Delivers mail with a calendar part (iMIP). The change to the calendar is committed together with the delivery, but a failed
+//! calendar change never makes the delivery fail.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,23 +21,26 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Args, AttemptResult, DeliveryAttempt, State};
 
-/// How often an attempt reads the calendar again, after a client or another node has changed it at the same time.
+/// How often an attempt rereads the calendar after a client or another node has changed the calendar concurrently.
 const MAX_RACES: u32 = 4;
 
-/// Deliveries that hold or wait for the lock of one account. More are deferred, so that workers remain for other mail.
+/// How many deliveries may hold or wait for one account's calendar lock. Further deliveries are deferred, so that workers remain
+/// for other mail.
 const MAX_WAITING: usize = 8;
 
-/// After so many attempts, which take about 20 minutes, a mail is delivered without its change of the calendar.
+/// After this many deferred attempts, which take about 20 minutes, an invitation is delivered without changing the calendar.
 const MAX_DEFERRALS: u32 = 30;
 
-/// The longest wait after the first attempt. It grows by as much with each.
+/// The longest wait after the first attempt that finds the calendar busy. The limit grows by the same amount with each further
+/// attempt.
 const DEFERRAL_STEP: Duration = Duration::from_secs(2);
 
 const BUSY: &str = "too many messages are waiting to change the recipient's calendar";
 
-/// Lets one delivery at a time change the calendars of an account. Else many replies to one invitation would reject each other.
+/// Lets only one delivery at a time change the calendars of an account. Without these locks, many replies to one invitation would
+/// conflict with each other.
 ///
-/// Each node has its own locks. Between nodes the store decides, and the delivery that loses tries again.
+/// Each node has its own locks. Between nodes the store detects conflicts, and the delivery that loses tries again.
 #[derive(Clone, Default)]
 pub struct CalendarLocks {
     waiting: Arc<KeyedSemaphore<AccountId, MAX_WAITING>>,
@@ -44,7 +48,7 @@ pub struct CalendarLocks {
 }
 
 impl CalendarLocks {
-    /// Fails at once if too many are waiting.
+    /// Locks the calendars of an account. Fails immediately if [`MAX_WAITING`] deliveries already hold or await the lock.
     async fn lock(&self, account: AccountId) -> Result<[OwnedSemaphorePermit; 2], ()> {
         let waiting = self.waiting.of(account).try_acquire_owned().map_err(drop)?;
         let changing = self.changing.of(account).acquire_owned().await.map_err(drop)?;
@@ -53,8 +57,8 @@ impl CalendarLocks {
 }
 
 impl State {
-    /// The commands for the calendar and a note on them, or `None` if the delivery must be deferred. The answer of a room is added
-    /// to the delivery.
+    /// Builds the commands that apply an invitation or reply to the account's calendar, and a note for the trail. Returns `None` if
+    /// the delivery must be deferred. A meeting room's automatic answer is added to `deliver`.
     pub(super) async fn change_calendar(
         &self,
         attempt: &DeliveryAttempt,
@@ -93,7 +97,8 @@ impl State {
             }
             Err(error) => {
                 let (_, note) = unchanged(&error.problem().to_string())?;
-                // Without these records, the user must enter later updates by hand.
+                // Still save the records about the meeting that was not entered. Without those records, the user would have to
+                // enter later updates by hand.
                 Some((user.not_entered(part).await.unwrap_or_default(), note))
             }
         }
@@ -121,7 +126,8 @@ impl State {
         Ok(user.proven_part(mail).await?.map(|part| (user, part)))
     }
 
-    /// The wait is random, so that messages that have arrived together do not return together.
+    /// Builds the command that defers a delivery while the calendar is busy. The wait is random, so that messages that arrived
+    /// together are not retried together.
     pub(super) fn defer_for_calendar(&self, attempt: &DeliveryAttempt) -> Command {
         let wait = (DEFERRAL_STEP * attempt.number).mul_f64(rand::random_range(0.25..1.0));
         let deferred = Settlement::Deferred {
@@ -131,8 +137,8 @@ impl State {
         self.settle(attempt, deferred, None)
     }
 
-    /// What to record when the store has rejected a delivery with a change of the calendar. If the delivery was the reason, it is
-    /// rejected again alone.
+    /// Builds a new command after the store has rejected a delivery together with its calendar change. If the delivery itself
+    /// caused the rejection, it is rejected again without the calendar change, and handled then.
     pub(super) async fn handle_rejected_batch(
         &self,
         attempt: &mut DeliveryAttempt,
@@ -146,7 +152,8 @@ impl State {
         );
         let has_lost = is_race && restrictions.races > MAX_RACES;
 
-        // The deliveries of another node can win every race until they have no more mail for this calendar.
+        // Another node's deliveries can win every race until they run out of mail for this calendar, so defer instead of giving up
+        // the calendar change.
         if has_lost && self.args.node.divides_work() && attempt.number <= MAX_DEFERRALS {
             return Ok(self.defer_for_calendar(attempt));
         }

@@ -1,5 +1,6 @@
-//! Decides whether a message is junk for an account: from the checks at its arrival, the built-in signals, the models, and what the
-//! account knows of the sender. That is read only for a message that would be junk or marked, so most good mail costs no read.
+//! Decides whether a message is junk for an account. The inputs are the checks at the message's arrival, the built-in spam signals,
+//! the trained models, and the account's history with the sender. That history is read only for a message that would be junk or get
+//! a warning, so most good mail costs no extra read.
 
 use groupware::{Groupware, GroupwareError};
 use invariant::Invariant;
@@ -17,17 +18,17 @@ use telemetry::FILTER_SIGNALS_JUNK;
 use super::{AttemptResult, DeliveryAttempt, Findings, State};
 use crate::{attempt::Failure, provenance::original_address};
 
-/// What an account knows of the sender of a message.
+/// The relation between an account and the sender of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sender {
     Stranger,
-    /// With the reason, for the header.
+    /// The account knows the sender. The text says why, for the X-Angarium-Known header field.
     Known(&'static str),
-    /// The account has moved their mail to Junk.
+    /// The account has moved this sender's mail to Junk before.
     Junked,
 }
 
-/// Why a message is junk.
+/// The filter that has classified a message as junk: the built-in signals or a trained model.
 #[derive(Debug, PartialEq, Eq)]
 enum Cause {
     Signals,
@@ -35,7 +36,8 @@ enum Cause {
 }
 
 impl State {
-    /// Adds the verdicts for an account to what was found when the message arrived.
+    /// Combines the checks at the message's arrival with this account's own spam verdicts, and builds the header fields for the
+    /// account's copy.
     pub(super) async fn judge_for_account(
         &self,
         attempt: &DeliveryAttempt,
@@ -71,7 +73,7 @@ impl State {
             fields += &format!("X-Angarium-Warning: {warning}\r\n");
         }
 
-        // Somebody has looked at a message that was released from quarantine.
+        // Ignore the spam score of a message that was released from quarantine, because a person has reviewed that message.
         let points = report
             .map(|it| it.points())
             .filter(|_| message.screening.quarantine.is_none());
@@ -85,7 +87,7 @@ impl State {
             };
         }
 
-        // A reason from the arrival of the message comes first.
+        // If the message was already marked as junk at its arrival, that reason takes precedence.
         let mut junk = message.screening.junk.clone();
         match cause.filter(|_| junk.is_none()) {
             Some(Cause::Signals) => {
@@ -105,7 +107,8 @@ impl State {
         })
     }
 
-    /// Whether From is an address of an account. Settings and `sendmail` also allow addresses that are not.
+    /// Whether the From address belongs to the logged-in `account`. A login alone does not prove that, because settings and
+    /// `sendmail` can allow other addresses.
     async fn is_author(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult<bool> {
         let beginning = self.chunk(attempt, 0).await?;
         let author = spam::only_author(spam::header_of(&beginning));
@@ -181,7 +184,7 @@ impl State {
             .await?
             .map_err(Failure::local_error)?;
 
-        // The server has checked the address of a user who has logged in.
+        // Search the contacts only for a verified author. The server has checked the address of a user who logged in.
         let may_be_contact = sender == Sender::Stranger && (is_proven || message.login.is_some());
         if may_be_contact
             && self
@@ -205,12 +208,14 @@ impl State {
     }
 }
 
-/// Such as the digest of the quarantine, which quotes spam. No client can give its mail this priority.
+/// Whether the message is a notice from this server, such as the quarantine digest, which quotes spam. No client can give its mail
+/// high priority.
 fn is_notice_of_server(message: &SpoolMessage) -> bool {
     message.priority == Priority::High && message.reverse_path == ReversePath::Null
 }
 
-/// `points` is `None` for a message that was not examined, such as one from a trusted gateway.
+/// Decides which filter, if any, makes a message junk. A model with little training needs confirmation. `points` is `None` for a
+/// message that was not scored, such as mail from a trusted gateway.
 fn junk_cause(points: Option<Points>, verdict: Option<&Verdict>, sender: Sender) -> Option<Cause> {
     if matches!(sender, Sender::Known(_)) {
         return None;

@@ -1,5 +1,6 @@
-//! Mail for a mailing list: a bounce, a request to unsubscribe, or a post. A post is written anew with the fields of the list, as a
-//! message for [`Route::Members`], which `members` distributes. While it waits for a moderator, that message is in quarantine.
+//! Handles mail to a mailing list: a bounce, an unsubscribe request, or a post. A post is rewritten with the list's header fields,
+//! as a new message for [`Route::Members`], which `members` distributes. While a post waits for a moderator, that new message is in
+//! quarantine.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ use crate::{
     moderation::notice,
 };
 
-/// A member is suspended when so many different posts have bounced within [`BOUNCE_MEMORY`].
+/// A list member is suspended when this many different posts have bounced within [`BOUNCE_MEMORY`].
 const MAX_BOUNCES: usize = 3;
 const BOUNCE_MEMORY: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
@@ -53,7 +54,8 @@ pub(super) fn addressee(address: EmailAddress, route: Route) -> Addressee {
 }
 
 impl State {
-    /// Makes an attempt for [`Route::List`] or [`Route::Members`].
+    /// Builds the command for a delivery attempt whose route is [`Route::List`] (mail to a list) or [`Route::Members`] (a post to
+    /// distribute).
     pub(super) async fn deliver_to_list(&self, attempt: &DeliveryAttempt) -> AttemptResult {
         let recipient = &attempt.spool.recipient;
         let has_list = |it: &DirectorySnapshot| it.list(&recipient.address).is_some();
@@ -78,6 +80,8 @@ impl State {
             return self.distribute(attempt, &directory, &list, after).await;
         }
 
+        // The addresses for bounces and for unsubscribing carry a signed token that names the member, and for a bounce also the
+        // post.
         let signer = directory.list_signer(&list)?;
         let signed = match ListMailKind::of(&recipient.address) {
             ListMailKind::Post => return self.handle_post(attempt, &directory, &list).await,
@@ -140,7 +144,8 @@ impl State {
         Ok(self.settle_with_changes(attempt, reply, vec![Command::Save(save)]))
     }
 
-    /// A member after a bounce. Whoever has seen one return path can repeat its bounce, so each post counts once.
+    /// Returns the member's record with one more bounce, suspended if the limit is reached. Each post counts only once, because
+    /// anybody who has seen a return path can replay its bounce.
     fn member_after_bounce(&self, member: &ListMember, post: u16, reason: String) -> ListMember {
         let mut member = member.clone();
         let now = self.args.node.clock.steady();
@@ -156,8 +161,8 @@ impl State {
         member
     }
 
-    /// The command that makes some changes and ends the recipient, all or nothing. The end comes last, because it may release the
-    /// data that the changes share.
+    /// Builds an atomic batch that applies `changes` and marks the recipient as delivered. The settlement comes last, because it
+    /// may free the stored text that the changes share.
     pub(super) fn settle_with_changes(
         &self,
         attempt: &DeliveryAttempt,
@@ -168,6 +173,8 @@ impl State {
         Command::Batch(Batch(changes))
     }
 
+    /// Builds the command for a new post: refuses the post, or queues a copy with the list's header fields for the members. A post
+    /// that needs approval is quarantined, and the moderators are notified.
     async fn handle_post(
         &self,
         attempt: &DeliveryAttempt,
@@ -225,7 +232,7 @@ impl State {
         Ok(self.settle_with_changes(attempt, format!("250 2.0.0 Ok, accepted as {id}"), changes))
     }
 
-    /// A message with the data and the sender of the attempt's, still without recipients.
+    /// Creates the envelope of a new message that shares the stored text of the attempt's message. The caller adds the recipients.
     pub(super) fn derive_message(&self, attempt: &DeliveryAttempt, id: MessageId) -> Spooled {
         let original = &attempt.spool.message;
         let mut spooled = self
@@ -241,7 +248,8 @@ impl State {
         spooled
     }
 
-    /// The post for the members after one. It keeps its sender, who is told if it is rejected or expires.
+    /// Creates the envelope of a post for the members that follow the member number `after`. The post keeps its sender, who gets a
+    /// bounce if the post is rejected or expires.
     pub(super) fn build_post_for_members(
         &self,
         attempt: &DeliveryAttempt,
@@ -263,8 +271,10 @@ impl State {
         spooled
     }
 
-    /// The notice of a held post, which it contains. It counts as sent mail, or a list would be a way around the limits of its
-    /// tenant: at a limit, moderators on other servers get none. `None` if nobody gets it.
+    /// Writes the notice to the moderators, with the held post attached. Returns `None` if no moderator gets the notice.
+    ///
+    /// The notice counts as sent mail, because a list would otherwise bypass its tenant's sending limits. Once a limit is reached,
+    /// moderators on other servers get no notice.
     async fn tell_moderators(
         &self,
         attempt: &DeliveryAttempt,
@@ -283,7 +293,7 @@ impl State {
             .await
             .is_ok_and(|room| room > 0);
         for to in &list.settings.moderators {
-            // A list must not distribute the link.
+            // Skip a moderator address that is itself a mailing list, because that list would distribute the secret approval link.
             let Some((route, leaving)) =
                 route(&self.args.directory, to).filter(|_| directory.list(to).is_none())
             else {
@@ -306,7 +316,7 @@ impl State {
             .list_signer(list)?
             .token(TokenPurpose::Moderate(held.id()), 0, 0);
         let link = list.link(&attempt.config, &format!("{token}/{held}"));
-        // The notice reports on the held post, and is no copy.
+        // Replace the "copy" mark that `derive_message` has set: the notice is a report about the held post.
         spooled.arrival.verdicts.clear();
         spooled.arrival.add_mark(Mark::MadeFrom(Relation::Report, held));
         if link.is_some() {
@@ -325,7 +335,7 @@ impl State {
         Ok(Some(Accept::generated(spooled, writer.seal(), &self.path)))
     }
 
-    /// The header section. Its size was limited when the message was accepted.
+    /// Reads the header section of the attempt's message. The header's size was limited when the message was accepted.
     pub(super) async fn read_header(&self, attempt: &DeliveryAttempt) -> AttemptResult<Vec<u8>> {
         let mut header = Vec::new();
         for number in 0..attempt.spool.blob.chunks {

@@ -1,7 +1,8 @@
-//! Local delivery while the directory loads.
+//! Local delivery while the account directory is still loading into memory.
 //!
-//! Plain mail for an account needs only that account. Scripts, invitations, masks and lists may name anybody, so their mail
-//! waits for the whole tenant. Waiting is no attempt: it starts no retry schedule, and cannot end in a bounce.
+//! Plain mail for an account needs only that account's records. Scripts, invitations, masked addresses and lists may refer to
+//! anybody, so their mail waits until the whole tenant is loaded. This waiting does not count as an attempt: it starts no retry
+//! schedule, and cannot end in a bounce.
 
 use std::time::Duration;
 
@@ -10,11 +11,12 @@ use tokio::time::sleep;
 
 use super::{AttemptError, AttemptResult, DeliveryAttempt, State};
 
-/// Keeps a queue that is full of waiting mail from using a whole core.
+/// The sleep after each recipient that must wait for the directory. It keeps a queue full of waiting mail from spinning on a CPU
+/// core.
 const LOADING_PAUSE: Duration = Duration::from_millis(50);
 
 impl State {
-    /// Makes an attempt. `None` if the recipient stays due, because its tenant is not loaded.
+    /// Makes a delivery attempt. Returns `None` if the recipient must stay due because its tenant's directory is not loaded yet.
     pub(super) async fn attempt_unless_loading(&self, attempt: &DeliveryAttempt) -> Option<AttemptResult> {
         let is_current = self.args.directory.snapshot().is_current(self.args.tenant);
         if is_current || Box::pin(self.look_up_recipient(attempt)).await {
@@ -28,7 +30,8 @@ impl State {
         None
     }
 
-    /// Returns whether an attempt may succeed without the rest of the tenant.
+    /// Loads the recipient's account into the directory. Returns whether an attempt can succeed without the rest of the tenant's
+    /// directory.
     async fn look_up_recipient(&self, attempt: &DeliveryAttempt) -> bool {
         let recipient = &attempt.spool.recipient;
         let is_loaded = self.args.directory.snapshot().is_loaded(self.args.tenant);

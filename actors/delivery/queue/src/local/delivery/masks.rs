@@ -1,4 +1,5 @@
-//! What the delivery to an account does for mail to a masked address, and for a colleague's mail from one.
+//! The extra steps of local delivery for mail to a masked address (a private alias of one account), and for a colleague's mail from
+//! a masked address.
 
 use directory::{
     DirectorySnapshot,
@@ -24,7 +25,8 @@ use crate::{
 };
 
 impl State {
-    /// Records mail for a mask before it is stored, so that no reply can come first. Returns fields for the account's copy.
+    /// Records that mail has arrived for a masked address, and returns header fields for the account's copy. This happens before
+    /// the mail is stored, so that the user cannot reply before the record exists.
     pub(super) async fn record_masked(
         &self,
         attempt: &DeliveryAttempt,
@@ -53,7 +55,8 @@ impl State {
         Ok(recorded.map_err(Failure::local_error)?)
     }
 
-    /// The header fields that tell a recipient who has written a message from a mask, if both are of one tenant. Else there are none.
+    /// Returns the header fields that tell a recipient which account wrote a message from a masked address. The result is empty
+    /// unless the writer and the recipient belong to the same tenant.
     pub(super) async fn writer_fields(
         &self,
         attempt: &DeliveryAttempt,
@@ -86,7 +89,8 @@ impl State {
         };
 
         let mut fields = format!("{WRITER_FIELD}: {address}\r\n");
-        // The writer follows up on a copy of their own message from the mask, whichever address the copy went to.
+        // The recipient is the writer. Name the masked address, so that a follow-up on this copy is sent from the mask too,
+        // whichever address the copy went to.
         if writer == Some(recipient)
             && directory
                 .tenant_of_mask(&attempt.spool.recipient.address)
@@ -98,7 +102,8 @@ impl State {
     }
 }
 
-/// A message from a mask without a login: a list or a script has passed it on or made it, or somebody has forged it.
+/// A message from a masked address that has no login. A mailing list or a script has passed it on or written it, or somebody has
+/// forged it.
 struct UnauthenticatedMaskMail {
     tenant: TenantId,
     message: MessageId,
@@ -107,8 +112,8 @@ struct UnauthenticatedMaskMail {
 }
 
 impl UnauthenticatedMaskMail {
-    /// The owner of the mask, if the owner has submitted the message or the owner's script has sent it. Nobody may find the owner by
-    /// forging the address, or by writing to it for a vacation reply. Blocks.
+    /// Returns the owner of the masked address, if the owner submitted the message or the owner's script sent it. Nobody may
+    /// discover the owner by forging the address, or by provoking a vacation reply from it. Does blocking reads of the store.
     fn writer(&self, view: &View) -> Result<Option<AccountId>, Problem> {
         let owner = masks::owner(view, self.tenant, &self.mask)?;
         let login = causing_arrival(view, self.tenant, self.message)?.and_then(|arrival| arrival.login);
@@ -123,7 +128,8 @@ impl UnauthenticatedMaskMail {
     }
 }
 
-/// Whether the envelope leaves it open that a user of this server has written from a mask. Other mail then costs no read.
+/// Whether the envelope allows that a local user wrote the message from a masked address. This cheap test saves reading the header
+/// of other mail.
 pub(super) fn may_be_from_mask(directory: &DirectorySnapshot, message: &SpoolMessage) -> bool {
     match &message.reverse_path {
         ReversePath::Null => true,

@@ -1,9 +1,11 @@
-//! Distributes a post of a mailing list, in steps. A step is one command: it accepts a copy for each of some members and a message for
-//! the others, and ends its own recipient. So each member gets exactly one copy, whenever the server is killed.
+//! Distributes a mailing list post in steps. Each step is one atomic command: it queues copies for a batch of members, queues a new
+//! message for the remaining members, and settles its own recipient. So each member gets exactly one copy, even if the server is
+//! killed.
 //!
-//! All these messages share the data of the post. A copy has its own return path, List-Unsubscribe and signatures.
+//! All these messages share the stored text of the post. Each copy has its own return path, List-Unsubscribe field and DKIM
+//! signatures.
 //!
-//! A list is not expanded at RCPT as an alias is, because its copies do not fit into one command.
+//! A list is not expanded at RCPT like an alias, because all its copies would not fit into one command.
 
 use std::sync::Arc;
 
@@ -33,15 +35,16 @@ use store::{
 use super::{AttemptResult, DeliveryAttempt, State, list::addressee};
 use crate::attempt::Failure;
 
-/// Members of one step.
+/// How many members get their copies of a post in one store command.
 const MEMBERS_PER_STEP: usize = 100;
 
-/// A post waits while its tenant may not send.
+/// The temporary failure that makes a list post wait while its tenant is inactive or has reached a sending limit.
 pub(super) fn sending_limit_failure(reason: impl ToString) -> Failure {
     Failure::internal(ReasonKind::RateLimit, EnhancedCode::new(4, 7, 1), reason)
 }
 
 impl State {
+    /// Builds the command for one step of a post's distribution, for the members that follow the member number `after`.
     pub(super) async fn distribute(
         &self,
         attempt: &DeliveryAttempt,
@@ -65,7 +68,8 @@ impl State {
         let mut taken = 0;
         let mut last = after;
         for member in members.iter().take(MEMBERS_PER_STEP) {
-            // After a complaint, or by an administrator. A refusal does not count here: it is a bounce.
+            // Skip members who are suppressed after a complaint or by an administrator. Suppression after a refusal is ignored
+            // here, because the list counts bounces itself.
             let suppressed = suppression(node, tenant, &member.address).await;
             if member.suspended.is_none() && suppressed.is_none_or(|it| it.why.kind == ReasonKind::Refused) {
                 let (route, leaving) = self.member_route(directory, &member.address);
@@ -105,7 +109,8 @@ impl State {
         Ok(self.settle_with_changes(attempt, reply, accepted.into_iter().map(accept).collect()))
     }
 
-    /// How many more messages the tier of the tenant allows today. The store enforces it; this sizes the step.
+    /// How many more messages the tenant's tier allows today. The store enforces the limit; this number only sizes the distribution
+    /// step.
     pub(super) async fn remaining_sends_today(&self, directory: &DirectorySnapshot) -> AttemptResult<u64> {
         let node = &self.args.node;
         let tenant = self.args.tenant;
@@ -122,7 +127,7 @@ impl State {
         Ok(limit.saturating_sub(today.unwrap_or_default().all_sent()))
     }
 
-    /// How a copy gets to a member, and how many recipients on other servers that means.
+    /// Returns the route of a member's copy, and the number of recipients on other servers that the route causes.
     fn member_route(&self, directory: &DirectorySnapshot, member: &EmailAddress) -> (Route, u32) {
         if let Resolution::Local(tenant, routes) = directory.resolve(member)
             && let [(_, own @ Route::Local(_))] = routes.as_slice()
@@ -130,7 +135,7 @@ impl State {
         {
             return (own.clone(), 0);
         }
-        // The delivery bounces an address that receives no mail.
+        // An address that receives no mail is routed to the tenant anyway, whose delivery then bounces the copy.
         route(&self.args.directory, member).unwrap_or((Route::Tenant(self.args.tenant), 0))
     }
 
@@ -155,21 +160,22 @@ impl State {
         let mut copy = self.derive_message(attempt, self.args.node.ids.id());
         let return_path = ListMailKind::Bounce(bounce).address(&list.address);
         copy.reverse_path = ReversePath::Address(EmailAddress::parse_utf8(&return_path)?);
-        // Ordinary mail does not wait behind a large list.
+        // Copies have low priority, so that ordinary mail does not wait behind a large list.
         copy.priority = Priority::Low;
         copy.options.utf8 |= member.needs_utf8();
         copy.screening.fields = unsubscribe_fields(&list.address, leave, link.as_deref()).into();
         copy.screening.is_author_proven = attempt.spool.message.screening.is_author_proven;
-        // So that a refusal in the session is reported to the return path, like a later bounce.
+        // Mark the return path as verified, so that a refusal in the SMTP session is bounced to the list, just like an asynchronous
+        // bounce.
         copy.screening.is_sender_proven = true;
-        // A copy that leaves gets a seal for the checks of the post.
+        // A copy for another server gets an ARC seal for the sender checks that the post passed.
         copy.screening.is_checked =
             attempt.spool.message.screening.is_checked && matches!(route, Route::Remote(_));
         copy.recipients = vec![addressee(member.clone(), route)];
         Ok(copy)
     }
 
-    /// Signs the copies that can leave this server. The body is hashed once for all.
+    /// Adds DKIM signatures to the copies that can leave this server. The body is hashed once for all copies.
     async fn sign(
         &self,
         attempt: &DeliveryAttempt,

@@ -1,4 +1,5 @@
-//! Delivery to another tenant of this server: the message is copied into its spool, where it is delivered like any other.
+//! Delivery to another tenant of this server: the message is copied into that tenant's spool, and is then delivered like any other
+//! message.
 
 use std::mem;
 
@@ -28,14 +29,14 @@ use crate::{
     root_mail,
 };
 
-/// The status of a message that was forwarded too often. RFC 3463 §3.5
+/// The status of a message that was forwarded too often (routing loop). RFC 3463 §3.5
 const LOOP: EnhancedCode = EnhancedCode::new(5, 4, 6);
 
-/// The status of a recipient that refuses mail at present.
+/// The temporary status of a recipient whose account currently refuses mail.
 const MAILBOX_DISABLED: EnhancedCode = EnhancedCode::new(4, 2, 1);
 
 impl State {
-    /// Copies the message to the tenant that its recipient belongs to now.
+    /// Builds the command that copies the message into the spool of the tenant that now owns the recipient's address.
     pub(super) async fn copy_to_tenant(&self, attempt: &DeliveryAttempt) -> AttemptResult {
         let original = attempt.spool.message.clone();
         let recipient = &attempt.spool.recipient;
@@ -55,7 +56,8 @@ impl State {
             return Ok(self.settle(attempt, discarded_by_route(), None));
         };
 
-        // Waiting for that database would occupy the deliveries that the other mail of this tenant needs.
+        // Defer instead of waiting for the other tenant's database. Waiting would occupy the delivery actors that this tenant's
+        // other mail needs.
         if !self.args.node.store.is_available(tenant) {
             return Err(Failure::local_error("the database of the recipient's tenant is unavailable").into());
         }
@@ -64,7 +66,8 @@ impl State {
         let at = self.args.node.clock.steady();
         let sealed = self.copy(attempt, tenant, id).await?;
 
-        // An alias causes one report of success, however many addresses it leads to.
+        // Only the first target of an alias keeps NOTIFY=SUCCESS, so that an alias causes one success report however many targets
+        // it has.
         let mut notify = recipient.options.notify;
         let addressee = |(address, route): (EmailAddress, Route)| {
             let further = notify.map(Notify::without_success);
@@ -99,7 +102,7 @@ impl State {
         spooled
             .arrival
             .add_mark(Mark::MadeFrom(Relation::Copy, attempt.recipient.message));
-        // If it was held back or in quarantine, it has been released.
+        // If the original was scheduled or quarantined, it has been released by now, so the copy must not wait again.
         spooled.options.hold = None;
         spooled.screening.quarantine = None;
 
@@ -157,8 +160,8 @@ impl State {
         }
     }
 
-    /// Copies a message to another tenant, after a new first header field. Aliases of two tenants can lead to each other, so a copy
-    /// has at most `smtp.max_hops`.
+    /// Copies the message's text to another tenant, with a new Received field on top. Aliases of two tenants can form a loop, so
+    /// the copy fails after `smtp.max_hops` Received fields.
     async fn copy(
         &self,
         attempt: &DeliveryAttempt,
@@ -173,7 +176,7 @@ impl State {
         });
         let mut writer = self.args.node.store.blob_writer(tenant, id.id().into());
 
-        // A bounce returns this field, so it must not say where an alias leads.
+        // A bounce quotes this Received field, so the field names the address that the sender wrote to, not the target of an alias.
         let trace = self.trace_field(attempt, id, &original_address(&attempt.spool.recipient));
         writer.push(trace.as_bytes()).await?;
 

@@ -1,4 +1,4 @@
-//! Mail that Sieve scripts send: redirects, replies and notifications enter the spool as new messages.
+//! Queues the mail that Sieve scripts send. Redirects, replies and notifications enter the spool as new messages.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -27,10 +27,11 @@ use super::{
 };
 use crate::{attempt::truncate_for_record, provenance::original_address};
 
-/// Header fields that a reader takes for the author's words.
+/// The header fields that mail clients display, and that a reader therefore attributes to the author.
 const SHOWN_FIELDS: [&[u8]; 6] = [b"subject", b"reply-to", b"to", b"cc", b"date", b"content-type"];
 
 impl State {
+    /// Writes and signs one message that a Sieve script sends. Returns the command that queues the message, with its stored text.
     pub(super) async fn prepare_outgoing(
         &self,
         attempt: &DeliveryAttempt,
@@ -53,7 +54,8 @@ impl State {
             node.clock.steady(),
         );
 
-        // A bounce names this address, and must not tell where an alias leads.
+        // A bounce names the recipient's `original` address. If the mail reached the account through an alias, record the alias, so
+        // that a bounce does not reveal where the alias leads.
         let named = original_address(&attempt.spool.recipient);
         let is_behind_alias = route.remote_domain().is_some()
             && spooled.reverse_path != ReversePath::Null
@@ -81,7 +83,8 @@ impl State {
                 header, is_edited, ..
             } => {
                 let mut fields = self.trace_field(attempt, id, to).into_bytes();
-                // The results do not describe an edited message, and the script may have written them. They must not be sealed.
+                // Drop Authentication-Results from an edited message. The results do not describe the new text, and the script may
+                // have forged them, so they must not get an ARC seal.
                 let kept = split_header(header).filter(|field| !(*is_edited && is_results_field(field)));
                 fields.extend(kept.flatten());
 
@@ -103,7 +106,8 @@ impl State {
         Ok((Accept::generated(spooled, blob.sealed.clone(), &self.path), blob))
     }
 
-    /// Where masks are turned off, a mask still answers those who write to it. A notification could take any text to anybody.
+    /// Fails if a script sends new mail from a masked address while the organisation has turned masks off. A reply to the sender
+    /// stays allowed, but a notification could carry any text to anybody.
     fn check_masks_are_allowed(
         &self,
         attempt: &DeliveryAttempt,
@@ -123,7 +127,8 @@ impl State {
         Ok(())
     }
 
-    /// Keeps a redirect from vouching for an author who is forged, or into whose mouth the script has put words.
+    /// Keeps a redirect from making this server vouch for a forged author, or for header fields that a script has changed under the
+    /// author's name.
     async fn check_redirect(
         &self,
         attempt: &DeliveryAttempt,
@@ -136,7 +141,7 @@ impl State {
 
         if is_edited {
             let before = [&*original.fields, &self.read_header(attempt).await?].concat();
-            // Sieve has checked that a new author is the owner of the script.
+            // The script has replaced From. The Sieve engine has already checked that the new author is the script's owner.
             if !field_values(header, b"from").eq(field_values(&before, b"from")) {
                 return Ok(());
             }
@@ -149,7 +154,8 @@ impl State {
             return Ok(());
         }
 
-        // An alias, a list or another script may pass it on, and must know this too.
+        // Mark the redirect as unverified, because an alias, a list or another script may pass it on and must not vouch for it
+        // either.
         let directory = self.args.directory.snapshot();
         let author = PostHeader(header).author();
         let is_ours = |author: EmailAddress| {
@@ -169,7 +175,7 @@ impl State {
         Ok(())
     }
 
-    /// The new message, still without its recipient and its own data.
+    /// Builds the envelope of a script's outgoing message. The caller adds the recipient and the stored text.
     fn envelope(
         &self,
         id: MessageId,
@@ -199,7 +205,8 @@ impl State {
 
         match content {
             OutgoingContent::Redirect { is_edited, .. } => {
-                // A bounce or a vacation reply of the next server would tell the sender who is behind a mask.
+                // Mail to a masked address is redirected with the null return path. Otherwise a bounce or vacation reply from the
+                // next server would tell the sender who is behind the mask.
                 if self
                     .args
                     .directory
@@ -213,9 +220,10 @@ impl State {
                 spooled.options.utf8 = original.options.utf8 || decision.owner.needs_utf8();
                 spooled.signatures = original.signatures.clone();
                 spooled.screening = Screening {
-                    // They are part of the header now.
+                    // The fields with the check results are part of the redirected message's header now.
                     fields: Bytes::new(),
-                    // The account's verdict counts wherever an alias or another account passes the message on.
+                    // Keep the account's junk verdict, so that it also counts where an alias or another account passes the message
+                    // on.
                     junk: decision.junk.clone().map(truncate_for_record),
                     quarantine: None,
                     is_sender_proven: original.screening.is_sender_proven || original.login.is_some(),
@@ -233,8 +241,8 @@ impl State {
     }
 }
 
-/// The address whose domain signs. A redirect is signed only if it is the unchanged mail of a user, which needed no signature so
-/// far: else anybody could get a signature for a forged author.
+/// Returns the address whose domain signs a script's outgoing mail with DKIM. A redirect is signed only if it is the unchanged,
+/// still unsigned mail of a local user. Otherwise anybody could obtain a signature for a forged author.
 fn signing_address<'a>(original: &'a SpoolMessage, content: &'a OutgoingContent) -> Option<&'a EmailAddress> {
     match (content, &original.reverse_path) {
         (OutgoingContent::Composed { from, .. }, _) => Some(from),

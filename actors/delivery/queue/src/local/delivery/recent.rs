@@ -1,4 +1,4 @@
-//! What the deliveries of a queue remember, so that they do not repeat each other's work.
+//! Caches that the delivery actors of one local queue share, so that they do not repeat each other's work.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -14,30 +14,32 @@ use super::scan::Content;
 
 const MAX_ACCOUNTS: usize = 10_000;
 
-/// The recipients of a message are due together, so few are enough. Most take some KiB, and the worst about a MiB.
+/// How many parsed messages are cached. The recipients of a message are due together, so few entries are enough. Most entries take
+/// some KiB, and the largest about a MiB.
 const MAX_MESSAGES: usize = 16;
 
-/// What the first delivery of a message finds out for the others, which wait for it.
+/// The results of parsing and spam-sampling a message. The first delivery computes them, while the deliveries to other recipients
+/// wait.
 #[derive(Clone, Default)]
 pub(super) struct SharedAnalysis {
     pub(super) content: Arc<OnceCell<Arc<Content>>>,
     pub(super) sample: SharedSample,
 }
 
-/// The accounts and messages of the last deliveries.
+/// A cache of the accounts and the parsed messages of recent local deliveries. Clones share the cache.
 #[derive(Clone, Default)]
 pub struct RecentDeliveries {
-    /// The committer has their counters in memory.
+    /// Accounts that got mail recently, whose counters the store's committer therefore has in memory.
     accounts: Arc<Mutex<HashSet<AccountId>>>,
-    /// The one that was used last comes first.
+    /// An LRU cache of message analyses, with the most recently used message first.
     messages: Arc<Mutex<VecDeque<(MessageId, SharedAnalysis)>>>,
 }
 
-/// The name of [`RecentDeliveries`] in version 1.0.
+/// The name that [`RecentDeliveries`] had in version 1.0, kept for compatibility.
 pub type RecentAccounts = RecentDeliveries;
 
 impl RecentDeliveries {
-    /// Says whether the account is new.
+    /// Remembers a delivery to an account. Returns `true` if the account was not in the cache yet.
     pub(super) fn add_account(&self, account: AccountId) -> bool {
         let mut accounts = self.accounts.lock();
         if accounts.len() >= MAX_ACCOUNTS {

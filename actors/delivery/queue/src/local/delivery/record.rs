@@ -1,4 +1,4 @@
-//! Records the result of an attempt, and decides what follows when the store rejects it.
+//! Commits the result of a local delivery attempt, and decides what follows when the store rejects the command.
 
 use message::dsn::{DeliveryAction, EnhancedCode};
 use runtime::node::OVERLOAD_PAUSE;
@@ -24,16 +24,16 @@ use crate::{
     bounce::Settler,
 };
 
-/// After so many pauses the recipient is given back to the queue.
+/// After this many pauses for an overloaded store, the delivery actor gives the recipient back to the queue.
 const MAX_OVERLOAD_PAUSES: u32 = 240;
 
-/// The status of a recipient whose mailbox is full.
+/// The temporary status of a recipient whose mailbox is over quota.
 const MAILBOX_FULL: EnhancedCode = EnhancedCode::new(4, 2, 2);
 
-/// How often the scripts run again in one attempt, after the store has rejected what they decided.
+/// How often the Sieve scripts run again within one attempt, after the store has rejected their effects.
 const MAX_RERUNS: u32 = 4;
 
-/// The command itself, or those of a batch.
+/// The commands in a batch, or a slice of just `command` if it is no batch.
 fn batched_commands(command: &Command) -> &[Command] {
     match command {
         Command::Batch(Batch(commands)) => commands,
@@ -41,7 +41,7 @@ fn batched_commands(command: &Command) -> &[Command] {
     }
 }
 
-/// The part of a command that ends the attempt.
+/// The command within a batch that ends the delivery attempt, or `command` itself if it is no batch.
 fn settling_command(command: &Command) -> &Command {
     let is_end = |it: &&Command| matches!(it, Command::Deliver(_) | Command::Settle(_));
     batched_commands(command).iter().find(is_end).unwrap_or(command)
@@ -58,7 +58,7 @@ impl State {
         }
     }
 
-    /// The command that ends an attempt without a delivery to a mailbox.
+    /// Builds the command that ends an attempt without storing the message in a mailbox.
     pub(super) fn settle(
         &self,
         attempt: &DeliveryAttempt,
@@ -71,7 +71,7 @@ impl State {
         Command::Settle(Settle { accept, ..settle })
     }
 
-    /// The report of a delivery, if the sender wants one.
+    /// Writes the DSN for a successful delivery, if the sender asked for one with NOTIFY=SUCCESS.
     pub(super) async fn success_report(&self, attempt: &DeliveryAttempt) -> Option<Accept> {
         let action = DeliveryAction::Delivered;
         if !action.is_wanted(attempt.spool.recipient.options.notify) {
@@ -82,7 +82,7 @@ impl State {
             .await
     }
 
-    /// The command that records the result of an attempt.
+    /// Turns the result of an attempt into the command to commit. A failure becomes a deferral, a bounce or a hold.
     pub(super) async fn command_for_result(
         &self,
         attempt: &DeliveryAttempt,
@@ -102,7 +102,8 @@ impl State {
         Ok(Box::new(Command::Settle(settle)))
     }
 
-    /// Reads the counters of an account that got no mail lately: the committer must not wait for the disk.
+    /// Prefetches the counters of an account that has had no mail lately, so that the store's committer thread does not wait for
+    /// the disk.
     pub(super) async fn read_ahead(&self, command: &Command) -> Result<(), ActorError> {
         let node = &self.args.node;
         let account = match settling_command(command) {
@@ -118,8 +119,11 @@ impl State {
         node.read(move |store| store.read_ahead(&proposal)).await
     }
 
-    /// Proposes the command and tells the queue. If the store is overloaded, the command is kept and proposed again after a
-    /// pause: reading and scanning the message again would add to the load. A shutdown does not wait for that.
+    /// Commits the attempt's command and reports to the queue. If the store rejects the command, builds a more modest command and
+    /// tries again.
+    ///
+    /// If the store is overloaded, the same command is kept and submitted again after a pause, because reading and parsing the
+    /// message again would add to the load. A shutdown does not wait for that pause.
     pub(super) async fn record(
         &mut self,
         ctx: &Context<Msg>,
@@ -141,6 +145,7 @@ impl State {
                 Err(error) => error,
             };
 
+            // The command was not applied, so free the stored text of the new messages that it would have queued.
             for Accept { spooled, .. } in batched_commands(&command).iter().filter_map(Command::accepted) {
                 self.args.node.store.discard_blob(spooled.tenant, &spooled.blob);
             }
@@ -152,13 +157,15 @@ impl State {
             let has_category =
                 !attempt.restrictions.no_category && stores_category(settling_command(&command));
             let result = match (&*command, rejection) {
-                // A mailbox has a limit of keywords. If the category's keyword exceeds it, the message is delivered without a category.
+                // A mailbox has a limit of keywords. If the category's keyword exceeds that limit, the message is delivered without
+                // a category.
                 (_, Rejected::TooLarge { .. }) if has_category => {
                     attempt.restrictions.no_category = true;
                     Box::pin(self.attempt(&attempt)).await
                 }
                 (Command::Batch(_), rejection) if is_for_list => match rejection {
-                    // The member has changed, or the attempt has ended: the queue reads again what is due.
+                    // The list member's record has changed, or the attempt has already ended. The queue rereads the due index to
+                    // find out.
                     Rejected::Stale(_) | Rejected::NoSuchMessage | Rejected::NoSuchRecipient => break false,
                     Rejected::DailyLimit { .. } | Rejected::TenantInactive(_) => {
                         Err(sending_limit_failure(rejection).into())
@@ -170,13 +177,15 @@ impl State {
                 {
                     Box::pin(self.handle_rejected_batch(&mut attempt, rejection)).await
                 }
-                // An earlier attempt has ended, but its answer was lost; or an administrator released or deleted the message.
+                // Nothing is left to do: an earlier attempt succeeded but its answer was lost, or an administrator released or
+                // deleted the message.
                 (_, Rejected::Stale(_) | Rejected::NoSuchMessage | Rejected::NoSuchRecipient) => break true,
                 (Command::Append(_), rejection) => self.handle_rejected_append(&attempt, rejection),
                 (Command::Deliver(_), rejection) => {
                     Box::pin(self.handle_rejected_deliver(&mut attempt, rejection)).await
                 }
-                // The recipient stays in the due index and is tried again when the queue reads it.
+                // The spool record is damaged. The recipient stays in the due index, and is retried at the queue's next read of
+                // that index.
                 (_, rejection @ (Rejected::Damaged(_) | Rejected::Unreadable(_))) => {
                     tracing::error!(target: "angarium::queue", message = %attempt.recipient.message, why = %rejection, "cannot read the spool");
                     break true;
@@ -191,7 +200,7 @@ impl State {
         Ok(())
     }
 
-    /// What to record when a message cannot be appended.
+    /// Decides how to settle the attempt after the store has refused to append the message to a mailbox.
     fn handle_rejected_append(&self, attempt: &DeliveryAttempt, rejection: Rejected) -> AttemptResult {
         match rejection {
             Rejected::OverQuota { .. } => {
@@ -207,7 +216,8 @@ impl State {
         }
     }
 
-    /// What to record when the store has rejected the effects of scripts. The message is not lost, whatever they wanted.
+    /// Builds a new command after the store has rejected the effects of Sieve scripts, usually by running the scripts again with
+    /// restrictions. The message is never lost, whatever the scripts asked for.
     async fn handle_rejected_deliver(
         &self,
         attempt: &mut DeliveryAttempt,
@@ -215,7 +225,7 @@ impl State {
     ) -> AttemptResult {
         let restrictions = &mut attempt.restrictions;
         match rejection {
-            // Another delivery or a client has changed the mailboxes or the tracking records.
+            // Another delivery or a client has changed the mailboxes or the tracking records, so just run the scripts again.
             Rejected::Exists(_) | Rejected::NoSuchMailbox => {}
             Rejected::DailyLimit { .. } | Rejected::TenantInactive(_) => {
                 restrictions.no_sending = Some(rejection.to_string())
@@ -235,7 +245,7 @@ impl State {
         self.attempt(attempt).await
     }
 
-    /// Counts and logs a recorded attempt.
+    /// Updates the metrics and writes the log line for an attempt whose command was committed.
     fn log(&self, attempt: &DeliveryAttempt, command: &Command) {
         let begun = attempt.spool.message.first_due();
         let now = self.args.node.clock.timestamp();

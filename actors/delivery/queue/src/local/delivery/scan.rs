@@ -1,4 +1,4 @@
-//! Parses a message for the summary by which IMAP lists it, once for all of its recipients.
+//! Parses a message to build the summary from which IMAP lists it. A message is parsed once for all of its recipients.
 
 use std::sync::Arc;
 
@@ -17,18 +17,18 @@ use store::{
 
 use super::{AttemptResult, DeliveryAttempt, MAX_CRASHES_SCANNING, State};
 
-/// What was found in the content of a message.
+/// The results of parsing a message for one recipient.
 pub(super) struct Scanned {
     pub(super) parsed: Parsed,
     pub(super) summary: Option<Bytes>,
     pub(super) thread: ThreadId,
     pub(super) may_have_calendar: bool,
-    /// Whether it may be a complaint about a message of this server.
+    /// Whether the message may be a spam complaint (ARF) about mail that this server has sent.
     may_be_complaint: bool,
     may_be_report: bool,
 }
 
-/// The result of parsing, which does not depend on the recipient.
+/// The results of parsing a message that are the same for all its recipients.
 pub(super) struct Content {
     outline: MessageOutline,
     thread_of_returned: Option<ThreadId>,
@@ -37,8 +37,9 @@ pub(super) struct Content {
 }
 
 impl State {
-    /// Scans the message as clients will read it, with `prefix` in place of its first `replaced` octets. The first `private` octets
-    /// of the prefix are only for this recipient. If it is a complaint or a report, that is acted on.
+    /// Parses the message as mail clients will see it, with `prefix` in place of its first `replaced` bytes. The first `private`
+    /// bytes of the prefix are header fields for this recipient only. If the message is a spam complaint or a DMARC or TLS report,
+    /// this function also acts on it.
     pub(super) async fn scan(
         &self,
         attempt: &DeliveryAttempt,
@@ -51,7 +52,7 @@ impl State {
         let unparsed = Scanned {
             parsed: Parsed::Not,
             summary: None,
-            // Without a Message-ID it is a conversation of its own.
+            // An unparsed message has no known Message-ID, so it forms a thread of its own.
             thread: ThreadId::new(message.id().tail()),
             may_have_calendar: false,
             may_be_complaint: false,
@@ -71,7 +72,8 @@ impl State {
             }
         };
 
-        // With only In-Reply-To, the message that it names may be a reply itself.
+        // Without References, the thread id comes from In-Reply-To alone. The message named there may itself be a reply, so look up
+        // that message's thread.
         let summary = scanned.summary.as_deref().and_then(Summary::read);
         let has_no_references = summary.and_then(|summary| summary.references()) == Some(0);
         if has_no_references && let Route::Local(account) = attempt.spool.recipient.route {
@@ -88,7 +90,7 @@ impl State {
         Ok(scanned)
     }
 
-    /// Parses the message, unless the delivery to another recipient has done so.
+    /// Parses the message, or reuses the result from the delivery to another recipient.
     async fn content(
         &self,
         attempt: &DeliveryAttempt,
@@ -96,7 +98,7 @@ impl State {
         replaced: usize,
     ) -> AttemptResult<Arc<Content>> {
         let message = &attempt.spool.message;
-        // A script that edits the header can change the structure.
+        // A message whose header a script has edited is parsed separately, because the edit can change the MIME structure.
         let is_edited = replaced != 0 || fields != message.screening.fields;
         if is_edited || message.recipients == 1 {
             return self.parse(attempt, fields, replaced).await;
@@ -169,7 +171,7 @@ impl Scanned {
             Parsed::Whole
         };
         self.may_have_calendar = has_calendar_part(&found.summary);
-        // A larger one is made on request.
+        // A summary that is too large is not stored, and is computed again when a client asks for it.
         self.summary = if found.summary.len() <= MAX_SUMMARY_OCTETS {
             Some(found.summary.into())
         } else {
@@ -180,7 +182,8 @@ impl Scanned {
     }
 }
 
-/// What is left of a chunk after some octets, which are counted down.
+/// Skips up to `octets` bytes at the start of a chunk, subtracts the skipped bytes from `octets`, and returns the rest of the
+/// chunk.
 pub(super) fn skip<'c>(chunk: &'c [u8], octets: &mut usize) -> &'c [u8] {
     let (skipped, rest) = chunk.split_at(chunk.len().min(*octets));
     *octets -= skipped.len();

@@ -1,4 +1,4 @@
-//! Runs the Sieve scripts of an account on the thread pool, and answers their questions from one snapshot of the store.
+//! Runs the Sieve scripts of an account on the thread pool. All data that the scripts ask for comes from one snapshot of the store.
 
 mod acquaintance;
 mod alerts;
@@ -48,15 +48,15 @@ use crate::{
     time::QueueTime,
 };
 
-/// Octets at the beginning of a message that scripts see.
+/// How much of the beginning of a message Sieve scripts can search.
 const MAX_SEARCHED_BYTES: usize = 4 << 20;
-/// Octets of the scripts of one delivery, and of those that a queue keeps compiled.
+/// The limit for the total source text of one delivery's scripts, and also for the scripts in a queue's cache.
 const MAX_SOURCE_BYTES: usize = 4 * MAX_SCRIPT_OCTETS;
 
-/// The folder for DMARC and TLS reports.
+/// The name of the folder into which DMARC and TLS reports are filed.
 const REPORTS_FOLDER: &str = "Reports";
 
-/// Compiled scripts by their text, so that none is ever out of date.
+/// A cache of compiled Sieve scripts. The key is the source text, so no entry can become outdated.
 #[derive(Clone, Default)]
 pub struct CompiledScripts(Arc<Mutex<HashMap<String, Arc<Script>>>>);
 
@@ -77,7 +77,7 @@ impl CompiledScripts {
     }
 }
 
-/// A delivery to decide on.
+/// The inputs for running the Sieve scripts of one delivery on the thread pool.
 pub(super) struct ScriptJob {
     pub(super) args: Args,
     pub(super) config: Arc<Config>,
@@ -87,24 +87,25 @@ pub(super) struct ScriptJob {
     pub(super) restrictions: Restrictions,
 }
 
-/// A plan, with what was read for it.
+/// The actions that the Sieve scripts have chosen for a delivery, with the mailbox ids and other data needed to carry them out.
 pub(super) struct Decision {
-    /// Without its copies.
+    /// The scripts' plan, from which the stored copies have been moved into `copies`.
     pub(super) plan: Plan,
     pub(super) copies: Vec<(MailboxId, StoredCopy)>,
     pub(super) new_mailboxes: Vec<NewMailbox>,
     pub(super) tracked: Vec<TrackedName>,
     pub(super) account: AccountId,
     pub(super) owner: EmailAddress,
-    /// Why the message is junk for the account.
+    /// The reason why the message is junk for the account, or `None` if it is not junk.
     pub(super) junk: Option<String>,
     pub(super) private_fields: String,
-    /// Octets of the header fields in the spool's data.
+    /// The length in bytes of the header section in the spooled text.
     pub(super) header_octets: usize,
 }
 
 impl ScriptJob {
-    /// Blocks.
+    /// Runs the scripts, applies the server's own corrections to their plan, and resolves mailbox names to ids. Does blocking reads
+    /// of the store.
     pub(super) fn decide(self, store: &Store) -> Result<Decision, Problem> {
         let view = store.snapshot();
         let tenant = self.args.tenant;
@@ -114,11 +115,12 @@ impl ScriptJob {
             return Err(Problem::failed("the recipient or the account was deleted"));
         };
 
-        // A script may reply, redirect or discard by the date, so a jump of the clock must not change its date.
+        // Scripts get the steady time: a script may reply, redirect or discard by date, so a jump of the system clock must not
+        // affect it.
         let time = QueueTime::of(&self.args.node.clock);
         let now = time.steady();
 
-        // For mail to a mask, the scripts do not know the account by any other address.
+        // For mail to a masked address, the scripts see the mask as the account's only address.
         let directory = self.args.directory.snapshot();
         let delivered_to = directory.delivered_to(&spooled.recipient);
         let mut masking = None;
@@ -128,7 +130,8 @@ impl ScriptJob {
         }
 
         let account = ScriptEnvironment {
-            // A reply from a mask that only some get would tell them whose mask it is.
+            // For mail to a masked address, no sender counts as a colleague or contact. A reply that only those people get would
+            // tell them who owns the mask.
             proven_sender: ProvenSender::of(&self, store, &spooled).filter(|_| masking.is_none()),
             masking,
             answer_sender: directory.answer_sender(&view, self.account, self.account, &delivered_to)?,
@@ -193,27 +196,28 @@ impl ScriptJob {
     }
 }
 
+/// The account and the message as the Sieve engine sees them during one delivery.
 struct ScriptEnvironment<'a> {
     job: &'a ScriptJob,
-    /// Set if the message came to a mask.
+    /// Set if the message was sent to a masked address. It hides the account's real addresses in the mail that scripts send.
     masking: Option<Masking>,
-    /// The sender of replies, unless a script names another.
+    /// The From address of automatic replies, unless a script names another address.
     answer_sender: EmailAddress,
     tenant: TenantId,
     view: &'a View,
     text: BlobReader,
     parts: PartReader,
     now: Timestamp,
-    /// The return path of the message.
+    /// The return path of the incoming message, or `None` for `<>`.
     sender: Option<EmailAddress>,
     proven_sender: Option<ProvenSender<'a>>,
     source_octets: usize,
-    /// A read has failed, so a script got a wrong answer.
+    /// The last store read that failed. A script has then got a wrong answer, so the whole run must fail.
     failure: Option<Problem>,
 }
 
 impl ScriptEnvironment<'_> {
-    /// The plan, and the octets of the header.
+    /// Runs the global scripts and the account's scripts. Returns their plan, and the length of the message's header in bytes.
     fn run(mut self, spooled: &SpoolView, owner: &EmailAddress) -> Result<(Plan, usize), Problem> {
         let findings = &self.job.findings;
         let screening = &spooled.message.screening;
@@ -223,7 +227,7 @@ impl ScriptEnvironment<'_> {
             None => Err("the header is too large".to_owned()),
         };
 
-        // What has made a delivery crash or fail may be a script of the server.
+        // When scripts are disabled after a crash or failure, skip the global scripts too, because one of them may be the cause.
         let has_global = header.is_some() && self.job.restrictions.no_scripts.is_none();
         let [before, after] =
             [ScriptStage::Before, ScriptStage::After].map(|stage| self.global_scripts(stage, has_global));
@@ -247,7 +251,7 @@ impl ScriptEnvironment<'_> {
             is_sender_genuine: screening.is_sender_proven || !screening.is_checked,
         };
 
-        // Each global script is a stage of its own, so its `stop` or its failure does not skip the next one.
+        // Each global script is a stage of its own, so that its `stop` or its failure does not skip the next script.
         let own = scripts.as_deref().unwrap_or_default();
         let stages = Vec::from_iter(before.chunks(1).chain([own]).chain(after.chunks(1)));
         let mut plan = sieve::run_stages(&stages, &delivery, &mut self);
@@ -282,7 +286,8 @@ impl ScriptEnvironment<'_> {
         Ok(Some(header))
     }
 
-    /// Scripts that cannot be read count as failed: they must not hold back all mail of the account.
+    /// Reads and compiles the account's active scripts. An unreadable script counts as a failed script, so that it does not hold
+    /// back all of the account's mail.
     fn active_scripts(&mut self) -> Result<Vec<(String, Arc<Script>)>, String> {
         if let Some(reason) = &self.job.restrictions.no_scripts {
             return Err(reason.clone());
@@ -297,7 +302,8 @@ impl ScriptEnvironment<'_> {
         sources.into_iter().map(compile).collect()
     }
 
-    /// They were checked when they were saved, and do not count for the size of the account's scripts.
+    /// Compiles the server-wide scripts of one stage. Global scripts were validated when they were saved, and do not count towards
+    /// the size limit of the account's scripts.
     fn global_scripts(&self, stage: ScriptStage, is_wanted: bool) -> Vec<(String, Arc<Script>)> {
         let directory = self.job.args.directory.snapshot();
         let mut scripts = Vec::new();
@@ -315,7 +321,7 @@ impl ScriptEnvironment<'_> {
         scripts
     }
 
-    /// Whether an administrator has allowed this mail of a suspended account.
+    /// Whether an administrator has set up forwarding or automatic replies for this suspended account that allow mail to `to`.
     fn is_allowed_in_absence(&self, to: &EmailAddress) -> bool {
         let directory = self.job.args.directory.snapshot();
         let Some(absence) = directory
@@ -348,6 +354,8 @@ impl ScriptEnvironment<'_> {
             .map_err(|error| error.to_string())
     }
 
+    /// Unwraps the result of a store read for the Sieve engine, which cannot handle errors. An error is kept in `failure`, and the
+    /// script gets a default value.
     fn or_note_failure<T: Default>(&mut self, read: Result<T, impl Into<Problem>>) -> T {
         read.unwrap_or_else(|error| {
             self.failure = Some(error.into());
@@ -414,7 +422,8 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
         message
     }
 
-    /// Scripts have names as IMAP writes them, those of Roundcube even in modified UTF-7. Rules have the stored names.
+    /// Maps a mailbox name in a script to the stored name. Scripts use names as IMAP shows them, and Roundcube's scripts even use
+    /// modified UTF-7, whereas the server's own rules use stored names.
     fn resolve_mailbox(&mut self, written: MailboxName) -> MailboxName {
         let naming = self.job.config.imap.naming();
         let stored = |text: &str| {
@@ -437,7 +446,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
             return existing;
         }
 
-        // A mailbox that is to be created.
+        // No reading of the name matches an existing mailbox, so choose the name under which the mailbox will be created.
         let text = decoded.as_deref().unwrap_or(written.as_str());
         let new = if is_stored_form {
             MailboxName::new(text).ok()
@@ -521,7 +530,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
 
         match route(&args.directory, to)? {
             (_, 0) => Ok(()),
-            // Junk gets no reply and causes no notification, so this is a redirect.
+            // Junk gets no automatic reply and causes no notification, so the outgoing mail here must be a redirect of junk.
             _ if self.job.findings.junk.is_some()
                 && !may_get_junk(&self.job.config, &args.directory.snapshot(), to) =>
             {
@@ -535,7 +544,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
     }
 }
 
-/// [`outgoing::route`], with the reason why there is none.
+/// Like [`outgoing::route`], but returns an error text if the address has no route.
 pub(super) fn route(directory: &Directory, to: &EmailAddress) -> Result<(Route, u32), String> {
     outgoing::route(directory, to).ok_or_else(|| "the address receives no mail".to_owned())
 }

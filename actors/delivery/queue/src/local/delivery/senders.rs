@@ -1,5 +1,5 @@
-//! Allowed and denied senders at delivery. SMTP has refused a denied return path already, but it cannot refuse for one recipient
-//! what only From shows, so that mail is junk.
+//! Applies the sender allowlists and blocklists at delivery. SMTP has already refused a blocked return path. But SMTP cannot refuse
+//! a message for just one recipient because of its From field, so such mail is filed as junk here.
 
 use directory::DirectorySnapshot;
 use message::{AccountId, ReversePath, list::PostHeader};
@@ -33,7 +33,8 @@ impl State {
             return Ok(());
         }
 
-        // Only what is proven counts, or anybody could get past the filter by naming a friend.
+        // The allowlist applies only to verified addresses. Otherwise anybody could bypass the spam filter by forging an allowed
+        // address.
         let is_author_proven = screening.is_author_proven || !screening.is_checked;
         if is_author_proven && authors.iter().any(|it| verdict(it) == Some(SenderVerdict::Allow)) {
             findings.junk = None;
@@ -45,7 +46,8 @@ impl State {
             return Ok(());
         };
 
-        // A mail service sends for many, so its return path says nothing about an author in another domain.
+        // A bulk mail service uses its return path for many customers, so an allowed return path says nothing about an author in
+        // another domain.
         let author = PostHeader(&self.read_header(attempt).await?).author();
         if is_author_proven || author.is_some_and(|author| author.domain() == sender.domain()) {
             findings.junk = None;

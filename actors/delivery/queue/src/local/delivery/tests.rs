@@ -77,7 +77,7 @@ impl Delivery {
         delivery
     }
 
-    /// The next message to the queue.
+    /// Waits for the next message that the delivery actor sends to its queue.
     async fn report(&mut self) -> local::Msg {
         let report = tokio::time::timeout(Duration::from_secs(60), self.queue.next()).await;
         report.expect("the delivery has crashed").unwrap()
@@ -188,7 +188,7 @@ async fn an_unreadable_record_defers_its_recipient_only() {
                 0 => (key::mailbox::account_state(DEFAULT_TENANT, account), true),
                 1 => (inbox.state(), true),
                 2 => (key::blob::chunk(DEFAULT_TENANT, blob, 0), true),
-                // Nothing can be recorded about a recipient that cannot be read: it stays due.
+                // No result can be recorded for a recipient that cannot be read, so the recipient stays due.
                 3 => (key::spool::message(DEFAULT_TENANT, message), false),
                 _ => (key::spool::recipient(DEFAULT_TENANT, message, first), false),
             };
@@ -220,7 +220,7 @@ async fn scheduled_mail_is_held_only_if_the_store_confirms_the_suspension() {
     });
     fixture.store.propose(fixture.proposal(suspend)).await.unwrap();
 
-    // Its directory has no keeper, and so never hears of the resumption.
+    // No actor updates this test's directory, so the directory never learns that the account was resumed.
     let mut test = Delivery::of(fixture, disk).await;
     let schedule = |spooled: &mut Spooled| {
         spooled.arrival.login = Some(account);
@@ -282,7 +282,7 @@ async fn a_message_is_read_once_while_the_store_is_overloaded() {
         ..usual.clone()
     });
     test.delivery.cast(deliver(message, Some(spooled))).unwrap();
-    // It handles other messages, such as the end of the server, while it waits.
+    // While the delivery actor waits for the store, it still handles other actor messages, such as a shutdown.
     test.delivery.cast(Msg::Start).unwrap();
     assert!(matches!(test.report().await, local::Msg::Ready { .. }));
     test.disk.fail_on(key::blob::chunk(DEFAULT_TENANT, blob, 0));
@@ -384,7 +384,7 @@ async fn a_message_for_another_tenant_is_copied_once() {
         text.starts_with(&trace) && text.ends_with("\r\nSubject: x\r\n\r\n"),
         "{text}"
     );
-    // The queue was not told, and assigns it again.
+    // The queue has not heard of the result, and assigns the recipient again.
     test.deliver(message, Some(spooled)).await;
     test.deliver(message, None).await;
     assert_eq!(test.copies(), copies);

@@ -1,4 +1,5 @@
-//! Notes the refusals that [only the operator can mend](crate::remote::authentication), and ends them when such mail is taken.
+//! Records the refusals for SPF, DKIM, DMARC or reverse DNS that [only the operator can fix](crate::remote::authentication), and
+//! ends them when the site accepts such mail again.
 
 use std::net::IpAddr;
 
@@ -16,15 +17,16 @@ use crate::{
     replies::{RefusalCause, judge},
 };
 
-/// The domains by which receivers authenticate a message of ours.
+/// The domains by which receivers authenticate our message: the return path's domain for SPF, and the author's domain for DKIM and
+/// DMARC.
 struct SenderDomains {
     of_return_path: DomainName,
     of_author: DomainName,
 }
 
 impl SenderDomains {
-    /// `None` for mail with a foreign author, whose records the operator cannot mend. Also `None` for bounces and automatic
-    /// replies, because any stranger can have those sent to a server that refuses them.
+    /// Returns `None` for mail with a foreign author, whose DNS records the operator cannot fix. Also returns `None` for bounces
+    /// and automatic replies, because any stranger can have such mail sent to a server that refuses it.
     fn of(mail: &DueMail) -> Option<Self> {
         let ReversePath::Address(return_path) = &mail.return_path else {
             return None;
@@ -54,8 +56,8 @@ impl SenderDomains {
 }
 
 impl Delivery {
-    /// Learns from the replies for a message. Returns whether nobody has the message, and it should be sent again at once because
-    /// the IP version of this connection is avoided from now on.
+    /// Updates the recorded authentication refusals from the replies for a message. Returns `true` if the message should be resent
+    /// at once over the other IP version, because no recipient has got it and this connection's IP version is avoided from now on.
     pub(super) async fn note_authentication(
         &self,
         mail: &DueMail,
@@ -71,7 +73,7 @@ impl Delivery {
         Box::pin(self.note_refusal(mail, lease, results)).await
     }
 
-    /// Notes a server that has refused the session for the reverse name, when no other server could be reached.
+    /// After no server could be reached, records if one of the servers refused the session because of our reverse DNS.
     pub(super) async fn note_refused_session(&self, target: &Target, unreachable: &Unreachable) {
         if let Some(refusal) = &unreachable.reverse_name {
             self.note_reverse_name(target, &refusal.host, refusal.address, &refusal.reply)
@@ -92,7 +94,8 @@ impl Delivery {
             let is_new = self
                 .note_reverse_name(&lease.target, host, lease.connection.address, &reply)
                 .await;
-            // Idle connections are found by the name of the server, so further mail would take this one again.
+            // Retire the connection. The pool finds idle connections by server name, so further mail would otherwise reuse the
+            // refused IP address.
             lease.use_up();
 
             let may_have_arrived = results
@@ -111,7 +114,7 @@ impl Delivery {
         false
     }
 
-    /// Returns whether the refusal is new. `peer` is the address of the server `host`.
+    /// Records a refusal of our reverse DNS, and returns whether the refusal is new. `peer` is the IP address of the server `host`.
     async fn note_reverse_name(&self, target: &Target, host: &str, peer: IpAddr, reply: &str) -> bool {
         let own = self.pool.own_address_text(&target.source, version_of(peer), peer);
         let now = self.node.clock.timestamp();
@@ -121,7 +124,7 @@ impl Delivery {
             .await
     }
 
-    /// Ends the site's refusals of the domains and the source address of a message that it has taken.
+    /// After a site has accepted a message, ends that site's recorded refusals of the message's domains and source address.
     async fn end_refusals(&self, mail: &DueMail, lease: &Lease) {
         let refusals = self.pool.authentication();
         let domains = SenderDomains::of(mail);
@@ -148,7 +151,7 @@ fn cause_and_reply(connection: &Connection, result: &RecipientResult) -> Option<
         Err(DeliveryFailure::Refused(phase, reply)) => {
             Some((judge(*phase, reply, false).cause?, reply.to_string()))
         }
-        // The server has ended the session with its refusal.
+        // The server ended the session with its refusal, so the reply is in the connection's failure.
         Err(DeliveryFailure::Unsent) => {
             Some((connection.last_refusal?.cause?, connection.failure().to_owned()))
         }

@@ -1,10 +1,11 @@
-//! Decides whether forwarded mail is sent under the forwarding address, with its author in Reply-To. `new_author` writes that header.
+//! Decides whether forwarded mail is sent with the forwarding address in From, and its author in Reply-To. `new_author` writes that
+//! header.
 //!
-//! From is replaced if the next server would refuse the message for its author: because DMARC would fail there under a policy of
-//! quarantine or reject, or because the route has `rewrite_from`. DMARC is evaluated on the text as it is about to be sent, so it
-//! does not matter what has broken a signature: a script, a list, a milter or a conversion to 7 bit.
+//! From is replaced if the next server would refuse the message because of its author: either DMARC would fail there under a policy
+//! of quarantine or reject, or the route has `rewrite_from`. DMARC is evaluated on the text as it is about to be sent, so it does
+//! not matter what has broken a signature: a script, a list, a milter or a conversion to 7 bit.
 //!
-//! The new message passes DMARC for our domain. So these keep their From, whatever the route demands:
+//! The rewritten message passes DMARC for our domain. So the following mail keeps its From, whatever the route demands:
 //!
 //! - mail that has failed DMARC here, or whose author nothing proves;
 //! - junk;
@@ -36,24 +37,24 @@ use crate::{
     text_resolver::TextResolver,
 };
 
-/// The time for all lookups of one message. The connection to the next server waits meanwhile.
+/// The timeout for all DMARC and DKIM lookups of one message. The connection to the next server is idle meanwhile.
 const DNS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A message as it is sent under the forwarding address.
+/// The rewritten header of a forwarded message whose From is replaced by the forwarding address.
 pub(super) struct NewAuthor {
-    /// The domain in the new From, which signs.
+    /// The domain of the new From address, whose DKIM keys sign the message.
     pub(super) domain: DomainName,
     pub(super) beginning: Arc<NewBeginning>,
 }
 
-/// What the checks have said about the author when the message came to this server.
+/// How well the author of a message was verified when the message arrived at this server.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AuthorProof {
-    /// DMARC has passed, and no script has edited the message since.
+    /// DMARC passed on arrival, and no script has edited the message since.
     Proven,
-    /// DMARC has passed before a script edited the message.
+    /// DMARC passed on arrival, but a Sieve script has edited the message since.
     Edited,
-    /// DMARC has had no result. SPF or DKIM may still prove the author.
+    /// DMARC gave no result. SPF or DKIM may still verify the author.
     Undecided,
     /// A user or a trusted client has sent the message, or the checks are turned off.
     Trusted,
@@ -61,7 +62,7 @@ enum AuthorProof {
     Doubtful,
 }
 
-/// The first chunks of a message, up to the one in which its header ends.
+/// The first chunks of a stored message, up to and including the chunk in which the header ends.
 struct StoredBeginning {
     text: Vec<u8>,
     header_length: usize,
@@ -83,7 +84,8 @@ impl StoredBeginning {
 }
 
 impl Delivery {
-    /// `None` if the message keeps its From.
+    /// Decides whether to replace the From field of a forwarded message, and builds the new header. Returns `None` if the message
+    /// keeps its From.
     pub(super) async fn new_author(
         &self,
         mail: &DueMail,
@@ -116,6 +118,7 @@ impl Delivery {
                 .name()
                 .is_some_and(|name| directory.sends_for(name))
         });
+        // The new From gets our DKIM signature, so replace From only where this server can vouch for the author.
         let may_vouch = match origin {
             AuthorProof::Proven | AuthorProof::Trusted => true,
             AuthorProof::Edited => !is_author_ours,
@@ -126,14 +129,15 @@ impl Delivery {
             return Ok(None);
         }
 
-        // Amazon SES takes our own authors, unless a list adds its signature to theirs.
+        // A smart host such as Amazon SES accepts authors in our own domains, unless a mailing list would add its DKIM signature to
+        // an existing signature.
         let is_demanded =
             target.rewrites_from && (!is_author_ours || PostHeader(header).has("dkim-signature", ""));
         if !is_demanded && !self.would_fail_dmarc(mail, header, &directory).await? {
             return Ok(None);
         }
 
-        // Somebody else may have the address of a deleted account or alias now.
+        // If the forwarding account or alias was deleted, its address may belong to somebody else now and must not appear in From.
         let is_deleted = match forwarder.kind {
             ForwarderKind::Account {
                 account: Some(account),
@@ -146,7 +150,8 @@ impl Delivery {
             _ => false,
         };
 
-        // The next server may lack SMTPUTF8, and the rest of the header may do without it.
+        // Use the postmaster for a non-ASCII address too: the next server may lack SMTPUTF8, and the rest of the header may not
+        // need it.
         let mut address = forwarder.address.clone();
         if is_deleted || address.needs_utf8() {
             address = EmailAddress::new(LocalPart::postmaster(), Domain::Name(domain.clone()))?;
@@ -159,7 +164,8 @@ impl Delivery {
         }))
     }
 
-    /// Redirects and the copies of lists do not keep all results, so the history of the first message is asked.
+    /// Finds out how well the message's author was verified. Redirects and list copies do not keep all check results, so this reads
+    /// the trail of the message that first arrived.
     async fn read_author_proof(&self, mail: &DueMail) -> Result<AuthorProof, Problem> {
         let screening = &mail.message.screening;
         if screening.is_author_proven {
@@ -201,7 +207,7 @@ impl Delivery {
         self.node.try_read(read).await
     }
 
-    /// Whether the author's policy would tell the next server to refuse the message, or to take it for junk.
+    /// Whether the author's DMARC policy would tell the next server to reject or quarantine the message.
     async fn would_fail_dmarc(
         &self,
         mail: &DueMail,
@@ -224,7 +230,8 @@ impl Delivery {
             Ok(dmarc) if dmarc.outcome != AuthResult::TempError => {
                 Ok(dmarc.outcome == AuthResult::Fail && dmarc.policy != Policy::None)
             }
-            // The mail does not wait for the author's DNS: under the new From it arrives whatever the policy is.
+            // DNS has failed, so assume a strict policy instead of deferring the mail. With a new From the mail arrives whatever
+            // the policy is.
             _ => {
                 tracing::warn!(target: "angarium::queue", message = %mail.id, "cannot look up the DMARC policy or the key of an author; taking the policy to be strict");
                 Ok(mail.rewritten().is_some() || !was_signed_by_author(mail, header))
@@ -233,7 +240,7 @@ impl Delivery {
     }
 }
 
-/// SPF passes at the next server only for a return path in one of our domains.
+/// Predicts the SPF result at the next server: SPF passes only for a return path in one of our domains.
 fn expected_spf(return_path: &ReversePath, directory: &DirectorySnapshot) -> Spf {
     if let ReversePath::Address(address) = return_path
         && let Some(domain) = address.domain().name()
@@ -248,8 +255,8 @@ fn expected_spf(return_path: &ReversePath, directory: &DirectorySnapshot) -> Spf
     Spf::default()
 }
 
-/// Fields whose first Authentication-Results is ours, for a message that was checked. In a redirect and in the copy of a list it
-/// is part of the header. An edited message has none at all.
+/// The header fields of a checked message, in an order that puts our Authentication-Results first. In a redirect and in a list's
+/// copy, our field is part of the stored header. An edited message has no such field.
 fn fields_with_results(mail: &DueMail, header: &[u8]) -> Vec<u8> {
     [&*mail.message.screening.fields, header].concat()
 }
@@ -263,7 +270,7 @@ fn is_proven_without_dmarc(mail: &DueMail, header: &[u8]) -> bool {
     !has_unproven_author(&screening, &mail.message.reverse_path, header)
 }
 
-/// Whether a signature of the author's organization was valid when the message came.
+/// Whether the message had a valid DKIM signature of the author's organisation when it arrived.
 fn was_signed_by_author(mail: &DueMail, header: &[u8]) -> bool {
     let fields = fields_with_results(mail, header);
     let domains_of = |wanted: &'static str| {

@@ -1,4 +1,5 @@
-//! What is tried at once after a refusal: a new connection, another server of the domain, or the fallback route.
+//! The alternatives that a delivery tries immediately after a refusal: a new connection, another server of the domain, or the
+//! fallback route.
 
 use std::time::Duration;
 
@@ -21,11 +22,13 @@ use crate::{
     replies::{block_texts::is_block, may_concern_connection},
 };
 
-/// How long other mail waits for the connection to a second server. Some domains name one that never answers.
+/// The timeout for connecting to a domain's second server, during which other mail waits. Some domains publish a backup MX that
+/// never answers.
 const OTHER_SERVER_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Whether a message may go around a block: only what a user in good standing has submitted. Junk, forwarded mail or the mail of a
-/// stolen account may have caused the block, and would get the smart host blocked too. Blocks.
+/// Whether a message may take the fallback route while our IP address is blocked. Only mail that a user in good standing has
+/// submitted may. Junk, forwarded mail or mail from a hijacked account may have caused the block, and would get the smart host
+/// blocked too. Does blocking reads of the store.
 pub(super) fn may_use_fallback(
     view: &View,
     directory: &DirectorySnapshot,
@@ -38,10 +41,10 @@ pub(super) fn may_use_fallback(
         return false;
     };
 
-    // An alias may have led the message to another tenant.
+    // Check the account in its own tenant, because an alias may have passed the message to another tenant.
     let tenant = directory.tenant(account).unwrap_or(tenant);
     let is_clean = message.screening.junk.is_none() && message.screening.quarantine.is_none();
-    // A smart host takes DANE and MTA-STS out of our hands. RFC 8689 §4.2.1
+    // REQUIRETLS mail must go directly, because this server cannot enforce DANE and MTA-STS beyond a smart host. RFC 8689 §4.2.1
     let must_go_directly = message.options.require_tls || matches!(route, Route::Archive(_));
     is_clean
         && !must_go_directly
@@ -50,7 +53,7 @@ pub(super) fn may_use_fallback(
         && matches!(is_suspect(view, tenant, account, now), Ok(false))
 }
 
-/// Whether nobody has the message, and a connection without earlier messages may do better.
+/// Whether no recipient has got the message, and the failure may be due to earlier messages on a reused connection.
 pub(super) fn needs_new_connection(results: &[RecipientResult]) -> bool {
     let may_have_arrived = results
         .iter()
@@ -71,12 +74,12 @@ fn is_deferred(result: &RecipientResult) -> bool {
     }
 }
 
-/// Whether nobody has the message, and it must be sent again to some of its recipients.
+/// Whether no recipient has got the message, and at least one recipient has failed only temporarily.
 pub(super) fn needs_other_server(results: &[RecipientResult]) -> bool {
     results.iter().all(Result::is_err) && results.iter().any(is_deferred)
 }
 
-/// The reply, if the message was refused for all recipients because of the address of this server.
+/// Returns the server's reply if it refused the message for all recipients by blocking our IP address.
 pub(super) fn find_block_reply(
     mail: &DueMail,
     connection: &Connection,
@@ -95,7 +98,8 @@ pub(super) fn find_block_reply(
         block = Some(reply);
     }
 
-    // Servers repeat addresses, so a sender could write the words of a block into one.
+    // Servers repeat the envelope addresses in their replies, so a sender could plant the words of a block in an address. Ignore
+    // the block in that case.
     let mut addresses = Vec::from_iter(mail.recipients.iter().map(|(_, to)| &to.address));
     if let ReversePath::Address(sender) = &mail.return_path {
         addresses.push(sender);
@@ -107,7 +111,7 @@ pub(super) fn find_block_reply(
 }
 
 impl Delivery {
-    /// Records that a server blocks this one. Returns whether the message now has another way.
+    /// Records that a server blocks our IP address. Returns whether the message can now take the fallback route.
     pub(super) async fn note_block(
         &self,
         mail: &DueMail,
@@ -135,8 +139,9 @@ impl Delivery {
         matches!(self.next_hop(mail, progress), Ok(NextHop::Server(next)) if next.is_fallback)
     }
 
-    /// Offers the deferred recipients to one more server, and replaces the outcomes of those that it takes. Its refusals do
-    /// not count: a backup MX that is set up wrongly must not return what the first server will take later. RFC 5321 §5.1
+    /// Offers the deferred recipients to one more server of the domain, and updates the outcomes of the recipients that this server
+    /// accepts. Its refusals are ignored, because a misconfigured backup MX must not bounce mail that the first server will accept
+    /// later. RFC 5321 §5.1
     pub(super) async fn try_other_server(
         &self,
         mail: &DueMail,
@@ -172,7 +177,8 @@ impl Delivery {
         );
         let deferred = mail.only_for(&positions);
         let results = self.send(&deferred, None, &mut lease, &mut progress.permit).await;
-        // A server that refuses this message for good may well take the next one.
+        // The second server counts as failed only if it defers. A server that refuses this message permanently may well accept the
+        // next message.
         progress.has_other_server_failed = results.iter().all(is_deferred);
         if !results.iter().any(Result::is_ok) {
             return lease.end().await;

@@ -1,4 +1,4 @@
-//! Reads the messages of a delivery from the spool.
+//! Reads the messages of a remote delivery from the spool.
 
 use std::{
     collections::VecDeque,
@@ -40,51 +40,55 @@ use crate::{
     time::QueueTime,
 };
 
-/// Recipients of one transaction. RFC 5321 §4.5.3.1.8 asks servers to take 100, but Amazon SES refuses a message with more than 50.
+/// The maximum number of recipients in one SMTP transaction. RFC 5321 §4.5.3.1.8 asks servers to accept 100, but Amazon SES refuses
+/// a message with more than 50.
 const MAX_TRANSACTION_RECIPIENTS: usize = 50;
 
-/// Octets of text that are read ahead for a delivery.
+/// How much message text a delivery reads ahead in total, together with the envelopes.
 const READ_AHEAD_BYTES: u64 = 32 << 10;
 
-/// A message with due recipients, at most [`MAX_TRANSACTION_RECIPIENTS`], all with the same return path.
+/// A message with the due recipients for one SMTP transaction: at most [`MAX_TRANSACTION_RECIPIENTS`], all with the same return
+/// path.
 pub(super) struct DueMail {
     pub(super) id: MessageId,
     pub(super) message: SpoolMessage,
     pub(super) return_path: ReversePath,
-    /// The sender whose route it takes.
+    /// The sender address by which the message's route is chosen.
     pub(super) route_sender: ReversePath,
     pub(super) may_use_fallback: bool,
-    /// `None` unless it is forwarded mail. All its recipients have the same.
+    /// The local address that forwards the message, or `None` if it is not forwarded. All recipients here have the same forwarder.
     pub(super) forwarder: Option<Forwarder>,
-    /// Whether anybody can have this server send it. Then no answer to it may affect the mail of users.
+    /// Whether any stranger can make this server send such mail, as with forwarded mail and bounces. Replies to such mail must not
+    /// affect the users' own mail.
     pub(super) is_caused_by_stranger: bool,
-    /// Whether the replies of other servers are recorded without their text.
+    /// Whether the message contains a secret link, so that the replies of other servers are recorded without their text.
     pub(super) has_secret_link: bool,
     pub(super) blob: BlobRef,
-    /// The first chunk of the text, once it was read.
+    /// A cache for the first chunk of the message's text.
     pub(super) text: OnceLock<Bytes>,
-    /// The message in 7 bit, if a server has needed it so.
+    /// Set once the message has been converted to 7 bit for a server without 8BITMIME or SMTPUTF8.
     pub(super) seven_bit: OnceLock<Rewritten>,
-    /// The message in short lines, if it has long ones.
+    /// Set once the message has been rewritten because it has lines that are too long for SMTP.
     pub(super) short_lines: OnceLock<Rewritten>,
-    /// The header fields that are sent before the data. They are made with each envelope, because they depend on the server.
+    /// The header fields that are sent before the stored text. They are rebuilt with each envelope, because they depend on the
+    /// server.
     pub(super) fields: Mutex<Bytes>,
-    /// The header with a new From, if the message needs one. It is made with `fields`.
+    /// The header with a replaced From, if the message needs that. It is rebuilt together with `fields`.
     pub(super) beginning: Mutex<Option<Arc<NewBeginning>>>,
     pub(super) recipients: Vec<(RecipientNumber, SpoolRecipient)>,
     pub(super) has_more: bool,
 }
 
-/// A message whose text changes while it is sent.
+/// Describes how a message's text is converted while it is sent, with the signatures for the converted text.
 pub(super) struct Rewritten {
-    /// `None` if its long lines are only broken.
+    /// The MIME conversion to apply, or `None` if long lines are merely broken.
     pub(super) conversion: Option<ConversionTarget>,
-    /// Ours, of the new text.
+    /// Our DKIM signatures of the converted text.
     pub(super) signatures: Bytes,
 }
 
 impl Delivery {
-    /// The messages that are due, with the last pause of the domain.
+    /// Reads those of the `messages` that have due recipients in the domain, together with the domain's most recent pause.
     pub(super) async fn read(
         &self,
         messages: Vec<MessageId>,
@@ -135,7 +139,7 @@ impl DueMail {
         self.seven_bit.get().or(self.short_lines.get())
     }
 
-    /// Our signatures of the text as it is sent, unless it gets a new From.
+    /// Our DKIM signatures of the text as it is sent. A message that gets a new From is signed separately.
     pub(super) fn signatures(&self) -> &Bytes {
         self.rewritten()
             .map_or(&self.message.signatures, |rewritten| &rewritten.signatures)
@@ -145,7 +149,7 @@ impl DueMail {
         self.rewritten()?.conversion
     }
 
-    /// The same message for some of its recipients, by their positions.
+    /// Copies the message with only the recipients at these indices of `recipients`.
     pub(super) fn only_for(&self, positions: &[usize]) -> Self {
         Self {
             message: self.message.clone(),
@@ -166,7 +170,7 @@ impl DueMail {
         }
     }
 
-    /// The same outcome for each recipient.
+    /// Gives every recipient of the message the same outcome.
     pub(super) fn for_all(&self, result: Result<Settlement, Failure>) -> Vec<Outcome> {
         vec![Some(result); self.recipients.len()]
     }
@@ -200,7 +204,8 @@ impl DueMail {
             );
     }
 
-    /// Reads a message; `None` if nothing of it is due for the destination.
+    /// Reads a message with its due recipients for `destination`, or returns `None` if there are no such recipients. The text is
+    /// read too if it fits into the remaining `room`, in bytes.
     fn read(
         store: &Store,
         view: &View,
@@ -225,7 +230,8 @@ impl DueMail {
 
         let route = first.route.clone();
         let due = recipients.len();
-        // From may come to name the alias, which the members of another alias must not learn.
+        // Recipients of different aliases go into separate transactions. A replaced From may name the alias, which the members of
+        // another alias must not learn.
         let alias = forwarding_alias(&message, first);
         recipients.retain(|(_, recipient)| {
             recipient.route == route && forwarding_alias(&message, recipient) == alias
@@ -242,7 +248,7 @@ impl DueMail {
         let mut text = None;
         if is_ahead {
             *room -= blob.octets;
-            // If it fails, it is tried again when the message is sent.
+            // A read error is ignored here, because the chunk is read again when the message is sent.
             text = store.blob_reader(tenant, &blob).chunk(0).ok();
         }
 
@@ -268,7 +274,8 @@ impl DueMail {
     }
 }
 
-/// Whether a message is forwarded, or is this server's answer to other mail. Blocks.
+/// Whether a stranger can cause this message: it is forwarded mail, or this server's automatic answer to other mail. Does blocking
+/// reads of the store.
 fn is_caused_by_stranger(view: &View, tenant: TenantId, mail: &DueMail) -> bool {
     if mail.message.login.is_some() {
         return false;
@@ -278,18 +285,20 @@ fn is_caused_by_stranger(view: &View, tenant: TenantId, mail: &DueMail) -> bool 
     }
 
     match mail.message.priority {
-        // Reports to other domains, such as those of DMARC.
+        // Low priority marks reports to other domains, such as DMARC reports.
         Priority::Low => true,
-        // Bounces and automatic replies.
+        // With normal priority, the null return path marks bounces and automatic replies.
         Priority::Normal => mail.return_path == ReversePath::Null,
-        // A notice about a message, unlike an alert, which must not wait behind forwarded mail.
+        // With high priority, only a notice about another message counts. An alert does not, because it must not wait behind
+        // forwarded mail.
         Priority::High => {
             matches!(read_arrival(view, tenant, mail.id), Ok(Some(arrival)) if arrival.made_from().is_some())
         }
     }
 }
 
-/// The address that has led mail without a login to a recipient, unless the sender has named the recipient itself.
+/// The alias through which mail from outside has reached a recipient. Returns `None` for submitted mail, and if the sender wrote to
+/// the recipient directly.
 fn forwarding_alias(message: &SpoolMessage, recipient: &SpoolRecipient) -> Option<String> {
     if message.login.is_some() {
         return None;

@@ -1,4 +1,4 @@
-//! Delivers a message into Maildirs.
+//! Delivers a message into Maildir directories, for routes of the kind `maildir`.
 
 use std::{
     io,
@@ -38,13 +38,13 @@ impl Delivery {
             recipients.iter().map(deliver).map(Some).collect()
         };
 
-        // After a panic they are tried again.
+        // If writing panics, no outcome is recorded, so the recipients stay due and are tried again.
         let outcomes = self.node.read(write).await;
         outcomes.unwrap_or_else(|_| mail.recipients.iter().map(|_| None).collect())
     }
 }
 
-/// Writes the message for one recipient. Blocks.
+/// Writes the message into one recipient's Maildir. Does blocking file I/O.
 fn deliver(
     template: &Path,
     host: &DomainName,
@@ -67,7 +67,7 @@ fn deliver(
     };
     let maildir = maildir.ok_or_else(missing)?;
 
-    // The same in each attempt.
+    // The file name is derived from the message id, so that every attempt uses the same name.
     let seconds = id.id().timestamp().as_millis() / 1000;
     let name = format!("{seconds}.{id}_{}.{host}", number.get());
     let header = delivery_fields(

@@ -1,6 +1,7 @@
 //! Writes the header of a forwarded message whose From is replaced. `authorship` decides when that happens.
 //!
-//! The new From names the author's address beside the name. Only the address was proven, and anybody can call themselves a bank.
+//! The new display name shows the author's address beside the author's name. Only the address was verified, and anybody can call
+//! themselves a bank.
 
 use message::{
     EmailAddress,
@@ -11,13 +12,14 @@ use message::{
 };
 use search::decode::header_value;
 
-/// Keeps the value of the old From, as at Google Groups.
+/// The header field that preserves the original From value. Google Groups uses the same field.
 const ORIGINAL_FROM: &[u8] = b"X-Original-From:";
 
-/// Characters of the author's name that are kept, so that the address behind it stays in sight.
+/// The author's name is cut to this length, so that mail clients still show the address that follows it.
 const MAX_NAME_CHARS: usize = 64;
 
-/// The header with `forwarder` in From. `header` has no empty line at its end.
+/// Rewrites a header so that From is `forwarder`, and the author moves to Reply-To. `header` must not include the empty line at its
+/// end.
 pub(super) fn with_new_author(header: &[u8], forwarder: &EmailAddress) -> Vec<u8> {
     let mut new = Vec::with_capacity(header.len());
     let mut old_from = None;
@@ -27,12 +29,13 @@ pub(super) fn with_new_author(header: &[u8], forwarder: &EmailAddress) -> Vec<u8
         match name.as_slice() {
             b"from" => old_from = old_from.or(Some(value)),
             b"reply-to" if !names_address(value) => {}
-            // The author wants replies there.
+            // Keep an existing Reply-To, because the author wants replies at that address.
             b"reply-to" => {
                 has_reply_to = true;
                 new.extend_from_slice(field);
             }
-            // The signatures are void now. Amazon SES refuses a second one, and foreign addresses in Sender and Return-Path.
+            // Drop these fields. The new From invalidates the DKIM signatures, and Amazon SES refuses a second signature as well as
+            // foreign addresses in Sender and Return-Path.
             b"dkim-signature" | b"sender" | b"return-path" | b"x-original-from" => {}
             _ => new.extend_from_slice(field),
         }
@@ -61,13 +64,13 @@ fn names_address(value: &[u8]) -> bool {
         .any(|address| matches!(address, ImapAddress::Mailbox { host, .. } if *host != ""))
 }
 
-/// The display name, such as `Fay Field (fay at far.example) via example.org`.
+/// Builds the display name for the new From, such as `Fay Field (fay at far.example) via example.org`.
 fn describe_author(old_from: &[u8], forwarder: &EmailAddress) -> String {
     let authors = mailboxes(old_from);
     let mut words = Vec::new();
     if let Some(first @ ImapAddress::Mailbox { name, .. }) = authors.first() {
         let name = header_value(name.as_ref().map_or(&[][..], RawText::as_bytes));
-        // In parentheses, a name could pose as the address.
+        // Remove parentheses from the name, because text in parentheses could pose as the author's address.
         let name = sanitise(&name.replace(['(', ')'], " "));
         let name = String::from_iter(name.chars().take(MAX_NAME_CHARS));
         let address = sanitise(&first.text().unwrap_or_default());
@@ -85,7 +88,8 @@ fn describe_author(old_from: &[u8], forwarder: &EmailAddress) -> String {
     words.join(" ").trim_start().to_owned()
 }
 
-/// One line without invisible characters. It has no at sign either: filters take a foreign address in a name for phishing.
+/// Reduces a text to one line without invisible characters. `@` becomes " at ", because spam filters treat a foreign address in a
+/// display name as phishing.
 fn sanitise(text: &str) -> String {
     let text = text.replace(is_unfit, " ").replace('@', " at ");
     Vec::from_iter(text.split_whitespace()).join(" ")

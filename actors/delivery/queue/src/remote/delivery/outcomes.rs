@@ -12,8 +12,8 @@ use crate::{
     replies::{judge, status_for_envelope},
 };
 
-/// What is recorded for each recipient after the server's replies. If the server has taken the message for somebody, those whom
-/// it wants in a further transaction stay due, and are sent next. RFC 5321 §4.5.3.1.10
+/// Turns the server's replies into an outcome for each recipient. If the server has accepted the message for some recipients and
+/// wants the others in a further transaction, those others stay due and are sent next. RFC 5321 §4.5.3.1.10
 pub(super) fn outcomes(mail: &DueMail, connection: &Connection, results: &[RecipientResult]) -> Vec<Outcome> {
     let is_for_one = connection.target().is_lmtp || results.len() == 1;
     let is_taken = results.iter().any(Result::is_ok);
@@ -71,7 +71,8 @@ fn outcome(
                     status_for_envelope(failure.status, reply, &sender.to_string(), &recipient.to_string());
             }
 
-            // What the fallback refuses can still go directly when the block ends.
+            // A refusal by the fallback route is made temporary, because the message can still go directly when the block ends. The
+            // same applies to a missing extension after a deferred EHLO.
             let has_other_way = target.is_fallback && !is_for_good(failure.status);
             if has_other_way || (failure.kind == ReasonKind::Unsupported && connection.has_deferred_ehlo()) {
                 failure.status.class = 4;
@@ -81,7 +82,7 @@ fn outcome(
     }
 }
 
-/// Gives the failure of a recipient its status, which decides between a retry and a bounce.
+/// Gives the failure of a recipient its enhanced status code, which decides between a retry and a bounce.
 fn classify_failure(connection: &Connection, error: DeliveryFailure, is_for_one: bool) -> Failure {
     let status = match &error {
         DeliveryFailure::Refused(phase, reply) => {

@@ -1,7 +1,8 @@
-//! When no server of a domain can be reached, one record pauses the domain. Its recipients are not rewritten and no attempt is
-//! counted, except for those whose senders must be told of the delay or get a bounce.
+//! Pauses a domain when none of its servers can be reached. One record holds the pause: the recipients are not rewritten and no
+//! attempt is counted, except for recipients whose senders must get a delay notice or a bounce.
 //!
-//! What concerns only a part of the domain's mail defers single messages instead. So does every failure of mail that strangers cause.
+//! A failure that concerns only a part of the domain's mail defers single messages instead. So does every failure of mail that
+//! strangers cause.
 
 use message::{ReversePath, time::Timestamp};
 use store::{
@@ -26,14 +27,14 @@ use crate::{
     time::QueueTime,
 };
 
-/// What decides about the pauses of sites that apply to a message.
+/// Collects the facts about a message that decide which of a site's pauses apply to it.
 pub(super) fn origin<'m>(mail: &'m DueMail, progress: &Progress) -> Origin<'m> {
     let domain = match &mail.return_path {
         ReversePath::Address(address) => address.domain().name(),
         ReversePath::Null => None,
     };
 
-    // `queue retry` leaves its mark on a paused domain, and on each recipient that was deferred.
+    // Find the time of the last `queue retry`. That command leaves a mark on a paused domain, and on each deferred recipient.
     let domain_retried_at = progress.retry_mark().map(|mark| mark.since);
     let recipient_retried_at = mail
         .recipients
@@ -51,12 +52,12 @@ pub(super) fn origin<'m>(mail: &'m DueMail, progress: &Progress) -> Origin<'m> {
 }
 
 impl Progress {
-    /// What `queue retry` leaves of the domain's pause: an ended one without failures.
+    /// The mark that `queue retry` leaves in place of the domain's pause: a pause that has ended and counts no failures.
     fn retry_mark(&self) -> Option<&Pause> {
         self.pause.as_ref().filter(|pause| pause.failures == 0)
     }
 
-    /// Has the queue woken if a limit ends early.
+    /// Notes that mail now waits for a site's limit, so that the queue is woken if the limit ends early.
     pub(super) fn wait_for(&mut self, limit: AwaitedLimit) {
         self.awaited.insert(limit.name.clone(), limit);
     }
@@ -68,15 +69,16 @@ impl Delivery {
         !mail.is_caused_by_stranger && !self.has_several_routes(progress)
     }
 
-    /// Whether the route depends on the sender. Then the domain is never paused: the oldest message would be tried again and again,
-    /// and mail with a working route would expire behind it.
+    /// Whether the route to the domain depends on the sender. Such a domain is never paused: its oldest message would be retried
+    /// again and again, while mail with a working route expired behind it.
     fn has_several_routes(&self, progress: &Progress) -> bool {
         let config = &self.config;
         let by_sender = config.routes_by_sender() && !config.routes.contains_key(self.domain.as_str());
         by_sender || (progress.was_blocked && config.outbound.fallback.is_some())
     }
 
-    /// There is no connection: the domain is paused, unless there never will be one or only this message is concerned.
+    /// Handles a message for which no server can be reached. The whole domain is paused, unless the failure is permanent or
+    /// concerns only this kind of mail.
     pub(super) async fn handle_unreachable(
         &self,
         mail: &DueMail,
@@ -87,7 +89,7 @@ impl Delivery {
         let pauses_domain = match (unreachable.until, awaited) {
             _ if unreachable.status.class == 5 => false,
             (_, Some(awaited)) if !is_whole_site(&awaited.name) => false,
-            // Nothing was tried: the limit was there before this message, and holds for all mail.
+            // No connection was tried: the limit existed before this message, and applies to all mail.
             (Some(_), _) => !self.has_several_routes(progress),
             (None, _) => self.may_pause(mail, progress),
         };
@@ -107,7 +109,7 @@ impl Delivery {
             ));
             progress.wait_for(awaited.clone());
         }
-        // No new pause replaces the mark, which would show the domain as paused.
+        // Delete the mark of `queue retry`. No new pause replaces that mark, and it would make the domain appear paused.
         if progress.retry_mark().is_some() {
             progress.pause = None;
             self.propose_pause(None).await;
@@ -119,7 +121,7 @@ impl Delivery {
         )))
     }
 
-    /// Pauses the domain, until a certain time if it is known.
+    /// Pauses the domain, until the time `until` if that is given, and otherwise for the next interval of `queue.retry`.
     pub(super) async fn pause(&self, why: &Reason, until: Option<Timestamp>, progress: &mut Progress) {
         progress.summary.is_paused = true;
         let time = QueueTime::of(&self.node.clock);
@@ -130,7 +132,8 @@ impl Delivery {
             Some(until) => until.min(now + LONGEST_RETRY),
             None => now + retry_wait(&self.config, failures),
         };
-        // A pause that begins in the future does not hold. So one that a clock ahead has planned ends when the clock is corrected.
+        // A pause that begins in the future is ignored. So a pause that starts now, under a clock that is ahead, ends as soon as
+        // the clock is corrected.
         let since = match last {
             Some(last) if !time.is_ahead() => last.since.min(now),
             _ => now,
@@ -158,7 +161,7 @@ impl Delivery {
         }
     }
 
-    /// Whether a recipient of the message is returned if this attempt fails.
+    /// Whether a recipient of the message has reached `outbound.expire`, and so bounces if this attempt fails.
     pub(super) fn has_expired(&self, mail: &DueMail) -> bool {
         let time = QueueTime::of(&self.node.clock);
         mail.recipients.iter().any(|(_, recipient)| {
@@ -166,14 +169,15 @@ impl Delivery {
         })
     }
 
-    /// While no server can be reached, senders are told of messages that are late, and get those back that have expired.
+    /// The outcomes for a message while its domain is paused. Only recipients whose senders must get a delay notice or a bounce are
+    /// settled.
     pub(super) fn settle_late(&self, mail: &DueMail, why: &Reason) -> Vec<Outcome> {
         let message = &mail.message;
         let outbound = &self.config.outbound;
         let time = QueueTime::of(&self.node.clock);
         let text = format!("no mail server for {} can be reached: {why}", self.domain);
         let failure = Failure::explained(why.kind, NO_ANSWER, text);
-        // The age of a misdated message is told from its attempts, so each of them must count.
+        // The age of a message with a wrong arrival time is estimated from its attempts, so each attempt must be recorded.
         let is_misdated = time.is_misdated(message, &self.config);
 
         let mut outcomes = Vec::with_capacity(mail.recipients.len());

@@ -1,6 +1,6 @@
-//! Sends a message from the address of a connected account through its provider.
+//! Sends mail from the address of a connected (external) account through the SMTP server of that account's provider.
 //!
-//! The queue of such an account is never paused, and has one connection at a time.
+//! The queue of a connected account is never paused, and has one connection at a time.
 
 use std::time::Duration;
 
@@ -86,8 +86,8 @@ impl Delivery {
         connected.map_err(|error| Failure::explained(error.why.kind, error.status, error.why.text))
     }
 
-    /// Finds the connected account by the message's submitter. The queue's name would not do: anybody can write to an address
-    /// that has this name as its domain.
+    /// Finds the connected account by the user who submitted the message. The queue's name is not safe for this, because anybody
+    /// can write to an address that has the queue's name as its domain.
     async fn connected_account(&self, mail: &DueMail) -> Result<ConnectedAccount, Failure> {
         let account = mail.message.login.ok_or_else(not_connected)?;
         let ReversePath::Address(sender) = mail.message.reverse_path.clone() else {
@@ -103,7 +103,8 @@ impl Delivery {
         };
         let (source, is_turned_off) = self.node.try_read(read).await.map_err(Failure::local_error)?;
         if is_turned_off {
-            // The mail waits: the rule may be a mistake, and a bounce would return only the header of a large message.
+            // Defer instead of bouncing: the organisation's rule may be a mistake, and a bounce would return only the header of a
+            // large message.
             let status = EnhancedCode::new(4, 7, 1);
             return Err(Failure::explained(
                 ReasonKind::Rejected,

@@ -1,4 +1,4 @@
-//! Records the outcomes of attempts in the store.
+//! Records the outcomes of remote delivery attempts in the store.
 
 use std::{pin::Pin, sync::Arc};
 
@@ -20,11 +20,12 @@ use crate::{
     forwarded::junk::hold_junk,
 };
 
-/// A command, and the answer of the store to come.
+/// A `Settle` command that was submitted to the store, with the future of the store's answer.
 pub(super) type Proposed = (Arc<Settle>, Pin<Box<dyn Future<Output = Answer> + Send>>);
 
 impl Delivery {
-    /// The outcomes in place of an attempt, if a recipient would get forwarded junk. Other recipients stay due.
+    /// Returns the outcomes that quarantine forwarded junk instead of sending it, or `None` if no recipient would get such junk.
+    /// The message's other recipients stay due.
     pub(super) fn hold_junk(&self, mail: &DueMail) -> Option<Vec<Outcome>> {
         if mail.message.login.is_some() {
             return None;
@@ -43,10 +44,10 @@ impl Delivery {
         }
     }
 
-    /// Records what happened. After a power cut before that is done, the message is sent again. If the next server
-    /// `lacks_dsn`, this one sends the reports of success. RFC 3461 §5.2.2
+    /// Submits the outcome for each recipient to the store, without waiting for the commit. After a power cut before the commit,
+    /// the message is sent again. If the next server `lacks_dsn`, this server sends the success reports itself. RFC 3461 §5.2.2
     ///
-    /// `held_until` replaces the retry schedule for a message that a pause has kept from being tried.
+    /// `held_until` overrides the retry schedule for a message that a site's pause has kept from being tried.
     pub(super) async fn record(
         &self,
         mail: &DueMail,
@@ -91,7 +92,8 @@ impl Delivery {
         proposed
     }
 
-    /// Queues the command at once, so that the next message is sent while the store syncs.
+    /// Submits the command immediately and returns the future of its answer, so that the next message is sent while the store syncs
+    /// to disk.
     fn propose(&self, settle: &Arc<Settle>) -> impl Future<Output = Answer> + Send + use<> {
         let id = self.node.ids.id();
         let at = self.node.clock.timestamp();
@@ -100,7 +102,8 @@ impl Delivery {
             .store
             .propose(Proposal::new(id, at, Command::Settle(Settle::clone(settle))));
 
-        // In the task that outlives the queue: if the result were lost with it, the message would be sent again.
+        // Retries after an overload run in a task that outlives the queue. If the result were lost with the queue, the message
+        // would be sent again.
         let store = self.node.store.clone();
         let repeated = Arc::clone(settle);
         let answer = async move {
@@ -116,14 +119,15 @@ impl Delivery {
         self.pool.uncommitted().track(settle.message, answer)
     }
 
-    /// Waits for the commands of a message, and notes whether it needs another delivery.
+    /// Waits until the store has committed the results for a message, and notes in `summary` whether the message needs another
+    /// delivery.
     pub(super) async fn confirm_all(
         &self,
         mail: &DueMail,
         proposed: Vec<Proposed>,
         summary: &mut DeliverySummary,
     ) {
-        // Recipients that are left after a success belong in a further transaction.
+        // Recipients without a result after a successful transaction are those whom the server wants in a further transaction.
         let has_rest = proposed.len() < mail.recipients.len()
             && proposed
                 .iter()
@@ -139,12 +143,12 @@ impl Delivery {
         summary.is_unsettled |= !is_settled;
     }
 
-    /// Returns whether the command was applied.
+    /// Waits until a `Settle` command is committed, resubmitting it where that is safe. Returns whether the command was applied.
     async fn confirm(&self, mail: &DueMail, mut settle: Arc<Settle>, mut answer: Answer) -> bool {
         let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
         let error = loop {
             match answer {
-                // It does not count as mail.
+                // A webhook event has its own metric, and does not count as delivered mail.
                 Ok(_) if is_delivered && webhook_of(&self.domain).is_some() => {
                     QUEUE_WEBHOOKS_DELIVERED.count(1);
                     return true;
@@ -155,10 +159,12 @@ impl Delivery {
                     return true;
                 }
 
-                // If it was applied after all, the repetition is rejected.
+                // The outcome is unknown, so resubmit the command. If the first command was applied after all, the store rejects
+                // the repetition.
                 Err(ProposeError::Unknown) if self.node.cluster.is_some() => sleep(OVERLOAD_PAUSE).await,
                 Err(error @ ProposeError::Rejected(Rejected::Stale(_))) if is_delivered => {
-                    // An administrator has released the message meanwhile: it must not be sent again.
+                    // An administrator has released the message meanwhile, which used up the attempt number. Record the delivery
+                    // under the next number, so that the message is not sent again.
                     match self.next_attempt(&settle).await {
                         Some(next) if next > settle.attempt => Arc::make_mut(&mut settle).attempt = next,
                         _ => break error,
@@ -177,7 +183,8 @@ impl Delivery {
         let message = mail.id;
         let recipient = settle.recipient.get();
         match error {
-            // Nothing was sent, and the trail has the change: the message was held, released or deleted, or its webhook deleted.
+            // This is harmless: nothing was delivered, and the trail shows the change. The message was held, released or deleted,
+            // or its webhook was deleted.
             ProposeError::Rejected(Rejected::Stale(_)) if !is_delivered => {
                 tracing::info!(target: "angarium::queue", %message, recipient, "the queue entry was changed or deleted during a failed attempt");
             }

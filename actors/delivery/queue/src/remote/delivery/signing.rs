@@ -1,11 +1,12 @@
-//! Signs a message as the next server will get it: anew if it is converted, and with an ARC seal if it is forwarded.
+//! Signs a message as the next server will get it: with new DKIM signatures if it is converted, and with an ARC seal if it is
+//! forwarded.
 //!
-//! After an error of this server the result is [`DeliveryFailure::Interrupted`], and the message is tried again later.
+//! After an internal error the result is [`DeliveryFailure::Interrupted`], and the message is retried later.
 //!
-//! A signature precedes the text that it covers. So a message is converted once to sign it and again to send it,
-//! instead of keeping a copy; few servers need that. The seal is made here because only now the text is final, and mail
-//! that stays on this server needs none. Forwarded mail gets a DKIM signature only with a new From (`authorship`):
-//! otherwise the domain is not its author.
+//! A signature precedes the text that it covers. So a message is converted once to sign it and again to send it, instead of keeping
+//! a converted copy; few servers need a conversion. The ARC seal is made here because only now the text is final, and mail that
+//! stays on this server needs no seal. Forwarded mail gets a DKIM signature only with a new From (`authorship`), because otherwise
+//! our domain is not its author.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -30,7 +31,8 @@ use crate::{
 };
 
 impl Delivery {
-    /// The header fields that are sent before the data.
+    /// Builds the header fields that are sent before the stored text: the ARC seal, the results of the checks, and the DKIM
+    /// signatures.
     pub(super) async fn leading_fields(
         &self,
         mail: &DueMail,
@@ -48,7 +50,7 @@ impl Delivery {
             signatures = with_one_signature(&signatures).into();
         }
 
-        // Only mail from outside has results that a seal can vouch for.
+        // Only mail from outside was checked, and so has results for an ARC seal to vouch for.
         let mut seal = String::new();
         if screening.is_checked {
             let sealed = Box::pin(self.seal(mail, &signatures)).await;
@@ -58,7 +60,8 @@ impl Delivery {
         Ok([seal.as_bytes(), &screening.fields, &signatures].concat().into())
     }
 
-    /// Gives a forwarded message a new From if it needs one, and then returns its signatures.
+    /// Replaces the From field of a forwarded message if that is needed, and then returns its new DKIM signatures. Returns `None`
+    /// if From stays.
     async fn sign_as_forwarder(
         &self,
         mail: &DueMail,
@@ -78,17 +81,19 @@ impl Delivery {
         Ok(Some(keys.sign(signer, self.node.clock.timestamp())?.into()))
     }
 
-    /// Converts the message to 7 bit, which is done again while it is sent, and signs it. Returns whether that is possible.
+    /// Signs the message in its 7-bit form, and returns whether it can be converted at all. The conversion is repeated while the
+    /// message is sent.
     pub(super) async fn convert(&self, mail: &DueMail) -> Result<bool, DeliveryFailure> {
         let Some(rewritten) = self.rewrite(mail, Some(ConversionTarget::SevenBit)).await? else {
             return Ok(false);
         };
-        // Only this task converts it.
+        // No other task sets `seven_bit`, so this stores the new value.
         mail.seven_bit.get_or_init(|| rewritten);
         Ok(true)
     }
 
-    /// Encodes a message with long lines, or breaks them if its structure cannot be followed, and signs it.
+    /// Prepares and signs a message whose lines are too long for SMTP. Its parts are re-encoded or, if its MIME structure cannot be
+    /// parsed, the lines are simply broken.
     pub(super) async fn shorten_lines(&self, mail: &DueMail) -> Result<(), DeliveryFailure> {
         for conversion in [Some(ConversionTarget::ShortLines), None] {
             if let Some(rewritten) = self.rewrite(mail, conversion).await? {
@@ -99,7 +104,7 @@ impl Delivery {
         Ok(())
     }
 
-    /// `None` if the message cannot be converted.
+    /// Computes our DKIM signatures for the message after `conversion`. Returns `None` if the message cannot be converted.
     async fn rewrite(
         &self,
         mail: &DueMail,
@@ -113,7 +118,7 @@ impl Delivery {
         let mut signatures = String::new();
         if let Some(domain) = signing_domain(&mail.message.signatures) {
             let keys = self.directory.dkim_keys(&self.node, &domain).await;
-            // Without keys, the domain was deleted since the message was accepted.
+            // Missing keys mean that the domain was deleted after the message was accepted. The message then goes unsigned.
             if let Some(keys) = keys.map_err(|error| interrupted(mail, error))? {
                 let signed = keys.sign(signer, self.node.clock.timestamp());
                 signatures = signed.map_err(|error| interrupted(mail, error))?;
@@ -126,7 +131,8 @@ impl Delivery {
         }))
     }
 
-    /// The ARC set of a message that was checked when it arrived, so that its topmost Authentication-Results is ours.
+    /// Creates the ARC set (RFC 8617) for a forwarded message. The message must have been checked on arrival, so that its topmost
+    /// Authentication-Results field is ours.
     async fn seal(&self, mail: &DueMail, signatures: &[u8]) -> Result<String, Problem> {
         let Some(keys) = self.forwarder_keys(mail).await? else {
             return Ok(String::new());
@@ -137,7 +143,8 @@ impl Delivery {
         Ok(keys.seal(signer.with_fields(signatures), self.node.clock.timestamp())?)
     }
 
-    /// The keys of the domain that forwards a message, or else those of the host name. `None` if it is not forwarded.
+    /// The keys for the ARC seal: those of the forwarding domain, or else those of the host name. Returns `None` if the message is
+    /// not forwarded or no key can seal.
     async fn forwarder_keys(&self, mail: &DueMail) -> Result<Option<Arc<DomainKeys>>, Problem> {
         let Some((_, recipient)) = mail.recipients.first() else {
             return Ok(None);
@@ -146,7 +153,8 @@ impl Delivery {
             return Ok(None);
         }
 
-        // An alias, a redirect and a list have a return path in their own domain, unless it is empty.
+        // Mail forwarded by an alias, a redirect or a list has a return path in the forwarding domain, unless the return path is
+        // empty.
         let forwarder = match &mail.return_path {
             ReversePath::Address(address) => address.clone(),
             ReversePath::Null => original_address(recipient),
@@ -158,19 +166,20 @@ impl Delivery {
             return Ok(Some(keys));
         }
 
-        // Its only error is that there are no keys.
+        // `postmaster` fails only if there are no keys, and then the message goes without a seal.
         let host = postmaster(&self.node, &self.directory, &self.config.server.hostname).await;
         Ok(host.ok().map(|(_, keys)| keys).filter(|keys| keys.can_seal()))
     }
 
-    /// Reads the message without its signatures into a signer, in the lines in which it is sent. `None` if it cannot be converted.
+    /// Feeds the message, exactly as it will be sent but without our signatures, into a DKIM signer. Returns `None` if the message
+    /// cannot be converted.
     async fn hash(
         &self,
         mail: &DueMail,
         conversion: Option<ConversionTarget>,
     ) -> Result<Option<MessageSigner>, Problem> {
         let mut signer = MessageSigner::new();
-        // List-Unsubscribe is among them.
+        // The added header fields must be signed too, because List-Unsubscribe is among them.
         signer.feed(&mail.message.screening.fields);
 
         let beginning = mail.beginning.lock().clone();
@@ -178,7 +187,8 @@ impl Delivery {
             .await
     }
 
-    /// Feeds the data of a message to `reader`, in the lines in which it is sent. `None` if it cannot be converted.
+    /// Feeds the stored text of a message to `reader` exactly as it will be sent: with any new header, converted, and with long
+    /// lines broken. Returns `None` if the message cannot be converted.
     pub(super) async fn read_as_sent<R: Send + 'static>(
         &self,
         mail: &DueMail,

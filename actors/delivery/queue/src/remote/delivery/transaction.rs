@@ -1,4 +1,4 @@
-//! Sends a message by SMTP or LMTP: gets a connection, fits the message to what the server offers, and interprets the replies.
+//! Sends a message by SMTP or LMTP: gets a connection, adapts the message to the server's extensions, and acts on the replies.
 
 use message::BodyKind;
 use runtime::node::SendPermit;
@@ -25,7 +25,8 @@ use crate::{
 };
 
 impl Delivery {
-    /// Sends the message over the connection that there is, or gets one for it.
+    /// Sends the message over the delivery's current connection if that is suitable. Otherwise gets a new connection, and returns
+    /// [`AttemptEnd::Connected`] without sending.
     pub(super) async fn deliver(
         &self,
         mail: &DueMail,
@@ -40,7 +41,7 @@ impl Delivery {
             may_send && lease.is_usable() && lease.target == *target
         };
         if let Some(lease) = progress.lease.take_if(is_suitable) {
-            // The envelope of the next message can follow on this connection only if it has the same target.
+            // The next message's envelope can be pipelined on this connection only if that message has the same target.
             let has_same_target = |next: &&DueMail| match self.next_hop(next, progress) {
                 Ok(NextHop::Server(other)) => *other == *target,
                 _ => false,
@@ -52,9 +53,10 @@ impl Delivery {
         }
 
         let connected = tokio::select! {
-            // Boxed, because DNS and TLS would make the future of each attempt large.
+            // The future is boxed, because the state for DNS and TLS would make the future of every attempt large.
             connected = Box::pin(self.connect(mail, target, progress)) => connected,
-            // Behind a blocked port, the old route would hold the domain up for minutes.
+            // Stop connecting when the routes are reconfigured. Behind a blocked port, the old route would hold up the domain for
+            // minutes.
             () = self.wait_for_route_change() => return Err(AttemptEnd::Stopped),
         };
         match connected {
@@ -75,7 +77,7 @@ impl Delivery {
         }
     }
 
-    /// Ends when a reload brings other routes than those of this delivery.
+    /// Completes when a reload of the configuration brings routes that differ from those of this delivery.
     async fn wait_for_route_change(&self) {
         let mut newest = self.newest_config.clone();
         while newest.changed().await.is_ok() {
@@ -85,14 +87,15 @@ impl Delivery {
         }
     }
 
-    /// Gets a connection for a message. Returns whether there is one now.
+    /// Leases a connection for a message into `progress`. Returns `false` if too many queues wait for the site, or the queue is
+    /// shutting down.
     async fn connect(
         &self,
         mail: &DueMail,
         target: &Target,
         progress: &mut Progress,
     ) -> Result<bool, Unreachable> {
-        // One that cannot be used any more must not count while this waits.
+        // Return the old connection first, so that it does not count against the site's limit while this delivery waits.
         if let Some(lease) = progress.lease.take() {
             lease.end().await;
         }
@@ -104,13 +107,17 @@ impl Delivery {
         let mut is_draining = self.is_draining.clone();
         progress.lease = tokio::select! {
             lease = lease => lease?,
-            // Nothing was sent yet, and a server that does not answer would delay each restart by the whole deadline.
+            // Give up at shutdown. Nothing has been sent yet, and a server that does not answer would delay each restart by the
+            // whole shutdown deadline.
             _ = is_draining.wait_for(|is_draining| *is_draining) => None,
         };
         Ok(progress.lease.is_some())
     }
 
-    /// Sends the message. It counts as not tried if a used connection was to blame, or if this node no longer leads.
+    /// Sends the message and acts on the replies: adjusts the site's limits, records blocks, tries a second server, and pauses or
+    /// resumes the domain.
+    ///
+    /// The attempt does not count if a reused connection was to blame for the failure, or if this node is no longer the leader.
     async fn transact(
         &self,
         mail: &DueMail,
@@ -150,7 +157,7 @@ impl Delivery {
         let mut outcomes = outcomes(mail, connection, &results);
         if lease.has_other_servers && !progress.has_other_server_failed && needs_other_server(&results) {
             Box::pin(self.try_other_server(mail, lease, &results, &mut outcomes, progress)).await;
-            // The domain is not paused while a second server answers, even if that has refused this message.
+            // Do not pause the domain while a second server answers, even if the second server has refused this message.
             if !progress.has_other_server_failed {
                 lost = None;
             }
@@ -159,7 +166,8 @@ impl Delivery {
         }
 
         if let Some(reason) = lost {
-            // The recipients are deferred nevertheless: if the message is the cause, others must come first next time.
+            // The recipients are deferred even though the domain is paused. If this message causes the failure, other messages must
+            // come first after the pause.
             if self.may_pause(mail, progress) {
                 self.pause(&reason, None, progress).await;
                 if let Some(limit) = lowered_limit {
@@ -167,13 +175,13 @@ impl Delivery {
                 }
             }
         } else if progress.pause.take().is_some() {
-            // The server can be reached again.
+            // The server can be reached again, so delete the domain's pause record.
             self.propose_pause(None).await;
         }
         Ok(outcomes)
     }
 
-    /// Sends the message, and the envelope of the next one.
+    /// Runs the SMTP transaction for `mail`, and pipelines the envelope of `next` behind it.
     pub(super) async fn send(
         &self,
         mail: &DueMail,
@@ -184,7 +192,7 @@ impl Delivery {
         let count = mail.recipients.len();
         let has_room = lease.has_room();
 
-        // The envelope may have been sent already, behind the previous message.
+        // The envelope may have been sent already, pipelined behind the previous message.
         if !lease.connection.has_begun {
             match self.envelope(mail, &lease.connection).await {
                 Ok(envelope) => lease.connection.begin(&envelope),
@@ -202,7 +210,8 @@ impl Delivery {
             .await
     }
 
-    /// The arguments of MAIL and RCPT. Rewrites the message if the server cannot take it as it is.
+    /// Builds the arguments of MAIL and RCPT. Also prepares a conversion if the server cannot take the message as it is, and signs
+    /// the message.
     pub(super) async fn envelope(
         &self,
         mail: &DueMail,
@@ -224,7 +233,7 @@ impl Delivery {
         let offered = connection.extensions();
         let is_refused = (message.body != BodyKind::SevenBit && !offered.eight_bit_mime)
             || (message.options.utf8 && !offered.utf8);
-        // Many clients announce more than they send.
+        // Many clients declare 8BITMIME or SMTPUTF8 for mail that is plain ASCII. Such mail needs no conversion.
         if is_refused && (self.text(mail).is_ascii().await || Box::pin(self.convert(mail)).await?) {
             parameters.body = BodyKind::SevenBit;
             parameters.options.utf8 = false;
@@ -235,7 +244,7 @@ impl Delivery {
         }
 
         let fields = self.leading_fields(mail, connection.target()).await?;
-        // The size after a conversion is not known.
+        // Declare SIZE only for an unchanged message, because the size after a conversion is not known.
         if mail.rewritten().is_none() && mail.beginning.lock().is_none() {
             parameters.declared_size = Some(mail.blob.octets + fields.len() as u64);
         }
@@ -260,7 +269,7 @@ impl Delivery {
     }
 }
 
-/// Why the session has ended, if it did so early that other messages would fare no better.
+/// Returns why the session has ended, if it ended so early that other messages would fail in the same way.
 fn session_loss_reason(connection: &Connection, results: &[RecipientResult]) -> Option<Reason> {
     let refusal = connection.last_refusal;
     if connection.has_failed_after_mail

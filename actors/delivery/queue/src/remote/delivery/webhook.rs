@@ -1,6 +1,6 @@
-//! The attempt for a recipient that is a webhook. It never pauses the queue, and never causes a report to the sender.
+//! The delivery attempt for a recipient that is a webhook. Such an attempt never pauses the queue, and never causes a bounce.
 //!
-//! A webhook has the queue of a domain, so that the scheduler, the count of crashes and the queue commands serve it
+//! Each webhook is queued like a remote domain, so that the scheduler, the crash counts and the queue commands work for webhooks
 //! too.
 
 use config::{Feature, WebhookUrl};
@@ -43,16 +43,17 @@ use crate::{
     secret_links::quotes_link,
 };
 
-/// Octets of the body of a request.
+/// The size limit for the JSON body of a webhook request.
 const MAX_BODY_BYTES: usize = 20_000;
-/// Octets of a subject.
+/// The size limit for a mail's subject in a webhook event.
 const MAX_SUBJECT_BYTES: usize = 512;
-/// Characters of a text.
+/// The length limit for a mail's text in a webhook event.
 const MAX_TEXT_CHARS: usize = 16_000;
-/// The status by which a web server says that it wants no more events.
+/// The HTTP status with which a webhook endpoint says that it wants no more events.
 const GONE: u16 = 410;
 
-/// Whether the text of a message opens an account, which may have more rights than the owner of a webhook. Blocks.
+/// Whether a message contains an account recovery link. The account may have more rights than the webhook's owner, so the text must
+/// not be sent. Does blocking reads of the store.
 fn has_recovery_link(
     store: &Store,
     tenant: message::TenantId,
@@ -62,25 +63,27 @@ fn has_recovery_link(
     Ok(matches!(event, Some(TrailEvent::Accepted { arrival, .. }) if arrival.protocol == LINK_PROTOCOL))
 }
 
-/// Whether a message has the Message-ID of one with a recovery link, as a bounce or an automatic reply does that may quote the link.
+/// Whether a message cites the Message-ID of a recovery mail. Bounces and automatic replies do that, and they may quote the
+/// recovery link.
 fn names_recovery_mail(beginning: &[u8]) -> bool {
     memmem::find(beginning, format!("<{LINK_PROTOCOL}.").as_bytes()).is_some()
 }
 
 impl Delivery {
-    /// Sends the event of the first recipient: the others have other routes.
+    /// Sends the webhook event of the message's first recipient. Each recipient has its own route and event, so there is never more
+    /// than one here.
     pub(super) async fn call_webhook(&self, id: &str, mail: &DueMail) -> Vec<Outcome> {
         let Some((number, recipient)) = mail.recipients.first() else {
             return Vec::new();
         };
         let Route::Webhook(route) = &recipient.route else {
-            // Somebody has addressed mail to the name of the queue.
+            // This is ordinary mail that somebody has addressed to the webhook queue's domain name, so it bounces.
             let status = EnhancedCode::new(5, 1, 2);
             let failure = Failure::explained(ReasonKind::NoSuchAddress, status, "there is no such domain");
             return mail.for_all(Err(failure));
         };
 
-        // Everybody who sees the message sees these texts, so they have neither the URL nor the response.
+        // Everybody who can see the message can see these reasons, so they contain neither the webhook's URL nor its response.
         let reason = |what: &str| {
             Reason::new(
                 ReasonKind::Webhook,
@@ -150,7 +153,7 @@ impl Delivery {
             disabled: Some(reason.to_owned()),
             ..webhook.clone()
         };
-        // It fails if another attempt was faster, or the webhook was changed meanwhile.
+        // Disabling fails harmlessly if another attempt has disabled the webhook first, or the webhook was changed meanwhile.
         if webhooks::replace(&self.node, owner, Some(webhook), Some(disabled))
             .await
             .is_ok()
@@ -160,20 +163,21 @@ impl Delivery {
         Ok(WebhookResult::Disabled(reason.to_owned()))
     }
 
-    /// From the store: the directory may not know a new tier yet.
+    /// Whether the tier of the tenant `owner` includes webhooks. This reads the store, because the in-memory directory may not know
+    /// a new tier yet.
     async fn has_feature(&self, owner: TenantId) -> Result<bool, Problem> {
         let read = move |store: &Store| plan(&store.snapshot(), owner);
         Ok(owner == SYSTEM_TENANT || self.node.read(read).await??.has(Feature::Webhooks.word()))
     }
 
-    /// Sends the request and records the attempt. Returns the status, if there was a response.
+    /// Sends the HTTP request and records the attempt. Returns the HTTP status, or `None` if there was no response.
     async fn post(
         &self,
         webhook: &Webhook,
         route: &WebhookRoute,
         mail: &DueMail,
     ) -> Result<Option<u16>, Problem> {
-        // The event would lack the addresses of accounts.
+        // Fail temporarily while the directory is loading, because the event would lack the addresses of accounts.
         self.directory.snapshot().require_loaded(self.tenant)?;
 
         let started = Instant::now();
@@ -196,7 +200,8 @@ impl Delivery {
             Err(error) => (None, error),
         };
 
-        // Nothing must be left of a tenant that was erased during the request.
+        // Do not record the attempt if the webhook is gone: its tenant may have been erased during the request, and must leave no
+        // data behind.
         if let Ok(None) = webhooks::read(&self.node, route.owner, &webhook.id).await {
             return Ok(status);
         }
@@ -219,7 +224,8 @@ impl Delivery {
         Ok(status)
     }
 
-    /// Adds the subject of the message, and its text if that is wanted. An event that is sent again has them already.
+    /// Adds the mail's subject to an event, and the mail's text if `has_text` is set. An event that is being resent already
+    /// contains them.
     async fn with_content(&self, mut event: Event, mail: &DueMail, has_text: bool) -> Result<Event, Problem> {
         let tenant = self.tenant;
         let blob = mail.blob.id;
@@ -253,13 +259,13 @@ impl Delivery {
             why,
             actor: self.actor.to_string(),
         };
-        // If it fails, the recipient is gone already, or stays due.
+        // An error can be ignored: either the recipient is gone already, or it stays due and is removed at the next attempt.
         drop(self.node.propose(Command::Remove(remove)).await);
         vec![None]
     }
 }
 
-/// How the call of a webhook has ended.
+/// The result of one attempt to call a webhook.
 enum WebhookResult {
     Replied(u16),
     Unreachable,
@@ -278,7 +284,7 @@ fn read_subject(beginning: &[u8]) -> String {
     subject
 }
 
-/// The JSON of an event. While it is too long, first the text and then the list of recipients is shortened.
+/// Serialises an event as JSON. While the JSON is too long, first the mail's text and then the list of recipients is halved.
 fn event_json(event: &mut Event, directory: &DirectorySnapshot) -> Option<String> {
     loop {
         let body = to_json(event, &Reach::Server, directory)?.to_string();

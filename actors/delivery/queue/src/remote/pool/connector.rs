@@ -1,4 +1,4 @@
-//! Keeps one [`Connector`], with its caches, until its settings change.
+//! Caches one [`Connector`], with its DNS and policy caches, until the settings for DNS or TLS change.
 
 use std::{fs, net::SocketAddr, path::PathBuf, sync::Arc};
 
@@ -10,33 +10,34 @@ use store::record::reason::ReasonKind;
 use super::ConnectionPool;
 use crate::remote::target::Unreachable;
 
-/// A connector with the settings for which it was made.
+/// A cached connector, with the settings from which it was built.
 pub(super) struct CachedConnector {
     servers: Vec<SocketAddr>,
     dnssec: Dnssec,
-    /// With its content, so that a changed file is noticed.
+    /// The path and the content of `outbound.ca_file`. The content is kept so that a change of the file is noticed.
     ca_file: Option<(PathBuf, Option<Vec<u8>>)>,
-    /// Why that file is not in use.
+    /// The error that has prevented using `outbound.ca_file`, if any.
     ca_error: Option<String>,
     connector: Arc<Connector>,
 }
 
 impl ConnectionPool {
-    /// The connector, if mail was sent to another server since the start.
+    /// The cached connector, or `None` if no connector has been needed since the server started.
     pub(crate) fn current_connector(&self) -> Option<Arc<Connector>> {
         let current = self.0.connector.lock();
         current.as_ref().map(|current| Arc::clone(&current.connector))
     }
 
-    /// The connector for the current settings.
+    /// Returns the connector for the current settings, building a new connector if the DNS or TLS settings have changed.
     ///
     /// # Errors
-    /// When no resolver can be made for them.
+    /// Fails if no DNS resolver can be created from the settings.
     pub fn connector(&self, config: &Config) -> Result<Arc<Connector>, DnsError> {
         self.connector_with_error(config).map(|(connector, _)| connector)
     }
 
-    /// The same for mail, which waits while `outbound.ca_file` cannot be read: MTA-STS policies would be missed.
+    /// Like [`Self::connector`], but also fails while `outbound.ca_file` cannot be read. Mail must then wait, because MTA-STS
+    /// policies would be missed.
     pub(crate) fn mail_connector(&self, config: &Config) -> Result<Arc<Connector>, Unreachable> {
         match self.connector_with_error(config) {
             Ok((connector, None)) => Ok(connector),

@@ -1,4 +1,5 @@
-//! Where a message goes next, given the MX records, the daily limits of new addresses, and blocks.
+//! Decides where a message goes next, taking into account MX records, the daily warm-up limits of new source addresses, and blocks
+//! of our IP address.
 
 use std::fmt;
 
@@ -17,14 +18,14 @@ use crate::remote::{
 #[derive(Clone, Copy)]
 #[non_exhaustive]
 pub struct ChosenRoute<'c> {
-    /// `None` stands for the mail servers of the domain.
+    /// The configured route. `None` means direct delivery to the domain's MX hosts.
     pub usual: Option<&'c RouteConfig>,
-    /// The route that mail of users takes instead, while those servers block this one.
+    /// The fallback route that the users' mail takes instead, while the domain's servers block our IP address.
     pub fallback: Option<&'c RouteConfig>,
 }
 
 impl<'c> ChosenRoute<'c> {
-    /// A route without a fallback.
+    /// Creates a chosen route for which no fallback is in use.
     #[must_use]
     pub const fn new(usual: Option<&'c RouteConfig>) -> Self {
         Self {
@@ -51,7 +52,8 @@ impl fmt::Display for ChosenRoute<'_> {
 }
 
 impl ConnectionPool {
-    /// Looks up the primary mail servers of a domain, if a route or the fallback can depend on them.
+    /// Looks up the primary MX hosts of a domain. Skips the lookup and returns an empty list if neither a route nor the fallback
+    /// depends on those hosts.
     pub(crate) async fn mail_servers(&self, config: &Config, domain: &DomainName) -> MailServers {
         let is_needed = match config.routes.get(domain.as_str()) {
             Some(route) => route.kind == config::RouteKind::Mx && config.outbound.fallback.is_some(),
@@ -66,7 +68,8 @@ impl ConnectionPool {
         servers.map_err(|error| RouteError::from(error).into())
     }
 
-    /// Replaces a direct hop by the fallback route if its servers block this one. `was_refused` tells that one has just said so.
+    /// Replaces direct delivery by the fallback route if the domain's servers block our IP address. `was_refused` says that one of
+    /// those servers has just reported a block.
     pub(crate) fn avoid_block(
         &self,
         hop: NextHop,
@@ -80,7 +83,7 @@ impl ConnectionPool {
             return Ok(hop);
         };
 
-        // A smart host would not keep to what a route requires of TLS.
+        // A route that requires TLS is never replaced by the fallback, because a smart host would not enforce that requirement.
         let may_leave_route = matches!(target.server, ServerChoice::Domain(_))
             && route.and_then(|route| route.tls) <= Some(TlsRequired::Optional);
         let now = self.0.node.clock.timestamp();
@@ -100,18 +103,18 @@ impl ConnectionPool {
         Ok(detour)
     }
 
-    /// The route of a message in words, with the fallback if that is in use.
+    /// Describes the route of a message in words, including the fallback route if that is in use.
     ///
     /// # Errors
-    /// When it depends on MX records that are unknown.
+    /// Fails if the route depends on MX records that cannot be looked up.
     pub async fn describe_route(&self, config: &Config, facts: RouteFacts<'_>) -> Result<String, Reason> {
         Ok(self.choose_route(config, facts).await?.to_string())
     }
 
-    /// The route of a message, with the fallback if that is in use.
+    /// Chooses the route of a message, including the fallback route if that is in use.
     ///
     /// # Errors
-    /// When it depends on MX records that are unknown.
+    /// Fails if the route depends on MX records that cannot be looked up.
     pub async fn choose_route<'c>(
         &self,
         config: &'c Config,
@@ -130,10 +133,10 @@ impl ConnectionPool {
         })
     }
 
-    /// What happens to a message next.
+    /// Turns a message's route into its next hop, choosing a source address that is within its warm-up limit.
     ///
     /// # Errors
-    /// [`Unreachable`] if a route refuses it, or its source address has reached its daily limit.
+    /// Fails if the route rejects the message, or if the source address has reached its daily warm-up limit.
     pub(crate) fn next_hop(
         &self,
         config: &Config,
@@ -154,11 +157,11 @@ impl ConnectionPool {
         Ok(next)
     }
 
-    /// The servers that would be tried for a message, with their addresses and what TLS must prove, and the source. Nothing is
-    /// connected to. Empty if the message stays on this machine.
+    /// Lists the servers that a delivery would try, with their IP addresses and TLS requirements, followed by the source address.
+    /// No SMTP connection is made. The list is empty if the message would stay on this machine.
     ///
     /// # Errors
-    /// Why the message would wait or bounce.
+    /// Fails with the reason for which the message would be deferred or bounced.
     pub async fn plan(&self, config: &Config, facts: RouteFacts<'_>) -> Result<Vec<String>, Reason> {
         let servers = self.mail_servers(config, facts.domain).await;
         let next =

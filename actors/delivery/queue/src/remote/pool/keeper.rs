@@ -1,5 +1,5 @@
-//! Closes connections that nobody uses, and wakes the queues that wait for a pause that has ended early. Supervised by `/` (permanent);
-//! while it is restarted, the connections stay open and the queues wait.
+//! The actor that closes idle connections, and wakes the queues that wait for a pause that has ended early. Supervised by `/`
+//! (permanent). While the actor restarts, the connections stay open and the queues keep waiting.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,32 +8,32 @@ use tokio::time::Instant;
 
 use super::ConnectionPool;
 
-/// How long a connection is kept without mail. Servers close it after some minutes.
+/// How long an idle connection is kept open for reuse. Servers close idle connections after some minutes.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How often idle connections are closed.
+/// How often the pool is checked for idle connections to close.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The keeper starts again when its node stops leading, which a silent database causes. Its reads then fail by their own limits,
-/// and a shorter one here would turn the outage into a series of crashes.
+/// The timeout for starting this actor. The actor restarts when its node stops being the leader, which a database outage causes.
+/// Its reads then fail by their own timeouts, and a shorter limit here would turn the outage into a series of crashes.
 const START_LIMIT: Duration = Duration::from_mins(10);
 
-/// Closes idle connections.
+/// The actor that closes the pool's idle connections, and wakes queues when a site's pause ends early.
 pub struct PoolKeeper;
 
-/// Messages to the connection pool actor.
+/// The actor messages that [`PoolKeeper`] handles.
 pub enum Msg {
-    /// Sent by its timer.
+    /// The sweep timer has fired: close the connections that have been idle for too long.
     Sweep,
 }
 
-/// The state of the keeper.
+/// The state of the [`PoolKeeper`] actor. The connections themselves belong to the pool, and survive a restart of the actor.
 pub struct State {
     pool: ConnectionPool,
     timer: Timer,
     quits: Tasks,
     _waker: Tasks,
-    /// Set while what is saved about source addresses, pauses and blocks could not be read.
+    /// Set while the pool's saved state (warm-up, pauses and blocks) could not be loaded from the store. Each sweep tries again.
     is_stale: bool,
 }
 
@@ -47,13 +47,14 @@ impl Actor for PoolKeeper {
     async fn pre_start(ctx: &Context<Msg>, pool: ConnectionPool) -> Result<State, ActorError> {
         let is_stale = match pool.load().await {
             Ok(()) => false,
-            // It is restarted when its node stops leading, which an outage of the database causes.
+            // Tolerate an unreachable remote database. An outage makes this node stop leading, which restarts this actor during the
+            // outage.
             Err(_) if pool.0.node.store.is_remote() => true,
             Err(error) => return Err(ActorError::because(error)),
         };
 
         if pool.0.node.cluster.is_some() && pool.0.node.is_leading() {
-            // Other leaders have saved what they learned meanwhile.
+            // Drop the cached sites, because other leaders may have saved newer limits meanwhile.
             pool.sites().retain(|_, site| Arc::strong_count(site) > 1);
             if let Some(connector) = pool.current_connector() {
                 connector.mta_sts.read_again().await;
@@ -76,7 +77,7 @@ impl Actor for PoolKeeper {
         if state.is_stale {
             state.is_stale = state.pool.load().await.is_err();
         }
-        // The last review may have failed.
+        // Check the waiting queues on every sweep, because the previous check may have failed.
         state.pool.review_waiters();
         if let Some(since) = Instant::now().checked_sub(IDLE_TIMEOUT) {
             state.close(since);
@@ -85,7 +86,7 @@ impl Actor for PoolKeeper {
         Ok(())
     }
 
-    /// The queues have ended.
+    /// Closes all idle connections at shutdown. The queues have already stopped at this point.
     async fn drain(_: &Context<Msg>, _: Instant, state: &mut State) -> Result<Drained, ActorError> {
         state.close(Instant::now());
         while state.quits.join_next().await.is_some() {}

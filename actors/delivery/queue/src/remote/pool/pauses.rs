@@ -1,7 +1,8 @@
-//! Begins, checks and ends the pauses at a site.
+//! Begins, checks and ends the pauses during which a site gets no mail.
 //!
-//! A pause has one record: that of the [`Site`] if it is for all mail, and else one for its part of the [`Traffic`]. Queues only
-//! note until when they need not ask again, and [`waiters`](super::waiters) wakes them if the pause ends earlier.
+//! Each pause has one record: the [`Site`]'s own record if the pause is for all mail, and otherwise a record for that class of
+//! [`Traffic`]. Queues only remember until when they need not ask again, and [`waiters`](super::waiters) wakes them if the pause
+//! ends earlier.
 
 use message::Timestamp;
 use smtp::client::{DeliveryFailure, RecipientResult};
@@ -22,7 +23,7 @@ use crate::{
     replies::{Scope, asks_for_long_pause, judge},
 };
 
-/// The mail that the replies for a message count against, with the reply.
+/// Finds the class of mail that the replies for a message ask us to slow down, if any, and returns it with the reply.
 pub(super) fn find_blamed_traffic<'m>(
     connection: &Connection,
     results: &[RecipientResult],
@@ -37,7 +38,8 @@ pub(super) fn find_blamed_traffic<'m>(
             }
             _ => return None,
         };
-        // A server that takes the message for somebody else has nothing against its sender.
+        // A server that accepts the message for another recipient does not object to the sender's domain, so such a refusal is not
+        // counted.
         if refusal.wants_further_transaction || (is_taken && refusal.scope == Scope::SenderDomain) {
             return None;
         }
@@ -47,12 +49,12 @@ pub(super) fn find_blamed_traffic<'m>(
 }
 
 impl ConnectionPool {
-    /// Whether a message must not use a connection that is open already.
+    /// Whether a pause at the site forbids sending mail of this origin over a connection that is already open.
     pub(in crate::remote) fn is_paused(&self, lease: &Lease, origin: Origin<'_>) -> bool {
         self.check_pauses(&lease.permit.site, origin).is_err()
     }
 
-    /// Fails while the site gets no mail of this origin.
+    /// Fails if the site is paused for all mail, or for a class of mail to which this origin belongs.
     pub(super) fn check_pauses(&self, site: &Site, origin: Origin<'_>) -> Result<(), Unreachable> {
         let now = self.0.node.clock.timestamp();
         if let Some(limit) = site.pause(now) {
@@ -71,7 +73,8 @@ impl ConnectionPool {
         Ok(())
     }
 
-    /// Counts a failure of an attempt that was `begun` at that time. Returns the limit of the site if it counts against all mail.
+    /// Counts the failure of an attempt that began at `begun` against a class of mail, which may start a pause. Returns the site's
+    /// limit if the failure counts against all mail.
     pub(super) async fn count_failure(
         &self,
         site: &Site,
@@ -90,7 +93,7 @@ impl ConnectionPool {
 
         let now = node.clock.timestamp();
         let mut shaping = Shaping::new(self.0.partial_pauses.get(&name));
-        // Messages that were on their way when the pause began do not prolong it.
+        // Messages that were already in flight when the pause began do not prolong the pause.
         if shaping.pause(now).is_some() || !shaping.note_failure(begun, now, why, wants_long_pause) {
             return None;
         }
@@ -101,7 +104,8 @@ impl ConnectionPool {
         None
     }
 
-    /// The site has taken a message, so the failures of all mail like it are forgotten, with their pauses.
+    /// After a site has accepted a message, clears the failure counts and pauses of every class of mail to which the message
+    /// belongs.
     pub(super) async fn count_success(&self, site: &Site, origin: Origin<'_>) {
         let node = &self.0.node;
         let mut had_failed = site.note_success(node).await;
@@ -117,8 +121,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Ends the pauses for a message that began before an administrator asked for an attempt. Their failures still count, so the
-    /// next refusal begins a new pause.
+    /// Ends the pauses that apply to a message and began before an administrator's `queue retry`. Their failure counts remain, so
+    /// the next refusal begins a new pause.
     pub(super) async fn end_pauses(&self, site: &Site, origin: Origin<'_>, retried_at: Timestamp) {
         let node = &self.0.node;
         let mut has_ended = site.end_pause(node, retried_at).await;

@@ -1,7 +1,7 @@
-//! Keeps mail away from an address of this server that has no reverse name (PTR), if there is one of the other IP version.
+//! Avoids sending from an IP address of this server that has no reverse DNS (PTR), if there is an address of the other IP version.
 //!
-//! A site's refusal counts for that site alone, and for an hour. What DNS says about our addresses counts for all sites. The address
-//! is only tried last, so mail still leaves that way if the other IP version does not work.
+//! A site's refusal counts for that site alone, and for an hour. Our own DNS lookup of the addresses counts for all sites. An
+//! avoided address is only tried last, so mail still leaves from it if the other IP version does not work.
 
 use std::{collections::HashMap, net::IpAddr, time::Duration};
 
@@ -17,26 +17,28 @@ use tokio::{
 use super::ConnectionPool;
 use crate::{remote::target::Target, replies::RefusalCause};
 
-/// After this time, the reverse names of our addresses are looked up again.
+/// How long the result of the reverse DNS lookups for our own addresses is cached.
 const CHECK_LIFETIME: Duration = Duration::from_mins(10);
 
-/// How long mail waits for those lookups. Reverse zones are often delegated to servers that never answer.
+/// How long mail waits for the reverse DNS lookup of our own address. Reverse zones are often delegated to servers that never
+/// answer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Reverse names of one address that are followed.
+/// How many PTR names of one IP address are resolved to confirm them.
 const MAX_NAMES: usize = 4;
 
-/// What DNS says about an address.
+/// The result of the reverse DNS check for one of our IP addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReverseName {
-    /// It has a name that leads back to it.
+    /// The address has a PTR name that resolves back to the address (forward-confirmed reverse DNS).
     Confirmed,
     Missing,
-    /// DNS does not answer, or the address that others see is not known.
+    /// DNS does not answer, or our public IP address is not known.
     Unknown,
 }
 
-/// For each source, the IP version that DNS speaks against, and when that was looked up.
+/// A cache that holds, for each mail source, the IP version to avoid because its reverse DNS is missing, and the time of the
+/// lookup.
 #[derive(Default)]
 pub(super) struct CheckedSources(Mutex<HashMap<MailSource, (Option<IpVersion>, Instant)>>);
 
@@ -48,7 +50,7 @@ pub(in crate::remote) const fn version_of(address: IpAddr) -> IpVersion {
 }
 
 impl ConnectionPool {
-    /// Puts those addresses of the servers last that would be reached from an address without a reverse name.
+    /// Reorders a connection attempt so that the IP version for which our own address lacks reverse DNS is tried last.
     pub(in crate::remote) async fn avoid_missing_reverse_name(
         &self,
         connector: &Connector,
@@ -60,7 +62,8 @@ impl ConnectionPool {
             return;
         };
 
-        // Smart hosts and servers in a private network do not judge the address.
+        // Check our reverse DNS only for direct delivery over the Internet. Smart hosts and servers in a private network do not
+        // check it.
         let mut missing_in_dns = None;
         if matches!(target.server, ServerChoice::Domain(_)) && is_public(peer) {
             missing_in_dns = Box::pin(self.check_source(&connector.private_dns, &target.source)).await;
@@ -83,7 +86,7 @@ impl ConnectionPool {
         });
     }
 
-    /// Our address as a server at `peer` sees it, or words for that address if a gateway or an edge hides it.
+    /// Our IP address as the server at `peer` sees it, or a description of that address if NAT or an edge hides it from us.
     pub(in crate::remote) fn own_address_text(
         &self,
         source: &MailSource,
@@ -102,7 +105,7 @@ impl ConnectionPool {
         }
     }
 
-    /// The address from which mail of a source reaches the Internet, if that is known.
+    /// The public IP address from which a mail source reaches the Internet, if that address is known.
     fn public_address(&self, source: &MailSource, version: IpVersion) -> Option<IpAddr> {
         let address = if !source.addresses.is_empty() {
             find_version(&source.addresses, version)
@@ -114,9 +117,9 @@ impl ConnectionPool {
         address.filter(|address| is_public(*address))
     }
 
-    /// The IP version of a source that DNS speaks against.
+    /// Returns the IP version that a mail source should avoid because its reverse DNS is missing. The result is cached.
     async fn check_source(&self, dns: &Resolver, source: &MailSource) -> Option<IpVersion> {
-        // Held during the lookups, so that only one delivery makes them.
+        // The lock is held during the DNS lookups, so that only one delivery makes them.
         let mut checked = self.0.checked_sources.0.lock().await;
         if let Some((missing, at)) = checked.get(source)
             && at.elapsed() < CHECK_LIFETIME
@@ -142,7 +145,8 @@ fn find_version(addresses: &[IpAddr], version: IpVersion) -> Option<IpAddr> {
     addresses.find(|address| version_of(*address) == version)
 }
 
-/// Providers are stricter with IPv6, so mail moves there only if that address is known to have its name.
+/// Chooses the IP version to avoid from the reverse DNS of our two addresses. Providers are stricter with IPv6, so mail moves to
+/// IPv6 only if that address is confirmed.
 const fn version_to_avoid(v4: ReverseName, v6: ReverseName) -> Option<IpVersion> {
     match (v4, v6) {
         (ReverseName::Missing, ReverseName::Confirmed) => Some(IpVersion::V4),
@@ -162,7 +166,7 @@ async fn check_reverse_name(dns: &Resolver, address: Option<IpAddr>) -> ReverseN
     }
 }
 
-/// The test that receivers make. RFC 8601 §3
+/// Checks forward-confirmed reverse DNS for an address, as receiving servers do ("iprev", RFC 8601 §3).
 async fn has_confirmed_name(dns: &Resolver, address: IpAddr) -> Result<bool, DnsError> {
     let names = dns.ptr(address).await?.records;
     for name in names.iter().take(MAX_NAMES) {

@@ -1,8 +1,8 @@
-//! Wakes the queues that wait for a limit of a site, when a success or a retry ends it early.
+//! Wakes the queues that wait for a site's limit, when a successful delivery or `queue retry` ends that limit early.
 //!
-//! A queue waits by a pause of its domain, or by deferring single recipients. Then it saves a copy of the limit here. A task of the
-//! [keeper](super::keeper) compares the copies with the limits, and deletes a copy only after it has woken the queue, so a restart
-//! repeats what was not finished. If a copy is lost, the mail is tried at the time that was announced for it.
+//! A queue waits either by pausing its domain or by deferring single recipients, and then saves a copy of the limit here. A task of
+//! the [keeper](super::keeper) compares the copies with the current limits. It deletes a copy only after it has woken the queue, so
+//! a restart repeats unfinished work. If a copy is lost, the mail is simply tried at its original retry time.
 
 use std::time::Duration;
 
@@ -32,20 +32,21 @@ use crate::{
     schedule::LONGEST_RETRY,
 };
 
-/// What the trail of a message shows as the actor that has woken it.
+/// The actor path that a message's trail shows when the end of a site's pause has made the message due.
 const ACTOR: &str = "/connections";
 
-/// Recipients of a domain that are woken. Further ones keep their time.
+/// How many recipients of one domain are made due when a pause ends early. Further recipients keep their retry time.
 const MAX_WOKEN: usize = 100_000;
 
-/// Commands that wait for the store at once.
+/// How many wake-up commands are submitted to the store concurrently.
 const COMMANDS_AT_ONCE: usize = 256;
 
-/// The rest after a review, so that many new waiters share the next one.
+/// The sleep after each check of the waiting queues, so that many new waiters share the next check.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ConnectionPool {
-    /// Notes that the queue of a domain waits for a limit. Its pause or its deferrals must be in the store already.
+    /// Registers the queue of a domain as waiting for a site's limit. The queue's pause or deferrals must already be committed to
+    /// the store.
     pub(in crate::remote) async fn add_waiter(
         &self,
         tenant: TenantId,
@@ -56,7 +57,7 @@ impl ConnectionPool {
         if self.0.waiters.get(&waiter).as_ref() != Some(&awaited.limit) {
             self.0.waiters.insert(&self.0.node, &waiter, awaited.limit).await;
         }
-        // The limit may have ended meanwhile.
+        // Check immediately, because the limit may have ended while the waiter was being registered.
         self.review_waiters();
     }
 
@@ -66,11 +67,11 @@ impl ConnectionPool {
         }
     }
 
-    /// Reviews the waiters whenever that is asked for. Never returns.
+    /// Runs forever. On each request, wakes the waiting queues whose limits have ended.
     pub(super) async fn wake_waiters(self) {
         loop {
             self.0.review.notified().await;
-            // What another node has in memory is outdated.
+            // Only the leader wakes queues, because the limits in the memory of other nodes are outdated.
             if !self.0.node.is_leading() {
                 continue;
             }
@@ -85,7 +86,7 @@ impl ConnectionPool {
         }
     }
 
-    /// Wakes and forgets a waiter if its limit has ended.
+    /// Wakes a waiting queue and deletes its registration, if the limit that it waits for has ended.
     async fn review(&self, waiter: &str, awaited: &SiteLimit) -> Result<(), Problem> {
         let node = &self.0.node;
         let is_outdated = awaited.until + LONGEST_RETRY < node.clock.timestamp();
@@ -102,7 +103,7 @@ impl ConnectionPool {
             self.wake(tenant, domain, awaited.clone()).await?;
         }
 
-        // The queue may wait for a new pause by now.
+        // Delete the registration only if it is unchanged, because the queue may wait for a new pause by now.
         if self.0.waiters.get(waiter).as_ref() == Some(awaited) {
             self.0.waiters.remove(node, waiter).await;
         }
@@ -124,7 +125,7 @@ impl ConnectionPool {
                     .spawn_for_result("proposal", async move { node.propose_until_taken(command).await });
             }
             while let Some(answer) = proposals.join_next().await {
-                // A rejection means that the recipient was tried or deleted meanwhile.
+                // A rejected command is harmless: the recipient was tried or deleted meanwhile.
                 if !matches!(answer, Err(ProposeError::Rejected(_))) {
                     answer?;
                 }
@@ -134,7 +135,7 @@ impl ConnectionPool {
     }
 }
 
-/// The tenant, the domain and the name of the limit.
+/// Splits the key of a waiting queue into its tenant, its domain and the name of the awaited limit.
 fn parse_waiter(waiter: &str) -> Option<(TenantId, DomainName, &str)> {
     let (tenant, rest) = waiter.split_once(' ')?;
     let (domain, name) = rest.split_once(' ')?;
@@ -143,7 +144,8 @@ fn parse_waiter(waiter: &str) -> Option<(TenantId, DomainName, &str)> {
     Some((tenant, domain, name))
 }
 
-/// The commands that make the mail of a domain due that waits for a limit. Mail that a server has deferred keeps its time. Blocks.
+/// Builds the commands that make a domain's mail due now, if that mail waits for a site's limit. Mail that a server has deferred
+/// for another reason keeps its retry time. Does blocking reads of the store.
 fn waking_commands(
     view: &View,
     tenant: TenantId,

@@ -8,7 +8,7 @@ fn find(settings: &str, message: u8) -> Result<NextHop, Unreachable> {
     find_unspent(settings, message, "")
 }
 
-/// The same if a source has sent what it may today.
+/// Like `find`, but the source `spent` has reached its warm-up limit for today.
 fn find_unspent(settings: &str, message: u8, spent: &str) -> Result<NextHop, Unreachable> {
     let config = parse(&[Source::file("a.toml", settings)], Profile::Development).unwrap();
     let facts = RouteFacts {

@@ -1,6 +1,6 @@
-//! Whether a message is from a colleague or a contact, which decides who gets a vacation reply.
+//! Tells Sieve scripts whether a message is from a colleague or a contact, which decides who gets a vacation reply.
 //!
-//! The return path counts and not From, because the reply goes to the return path.
+//! The test uses the return path and not From, because the reply goes to the return path.
 
 use groupware::{Groupware, GroupwareError, Reader, User};
 use message::{EmailAddress, ReversePath, Timestamp};
@@ -9,17 +9,17 @@ use store::{read::spool::SpoolView, store::Store, view::View};
 
 use super::ScriptJob;
 
-/// The proven sender of a message, of whom a script may ask whether the account knows them.
+/// The verified sender of a message. A Sieve script may ask whether the account knows this sender.
 pub(super) struct ProvenSender<'a> {
     job: &'a ScriptJob,
     store: &'a Store,
     address: &'a EmailAddress,
-    /// Kept after the first question, because the answer takes a search of the address books.
+    /// The cached answer of `is_contact`, which takes a search of the account's address books.
     is_contact: Option<bool>,
 }
 
 impl<'a> ProvenSender<'a> {
-    /// `None` unless SPF, DKIM or a login has proven the return path. Mail that was not checked proves nothing.
+    /// Returns `None` unless SPF, DKIM or a login has verified the return path. Mail that skipped the checks counts as unverified.
     pub(super) fn of(job: &'a ScriptJob, store: &'a Store, spooled: &'a SpoolView) -> Option<Self> {
         let message = &spooled.message;
         let ReversePath::Address(address) = &message.reverse_path else {
@@ -43,7 +43,7 @@ impl<'a> ProvenSender<'a> {
         Ok(self.recipient()?.is_colleague(self.address))
     }
 
-    /// Blocks.
+    /// Whether the sender is in the account's address books. Does blocking reads of the store.
     pub(super) fn is_contact(&mut self, view: &View, now: Timestamp) -> Result<bool, Problem> {
         if let Some(known) = self.is_contact {
             return Ok(known);

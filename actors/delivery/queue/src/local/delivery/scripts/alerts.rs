@@ -1,5 +1,5 @@
-//! An alert counts as sent once it is queued for an account, so no script and no forwarding may leave the account without a copy.
-//! The same holds for a message that returns to the account because it could not be forwarded.
+//! Makes sure that an account keeps a copy of an alert, whatever its scripts or forwarding rules do: an alert counts as sent once
+//! it is queued for the account. The account also keeps a message that returns to it because it could not be forwarded.
 
 use message::mailbox::MailboxName;
 use operation_schema::Problem;
@@ -14,13 +14,14 @@ use super::ScriptJob;
 use crate::{local::ALERT_SENDER, provenance::read_arrival};
 
 impl ScriptJob {
-    /// Whether the account has redirected the message, and gets it back after a failure.
+    /// Whether the message is a copy that returns to the account after the account's redirect has failed.
     pub(super) fn is_kept_forward(&self, view: &View) -> Result<bool, Problem> {
         let arrival = read_arrival(view, self.args.tenant, self.recipient.message)?;
         Ok(arrival.is_some_and(|arrival| arrival.has_mark(Mark::NotForwarded)))
     }
 
-    /// Adds a copy in the INBOX to a plan that stores such a message nowhere. Redirects stay in the plan.
+    /// Adds a copy in the INBOX if the scripts' plan would not store an alert or a returned redirect anywhere. Redirects stay in
+    /// the plan.
     pub(super) fn keep_in_any_case(&self, view: &View, plan: &mut Plan) -> Result<(), Problem> {
         if !plan.stored.is_empty() {
             return Ok(());

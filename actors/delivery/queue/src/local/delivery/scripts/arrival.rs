@@ -1,13 +1,16 @@
-//! What `spamtest`, `virustest` and `environment` are told. It comes from the trail and from the spam filter, where no sender can write.
+//! Computes the values for the Sieve tests `spamtest`, `virustest` and `environment`. The values come from the message's trail and
+//! from the spam filter, so no sender can forge them.
 
 use sieve::{Circumstances, VirusScan};
 use store::record::{marks::ScanResult, spool::Arrival};
 
 use super::Findings;
 
-/// Junk has at least this value and other mail less, so that one threshold in a script fits all filters.
+/// On the `spamtest` percent scale, junk scores at least this value and other mail scores less, so that one threshold in a script
+/// fits all filters.
 const JUNK_PERCENT: u8 = 50;
-/// For the built-in signals, rspamd and SpamAssassin, which take 5 or 6 points for spam by default.
+/// Converts the scores of the built-in signals, rspamd and SpamAssassin to percent. By default these filters call 5 or 6 points
+/// spam.
 const PERCENT_PER_POINT: f64 = 10.0;
 
 pub(super) fn circumstances(host: &str, arrival: Option<&Arrival>, findings: &Findings) -> Circumstances {
@@ -38,7 +41,7 @@ pub(super) fn circumstances(host: &str, arrival: Option<&Arrival>, findings: &Fi
     } else {
         percent.map(|percent| percent.min(JUNK_PERCENT - 1))
     };
-    // Where a user is does not concern the recipients.
+    // Hide the IP address of a logged-in sender, because a user's location is not the recipients' business.
     let stranger = arrival.filter(|arrival| arrival.login.is_none());
     Circumstances {
         host: host.to_owned(),

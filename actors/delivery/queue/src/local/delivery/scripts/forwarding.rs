@@ -1,4 +1,5 @@
-//! Forwarding to a colleague who gets the same message anyway, as through an alias for everybody.
+//! Avoids a duplicate when an account forwards to a colleague who gets the same message anyway, for example through an alias for
+//! all staff.
 
 use message::{AccountId, EmailAddress};
 use operation_schema::Problem;
@@ -12,7 +13,8 @@ use store::{
 use super::ScriptJob;
 
 impl ScriptJob {
-    /// Removes the account's forwarding from a plan, if its target is a recipient of the message. Redirects of scripts stay.
+    /// Removes the account's forwarding rule from a plan if the forwarding target is itself a recipient of the message. Redirects
+    /// of Sieve scripts stay.
     pub(super) fn drop_second_copy(&self, view: &View, plan: &mut Plan) -> Result<(), Problem> {
         if plan.sent.is_empty() {
             return Ok(());
@@ -23,7 +25,8 @@ impl ScriptJob {
         let Some(target) = self.args.directory.snapshot().account(&to.lookup_key()) else {
             return Ok(());
         };
-        // Two accounts that forward to each other must not both rely on the other's copy.
+        // Keep the forwarding if this account stores no copy and the target forwards too. Two accounts that forward to each other
+        // must not both rely on the other's copy.
         if plan.stored.is_empty() && self.forwarding_of(view, target)?.is_some() {
             return Ok(());
         }
@@ -48,7 +51,7 @@ impl ScriptJob {
         }))
     }
 
-    /// Whether an account waits for this message, or has it.
+    /// Whether the message is still queued for an account, or was already delivered to that account.
     fn is_recipient(&self, view: &View, account: AccountId) -> Result<bool, Problem> {
         let waiting = spool::recipients(view, self.args.tenant, self.recipient.message)?;
         if waiting

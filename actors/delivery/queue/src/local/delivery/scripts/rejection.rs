@@ -1,4 +1,4 @@
-//! The members of an alias send one rejection between them, so that the sender cannot count them.
+//! Sends only one Sieve rejection for all members of an alias, so that the sender cannot count the members.
 
 use message::Timestamp;
 use operation_schema::Problem;
@@ -13,7 +13,8 @@ use store::{
 use super::ScriptJob;
 
 impl ScriptJob {
-    /// Removes the rejection from a plan if another member has sent one. Otherwise returns the record that says that this one has.
+    /// Removes the rejection mail from a plan if another member of the alias has already sent a rejection. Otherwise returns the
+    /// tracking record that marks this rejection as sent.
     pub(super) fn reject_once(
         &self,
         view: &View,

@@ -1,4 +1,4 @@
-//! Reads a message of any size for the scripts that look at its MIME parts, with one chunk in memory.
+//! Reads a message of any size for Sieve scripts that examine its MIME parts, keeping only one chunk in memory.
 
 use std::ops::Range;
 
@@ -6,12 +6,12 @@ use bytes::Bytes;
 use message::structure::{MimePart, StructureScanner};
 use store::blob::{BlobError, BlobReader};
 
-/// What [`PartReader::parts`] has learned about the chunks.
+/// Reads byte ranges of a stored message. [`PartReader::parts`] must run first, because it records where each chunk begins.
 #[derive(Default)]
 pub(super) struct PartReader {
-    /// Where each chunk is in the message.
+    /// The byte range that each chunk covers in the message.
     chunks: Vec<Range<u64>>,
-    /// The chunk that was read last, with its number: most parts follow each other within one.
+    /// The most recently read chunk, with its number. It is cached because consecutive MIME parts usually lie in the same chunk.
     last: Option<(u32, Bytes)>,
 }
 
