@@ -1,4 +1,4 @@
-//! What a session needs from the rest of the server.
+//! The interface through which an IMAP session reaches accounts, mailboxes and messages.
 
 use std::{fmt::Debug, pin::Pin, sync::Arc};
 
@@ -16,27 +16,27 @@ use crate::{
     view::{MailboxCounters, MailboxView},
 };
 
-/// Something that the backend waits for.
+/// The boxed future that an asynchronous method of [`Backend`] returns.
 pub type Pending<'b, T> = Pin<Box<dyn Future<Output = T> + Send + 'b>>;
 
-/// The accounts and mailboxes of the user's tenant. Reads may block; changes are durable when they return. Access rights are
-/// checked by the caller.
+/// The accounts and mailboxes of the user's tenant. Reads may block the thread, and a change is durable when its future
+/// completes. The caller checks access rights.
 ///
-/// A turn that has crashed is repeated. In it [`append`](Self::append) and [`copy`](Self::copy) return their first result if
-/// they were committed, and fail otherwise.
+/// A turn of the session that has crashed is repeated. During the repetition, [`append`](Self::append) and [`copy`](Self::copy)
+/// return their original result if they were committed before the crash, and fail otherwise.
 pub trait Backend: MessageSource + Send + Sync {
-    /// Verifies a step of a log-in.
+    /// Processes one step of a login: a password, or a message of a SASL exchange.
     fn log_in(&mut self, request: LoginRequest) -> Pending<'_, LoginStep>;
-    /// Waits until reads show what other servers of a cluster have acknowledged so far.
+    /// Waits until local reads include every change that other nodes of the cluster have acknowledged so far.
     fn catch_up(&self) -> Pending<'_, Result<()>>;
-    /// The account with this address.
+    /// The account in the user's tenant that has this address.
     fn account(&self, address: &str) -> Option<AccountId>;
     /// The address of an account.
     fn address(&self, account: AccountId) -> Option<String>;
-    /// The user's usage and limit of octets, and of messages.
+    /// The user's quota as two pairs of usage and limit: first in bytes, then in messages.
     fn quota(&self) -> Result<[(u64, Option<u64>); 2]>;
 
-    /// The user's mailboxes, and those whose ACL names the user.
+    /// The user's own mailboxes, and the mailboxes of other accounts that are shared with the user.
     fn mailboxes(&self) -> Result<Vec<MailboxInfo>>;
     /// The mailbox with this name.
     fn find(&self, owner: AccountId, name: &MailboxName) -> Result<MailboxInfo>;
@@ -44,7 +44,7 @@ pub trait Backend: MessageSource + Send + Sync {
     fn subscriptions(&self) -> Result<Vec<MailboxName>>;
     /// Who has access to a mailbox besides its owner.
     fn acl(&self, mailbox: MailboxRef) -> Result<Vec<(AccountId, Rights)>>;
-    /// The rights of a user other than its owner, also those that come from groups.
+    /// The rights of a user in a mailbox that another account owns, including rights granted through groups.
     fn rights(&self, mailbox: MailboxRef, user: AccountId) -> Result<Rights> {
         let entry = self
             .acl(mailbox)?
@@ -56,19 +56,19 @@ pub trait Backend: MessageSource + Send + Sync {
     fn is_restricted(&self) -> bool {
         false
     }
-    /// Those of the user's rights in a mailbox that the credential of the login leaves.
+    /// Reduces the rights that the user has in a mailbox to the rights that the login's credential allows.
     fn limit_rights(&self, _mailbox: MailboxRef, granted: Rights) -> Rights {
         granted
     }
-    /// Whom an identifier in an ACL stands for. It may also be a group, or `anyone`.
+    /// The grantee that an identifier in an ACL command names: an account, a group, or `anyone`.
     fn grantee(&self, identifier: &str) -> Option<AccountId> {
         self.account(identifier)
     }
-    /// The identifier of a grantee.
+    /// The identifier under which a grantee is shown in an ACL.
     fn identifier(&self, grantee: AccountId) -> Option<String> {
         self.address(grantee)
     }
-    /// How clients write the names of mailboxes.
+    /// The hierarchy separator and the namespace prefixes that clients use in mailbox names.
     fn naming(&self) -> Arc<Naming> {
         Arc::default()
     }
@@ -77,11 +77,13 @@ pub trait Backend: MessageSource + Send + Sync {
         None
     }
 
-    /// Fails temporarily while only the user and the owners of shared mailboxes are known.
+    /// Fails with a temporary error while the tenant's accounts are still being loaded. Until then, only the user and the owners
+    /// of shared mailboxes are known.
     fn require_all_accounts(&self) -> Result<()> {
         Ok(())
     }
-    /// The shared entries and the user's private ones, of a mailbox or of the server.
+    /// The METADATA entries of a mailbox, or of the server for `None`: the shared entries, and the user's private entries.
+    /// RFC 5464
     fn metadata(&self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>>;
     /// Changes the list of mailboxes or their properties.
     fn change(&mut self, change: ListChange) -> Pending<'_, Result<()>>;
@@ -90,28 +92,29 @@ pub trait Backend: MessageSource + Send + Sync {
     fn counters(&self, mailbox: MailboxRef) -> Result<MailboxCounters>;
     /// The messages of a mailbox, with all changes that are committed.
     fn view(&self, mailbox: MailboxRef) -> Result<Arc<MailboxView>>;
-    /// The UIDs that were expunged after a MODSEQ; `None` if that is no longer known.
+    /// The UIDs that were expunged after `modseq`, or `None` if the record of expunges no longer reaches back that far.
     fn vanished_since(&self, mailbox: MailboxRef, modseq: u64) -> Result<Option<NumberSet>>;
-    /// The highest UID that a session has reported as `\Recent`; it is then raised to `claimed`.
+    /// Returns the highest UID that any session has reported as `\Recent`, and then raises that mark to `claimed`.
     fn recent(&self, mailbox: MailboxRef, claimed: u32) -> Result<u32>;
-    /// From now on, the session is to be woken by changes of these mailboxes and accounts only.
+    /// Replaces the set of mailboxes and accounts whose changes wake the session.
     fn watch(&mut self, ids: Vec<Id>);
-    /// The same for these accounts and the selected mailbox.
+    /// Like [`Self::watch`], for these accounts and the selected mailbox.
     fn watch_selected(&mut self, mut accounts: Vec<Id>, selected: Option<MailboxRef>) {
         accounts.extend(selected.map(|mailbox| mailbox.id.id()));
         self.watch(accounts);
     }
 
-    /// The time of day.
+    /// The current wall-clock time.
     fn now(&self) -> Timestamp;
 
     /// Begins a message for the next [`append`](Self::append).
     fn begin_upload(&mut self, size: u64, flags: Flags, date: Option<Timestamp>) -> Result<()>;
-    /// Adds octets to that message.
+    /// Adds bytes to the message that [`Self::begin_upload`] has begun.
     fn upload<'b>(&'b mut self, octets: &'b [u8]) -> Pending<'b, Result<()>>;
-    /// Forgets the messages that were begun.
+    /// Discards all messages that were uploaded but not appended.
     fn discard_uploads(&mut self);
-    /// Adds these `count` messages and removes the replaced one, all or nothing. Returns UIDVALIDITY and the first UID.
+    /// Atomically adds the `count` uploaded messages to a mailbox, and removes the `replaced` message. Returns the mailbox's
+    /// UIDVALIDITY and the first new UID.
     fn append(
         &mut self,
         to: MailboxRef,
@@ -120,7 +123,8 @@ pub trait Backend: MessageSource + Send + Sync {
     ) -> Pending<'_, Result<(u32, u32)>>;
     /// Copies or moves messages. A copy that fails is undone.
     fn copy<'b>(&'b mut self, request: CopyRequest, uids: &'b NumberSet) -> Pending<'b, Result<CopiedUids>>;
-    /// Changes flags. Returns the messages that were left alone because they had changed after a MODSEQ.
+    /// Changes the flags of messages. Returns the UIDs that were skipped because they had changed after the MODSEQ
+    /// `unchanged_since`.
     fn change_flags<'b>(
         &'b mut self,
         mailbox: MailboxRef,
@@ -128,11 +132,11 @@ pub trait Backend: MessageSource + Send + Sync {
         change: FlagChange,
         unchanged_since: Option<u64>,
     ) -> Pending<'b, Result<NumberSet>>;
-    /// Removes those of the messages that have `\Deleted`.
+    /// Removes every message in `uids` that has the flag `\Deleted`.
     fn expunge<'b>(&'b mut self, mailbox: MailboxRef, uids: &'b NumberSet) -> Pending<'b, Result<()>>;
 }
 
-/// The messages of a tenant: all that reading and searching need. Reads may block.
+/// Read access to the messages of a tenant, for fetching and searching. Reads may block the thread.
 pub trait MessageSource {
     /// The ids and the save date of a message.
     fn details(&self, mailbox: MailboxRef, uid: u32) -> Result<MessageDetails>;
@@ -140,52 +144,53 @@ pub trait MessageSource {
     fn summaries(&self, mailbox: MailboxRef, uids: &[u32]) -> Result<Vec<Option<Bytes>>>;
     /// Opens a message.
     fn content(&self, mailbox: MailboxRef, uid: u32) -> Result<Arc<dyn MessageContent>>;
-    /// Opens the first of these messages, as many as are faster to open together; possibly none.
+    /// Opens several messages in one batch, if that is faster than opening them one by one. The result covers a prefix of `uids`,
+    /// and may be empty.
     fn open_ahead(&self, _mailbox: MailboxRef, _uids: &[u32]) -> Vec<Arc<dyn MessageContent>> {
         Vec::new()
     }
     /// Announces that these messages will be opened next.
     fn prefetch(&self, _mailbox: MailboxRef, _uids: &[u32]) {}
-    /// What a block of the search index of the mailbox's owner knows about these keys.
+    /// Looks up search keys in one block of the full-text index of the mailbox's owner.
     fn search_index(&self, mailbox: MailboxRef, block: u32, keys: &[TextKey]) -> Result<BlockMatches>;
-    /// Asks for that index to be brought up to date.
+    /// Asks for the full-text index of the mailbox's owner to be brought up to date.
     fn request_indexing(&self, mailbox: MailboxRef) -> Result<()>;
 }
 
-/// The octets of a message.
+/// Random access to the bytes of a stored message.
 pub trait MessageContent: Debug + Send + Sync {
-    /// At least one octet from an offset within the message, and at most one chunk of the store.
+    /// Reads from `offset`, which must be within the message. Returns at least one byte, and at most one chunk of the store.
     fn read(&self, offset: u64) -> Result<Bytes>;
 }
 
 /// Identifies a mailbox, whatever its name is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MailboxRef {
-    /// Its owner.
+    /// The account that owns the mailbox.
     pub owner: AccountId,
-    /// Its id.
+    /// The mailbox's id, which a rename does not change.
     pub id: MailboxId,
 }
 
 /// The properties of a mailbox.
 #[derive(Clone, Debug)]
 pub struct MailboxInfo {
-    /// The mailbox.
+    /// The owner and id of the mailbox.
     pub mailbox: MailboxRef,
-    /// Its name in the account of its owner.
+    /// The mailbox's name in its owner's account, without a namespace prefix.
     pub name: MailboxName,
-    /// Its special use.
+    /// The mailbox's special use, such as Sent or Trash. RFC 6154
     pub special_use: Option<SpecialUse>,
 }
 
-/// What is seldom asked of a message.
+/// The properties of a message that clients rarely ask for, and that are therefore not kept in the mailbox's view.
 #[derive(Clone, Copy, Debug)]
 pub struct MessageDetails {
-    /// EMAILID is `M` and this id.
+    /// The message's id. IMAP's EMAILID is this id with the prefix `M`.
     pub id: MessageId,
-    /// THREADID is `T` and this number.
+    /// The message's thread. IMAP's THREADID is this number with the prefix `T`.
     pub thread: ThreadId,
-    /// When it came into this mailbox.
+    /// When the message was added to this mailbox (SAVEDATE).
     pub saved: Timestamp,
 }
 
@@ -208,16 +213,17 @@ pub enum ListChange {
         from: MailboxName,
         to: MailboxName,
     },
-    /// Begins or ends a subscription.
+    /// Subscribes to a name (`true`), or unsubscribes from it (`false`).
     Subscribe(MailboxName, bool),
-    /// Removes rights of an account, then adds others.
+    /// Changes a grantee's rights in a mailbox: first takes away `remove`, then grants `add`.
     Acl {
         mailbox: MailboxRef,
         grantee: AccountId,
         remove: Rights,
         add: Rights,
     },
-    /// Sets or removes entries of a mailbox or of the server, and perhaps the special use.
+    /// Sets or removes METADATA entries of a mailbox or of the server. If `special_use` is `Some`, it also sets or clears the
+    /// mailbox's special use.
     Metadata {
         mailbox: Option<MailboxRef>,
         entries: Vec<(String, Option<Bytes>)>,
@@ -228,9 +234,9 @@ pub enum ListChange {
 /// The arguments of COPY and MOVE.
 #[derive(Clone, Copy, Debug)]
 pub struct CopyRequest {
-    /// The source.
+    /// The mailbox that holds the originals.
     pub from: MailboxRef,
-    /// The destination.
+    /// The mailbox that gets the copies.
     pub to: MailboxRef,
     /// The user's rights in the destination, which decide what flags are kept.
     pub rights: Rights,
@@ -238,13 +244,13 @@ pub struct CopyRequest {
     pub is_move: bool,
 }
 
-/// COPYUID. RFC 4315 §3
+/// The result of COPY or MOVE, for the response code COPYUID. RFC 4315 §3
 #[derive(Debug, Default)]
 pub struct CopiedUids {
     /// UIDVALIDITY of the destination.
     pub uid_validity: u32,
     /// The UIDs of the originals.
     pub originals: NumberSet,
-    /// The UIDs of their copies, in the same order.
+    /// The UIDs of the copies, in the same order as `originals`.
     pub copies: NumberSet,
 }

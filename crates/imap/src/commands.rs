@@ -42,15 +42,18 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     cx.may_expunge = cx.by_uid || !matches!(name.as_str(), "FETCH" | "STORE" | "SEARCH" | "SORT" | "THREAD");
     restricted::check(cx, &name)?;
 
-    // The client may have seen a newer state on a connection to another server.
+    // Catch up with the cluster first, because the client may have seen a newer state on a connection to another node.
     if matches!(name.as_str(), "STATUS" | "LIST" | "NOOP") {
         cx.backend.catch_up().await?;
     }
+
     if matches!(name.as_str(), "GETACL" | "SETACL" | "DELETEACL" | "LISTRIGHTS") {
         cx.backend.require_all_accounts()?;
     }
+
     match (name.as_str(), cx.by_uid) {
-        // These run again after a crash. A client that is not told of a stored message would store it twice.
+        // The commands above the `has_crashed` arm also run in a turn that is repeated after a crash, and handle that themselves.
+        // For example, APPEND must report a message that was already stored, or the client would store it twice.
         ("APPEND", false) => append::append(cx, args).await,
         ("REPLACE", _) => append::replace(cx, args).await,
         ("COPY", _) => copy::copy(cx, args, false).await,

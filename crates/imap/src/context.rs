@@ -1,4 +1,4 @@
-//! What a command works with, and the steps that commands on the selected mailbox share.
+//! The context in which an IMAP command runs, and the steps that all commands on the selected mailbox share.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -17,21 +17,21 @@ use crate::{
     view::MailboxView,
 };
 
-/// The text of the tagged OK. It is not sent if the command expects more input.
+/// The result of a command: the text of its tagged OK, or its error. The text is not sent if the command expects more input.
 pub(crate) type Completion = Result<Cow<'static, str>>;
 
 /// Success without a response code.
 pub(crate) const COMPLETED: Completion = Ok(Cow::Borrowed("completed"));
 
-/// A session during a turn.
+/// The session, its backend and its output during one turn. A turn handles one input, and runs at most one command.
 pub(crate) struct CommandContext<'t> {
     pub(crate) session: &'t mut ImapServer,
     pub(crate) backend: &'t mut dyn Backend,
-    /// The output of the turn. What a command writes here precedes the replies that it queues.
+    /// The output of this turn. Bytes that a command writes here are sent before any replies that the command queues.
     pub(crate) out: Vec<u8>,
     /// Whether the command has the prefix UID.
     pub(crate) by_uid: bool,
-    /// Whether sequence numbers may change before the command ends. RFC 9051 §7.5.1
+    /// Whether expunges may be reported, and so sequence numbers may change, before the command ends. RFC 9051 §7.5.1
     pub(crate) may_expunge: bool,
 }
 
@@ -40,15 +40,16 @@ impl CommandContext<'_> {
     pub(crate) fn namespace(&self) -> Result<Namespace<'_>> {
         Ok(Namespace {
             backend: self.backend,
-            user: self.session.authenticated()?,
+            user: self.session.require_authenticated()?,
             is_utf8: self.session.enabled.utf8 || self.session.enabled.rev2,
         })
     }
 
     /// The user's current rights in the selected mailbox.
-    pub(crate) fn rights(&mut self) -> Result<Rights> {
-        let selected = self.session.selected()?;
-        let (mailbox, is_read_only) = (selected.mailbox, selected.is_read_only);
+    pub(crate) fn selected_rights(&mut self) -> Result<Rights> {
+        let selected = self.session.require_selected()?;
+        let mailbox = selected.mailbox;
+        let is_read_only = selected.is_read_only;
         match self.namespace()?.rights(mailbox)? {
             rights if !rights.has(Rights::READ) => Err(ImapError::NoSuchMailbox),
             _ if is_read_only => Ok(Rights::READ),
@@ -56,11 +57,13 @@ impl CommandContext<'_> {
         }
     }
 
-    /// The selected mailbox as it is now. Reports keywords that the client does not know yet.
-    pub(crate) fn view(&mut self) -> Result<Arc<MailboxView>> {
-        let rights = self.rights()?;
-        let selected = self.session.selected()?;
+    /// The current view of the selected mailbox. Also sends FLAGS and PERMANENTFLAGS if the mailbox has keywords that are new to
+    /// the client.
+    pub(crate) fn selected_view(&mut self) -> Result<Arc<MailboxView>> {
+        let rights = self.selected_rights()?;
+        let selected = self.session.require_selected()?;
         let view = self.backend.view(selected.mailbox)?;
+
         let keywords = view.keywords.all();
         if selected.keywords.replace(keywords.len()) != Some(keywords.len()) {
             let all = flags::all(keywords);
@@ -83,12 +86,14 @@ impl CommandContext<'_> {
     /// Reports the messages that the client does not know yet, which gives them sequence numbers.
     pub(crate) fn report_new(&mut self, view: &Arc<MailboxView>) -> Result<()> {
         let has_recent = !self.session.enabled.rev2;
-        let selected = self.session.selected()?;
+        let selected = self.session.require_selected()?;
         let new = NumberSet::of_ranges(view.uids().within(selected.uid_next..=u32::MAX));
         let is_first = selected.uid_next == 0;
         if new.is_empty() && !is_first {
             return Ok(());
         }
+
+        // IMAP4rev1 shows a message as `\Recent` in only one session. A read-only session does not claim the flag.
         if has_recent && let Some(last) = new.last() {
             let reported = self
                 .backend
@@ -96,13 +101,16 @@ impl CommandContext<'_> {
             Arc::make_mut(&mut selected.recent)
                 .push(selected.uid_next.max(reported.saturating_add(1))..=last);
         }
+
         selected.uid_next = view.counters.uid_next;
         if selected.uids.len() + new.len() == view.uids().len() {
             selected.uids = Arc::clone(view.uids());
         } else {
-            new.ranges()
-                .for_each(|range| Arc::make_mut(&mut selected.uids).push(range));
+            for range in new.ranges() {
+                Arc::make_mut(&mut selected.uids).push(range);
+            }
         }
+
         untagged!(self.out, "{} EXISTS", selected.uids.len());
         if has_recent {
             untagged!(
@@ -111,32 +119,35 @@ impl CommandContext<'_> {
                 selected.uids.intersection(&selected.recent).len()
             );
         }
+
         let wanted = self.session.selected_events();
         if let Some(wanted) = wanted.filter(|wanted| !wanted.items.is_empty() && !is_first) {
-            let replies = self.fetch(view, new, wanted.items.clone())?;
+            let replies = self.fetch_replies(view, new, wanted.items.clone())?;
             self.session.replies.push_back(QueuedReply::Unsolicited(replies));
         }
         Ok(())
     }
 
-    /// The UIDs of the messages that a command names. `*` is the last message that the client knows, so that it never changes
-    /// mail which it has not seen; but it may name a UID that it has learnt on another connection.
-    pub(crate) fn messages(&mut self, set: &SequenceSet) -> Result<NumberSet> {
-        let selected = self.session.selected()?;
+    /// Converts a command's set of sequence numbers or UIDs into the UIDs of messages. `*` is the last message that the client
+    /// knows, so that a command never changes mail that the client has not seen. An explicit UID may be higher, because the
+    /// client may have learnt it on another connection; the new messages are then reported first.
+    pub(crate) fn resolve_to_uids(&mut self, set: &SequenceSet) -> Result<NumberSet> {
+        let selected = self.session.require_selected()?;
         let SequenceSet::Ranges(ranges) = set else {
             return Ok(selected.resolve(set, self.by_uid));
         };
         let has_star = ranges.as_flattened().contains(&None);
         let highest = ranges.as_flattened().iter().flatten().max().copied().unwrap_or(0);
-        // Clients send `1:*` to an empty mailbox, too.
+
+        // Allow 1 together with `*` even in an empty mailbox, because clients send `1:*` there too.
         if !self.by_uid && highest > selected.uids.len().max(has_star.into()) {
             return Err(bad("no message has this sequence number"));
         }
         if self.by_uid && !has_star && highest >= selected.uid_next {
-            let view = self.view()?;
+            let view = self.selected_view()?;
             self.report_new(&view)?;
         }
-        Ok(self.session.selected()?.resolve(set, self.by_uid))
+        Ok(self.session.require_selected()?.resolve(set, self.by_uid))
     }
 
     /// Turns CONDSTORE on, as every command does that uses it. RFC 7162 §3.1
@@ -146,33 +157,34 @@ impl CommandContext<'_> {
             untagged!(
                 self.out,
                 "OK [HIGHESTMODSEQ {}] highest MODSEQ",
-                selected.complete_modseq
+                selected.expunge_modseq
             );
         }
     }
 
-    /// The items that report a change of flags.
+    /// The FETCH items with which a change of flags is reported, given the extensions that the client has enabled.
     pub(crate) fn flag_items(&self, with_uid: bool) -> Vec<FetchItem> {
         let enabled = self.session.enabled;
-        let uid = (with_uid || enabled.condstore || enabled.rev2).then_some(FetchItem::Uid);
-        [
-            uid,
-            Some(FetchItem::Flags),
-            enabled.condstore.then_some(FetchItem::ModSeq),
-        ]
-        .into_iter()
-        .flatten()
-        .collect()
+
+        let mut items = Vec::with_capacity(3);
+        if with_uid || enabled.condstore || enabled.rev2 {
+            items.push(FetchItem::Uid);
+        }
+        items.push(FetchItem::Flags);
+        if enabled.condstore {
+            items.push(FetchItem::ModSeq);
+        }
+        items
     }
 
-    /// FETCH replies for messages that the client knows.
-    pub(crate) fn fetch(
+    /// Prepares FETCH replies with these items, for messages that the client already knows.
+    pub(crate) fn fetch_replies(
         &mut self,
         view: &Arc<MailboxView>,
         uids: NumberSet,
         items: Vec<FetchItem>,
     ) -> Result<Box<FetchReplies>> {
-        let selected = self.session.selected()?;
+        let selected = self.session.require_selected()?;
         Ok(Box::new(FetchReplies {
             mailbox: selected.mailbox,
             view: Arc::clone(view),
@@ -187,14 +199,15 @@ impl CommandContext<'_> {
         }))
     }
 
-    /// Queues `VANISHED (EARLIER)` for those of these UIDs that were expunged after a MODSEQ. RFC 7162 §3.2.6
+    /// Queues `VANISHED (EARLIER)` for the members of `uids` that were expunged after `modseq`. If the backend no longer knows
+    /// that, every UID that is missing from the mailbox is reported. RFC 7162 §3.2.6
     pub(crate) fn report_vanished(&mut self, uids: &NumberSet, modseq: u64) -> Result<()> {
-        let selected = self.session.selected()?;
-        let ever = NumberSet::of_ranges(std::iter::once(1..=selected.uid_next.saturating_sub(1)));
+        let selected = self.session.require_selected()?;
+        let all_assigned = NumberSet::of_ranges(std::iter::once(1..=selected.uid_next.saturating_sub(1)));
         let vanished = self
             .backend
             .vanished_since(selected.mailbox, modseq)?
-            .unwrap_or(ever);
+            .unwrap_or(all_assigned);
         let uids = vanished
             .intersection(uids)
             .without(&selected.uids)
@@ -207,7 +220,7 @@ impl CommandContext<'_> {
         Ok(())
     }
 
-    /// Ends the session.
+    /// Sends BYE with this reason, drops the queued replies, and closes the connection after this turn.
     pub(crate) fn bye(&mut self, reason: &str) {
         untagged!(self.out, "BYE {reason}");
         self.session.selected = None;

@@ -26,18 +26,19 @@ pub enum ImapError {
     /// The session crashed during the command.
     #[error("NO [SERVERBUG] internal error, try again")]
     Crashed,
-    /// The change may have been made. NO would promise that it was not (RFC 9051 §6.3.12), so the session ends without a tagged reply.
+    /// The store has not confirmed the change, which may or may not have been made. NO would promise that it was not made
+    /// (RFC 9051 §6.3.12), so the session ends without a tagged reply.
     #[error("[UNAVAILABLE] cannot confirm the change")]
     Unconfirmed,
 }
 
 impl ImapError {
-    /// Whether the server cannot do it for now, and has changed nothing.
+    /// Whether this is a temporary failure (`[UNAVAILABLE]`), after which nothing has changed.
     pub(crate) fn is_unavailable(&self) -> bool {
         matches!(self, Self::No(text) if text.starts_with("[UNAVAILABLE]"))
     }
 
-    /// For a mailbox to which messages are added: tells the client that it may create it.
+    /// Turns "no such mailbox" into TRYCREATE, which tells the client that it may create the destination of APPEND, COPY or MOVE.
     pub(crate) fn suggest_create(self) -> Self {
         match self {
             Self::NoSuchMailbox => no("[TRYCREATE] no such mailbox"),

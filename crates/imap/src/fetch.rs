@@ -1,4 +1,5 @@
-//! FETCH replies, written in steps: a step can end after any item, and within a literal. RFC 9051 §7.5.2
+//! Writes FETCH replies over as many turns of the session as they need. A turn can end after any item, or within a literal.
+//! RFC 9051 §7.5.2
 
 pub(crate) mod content;
 pub(crate) mod item;
@@ -20,21 +21,21 @@ use crate::{
     view::{MailboxView, MessageRow},
 };
 
-/// A turn ends when it has written this much. The last item or chunk may exceed it.
-pub(crate) const TURN_OCTETS: usize = 256 << 10;
+/// A turn of the session ends when it has written this many bytes. Its last item or chunk may exceed the limit.
+pub(crate) const MAX_TURN_OUTPUT: usize = 256 << 10;
 
-/// A turn also ends when it has read this much without sending it, as BINARY.SIZE does.
-const TURN_READ_OCTETS: u64 = 4 << 20;
+/// A turn also ends when it has read this many bytes of messages, even without sending them, as BINARY.SIZE does.
+const MAX_TURN_READ: u64 = 4 << 20;
 
-/// Messages whose summaries are read together.
-const BATCH: usize = 128;
+/// The number of messages whose summaries are read from the store at once.
+const SUMMARY_BATCH: usize = 128;
 
 /// The FETCH replies for a set of messages, and how far they are written.
 #[derive(Clone, Debug)]
 pub(crate) struct FetchReplies {
     pub(crate) mailbox: MailboxRef,
     pub(crate) view: Arc<MailboxView>,
-    /// The UIDs that have sequence numbers.
+    /// The UIDs that the client knows. The position of a UID in this set is its sequence number.
     pub(crate) numbered: Arc<NumberSet>,
     pub(crate) recent: Arc<NumberSet>,
     pub(crate) uids: Arc<NumberSet>,
@@ -43,24 +44,27 @@ pub(crate) struct FetchReplies {
     pub(crate) done: u32,
     pub(crate) current: Option<PartialReply>,
     pub(crate) read_ahead: ReadAhead,
-    /// Why a message was left out.
+    /// The error for which a message was left out of the replies. It becomes the command's tagged reply.
     pub(crate) failure: Option<ImapError>,
 }
 
-/// The reply for one message.
+/// The progress of the FETCH reply for one message, which may span several turns.
 #[derive(Clone, Debug)]
 pub(crate) struct PartialReply {
     message: OpenMessage,
-    /// How many items were begun.
+    /// How many of the requested items have been begun.
     items: usize,
-    /// The rest of the last one.
+    /// The reader for the unsent rest of the current item's literal.
     literal: Option<SectionReader>,
 }
 
 impl FetchReplies {
-    /// Writes the next replies, and returns whether that was all. Fails if a reply that was partly sent cannot be completed.
+    /// Writes the next replies, and returns whether all are written. Fails if a reply that was partly sent cannot be completed.
     pub(crate) fn write(&mut self, backend: &dyn Backend, out: &mut Vec<u8>) -> Result<bool> {
-        let (view, uids) = (Arc::clone(&self.view), Arc::clone(&self.uids));
+        let view = Arc::clone(&self.view);
+        let uids = Arc::clone(&self.uids);
+
+        // Continue the reply that the previous turn has left unfinished.
         if let Some((mut reply, row)) = self.current.take().zip(view.row(self.done)) {
             reply.message.octets_read = 0;
             if !self.write_items(&mut reply, row, backend, out)? {
@@ -68,30 +72,37 @@ impl FetchReplies {
                 return Ok(false);
             }
         }
+
         let mut rows = uids
             .within(self.done.saturating_add(1)..=u32::MAX)
             .flat_map(|range| view.range(range));
-        let is_listing = self.items.iter().any(FetchItem::is_in_summary);
-        let is_download = self.items.iter().any(FetchItem::is_whole_text);
+        let needs_summaries = self.items.iter().any(FetchItem::is_in_summary);
+        let needs_whole_text = self.items.iter().any(FetchItem::is_whole_text);
         let mut octets_read = 0;
-        if uids.len() as usize > BATCH {
-            out.reserve(TURN_OCTETS + TURN_OCTETS / 8);
+        if uids.len() as usize > SUMMARY_BATCH {
+            out.reserve(MAX_TURN_OUTPUT + MAX_TURN_OUTPUT / 8);
         }
+
         loop {
-            let batch: Vec<&MessageRow> = rows.by_ref().take(BATCH).collect();
-            let uids: Vec<u32> = batch.iter().filter(|_| is_listing).map(|row| row.uid).collect();
-            // If this fails, each message reads its own summary and reports its own error.
+            let batch: Vec<&MessageRow> = rows.by_ref().take(SUMMARY_BATCH).collect();
+            let uids: Vec<u32> = batch
+                .iter()
+                .filter(|_| needs_summaries)
+                .map(|row| row.uid)
+                .collect();
+
+            // A failure of this batch read is ignored: each message then reads its own summary, and reports its own error.
             let mut summaries = backend
                 .summaries(self.mailbox, &uids)
                 .unwrap_or_default()
                 .into_iter();
             let start = out.len();
             for row in &batch {
-                if out.len() >= TURN_OCTETS || octets_read >= TURN_READ_OCTETS {
+                if out.len() >= MAX_TURN_OUTPUT || octets_read >= MAX_TURN_READ {
                     return Ok(false);
                 }
                 let mut message = OpenMessage::new(self.mailbox, row, summaries.next().flatten());
-                if is_download {
+                if needs_whole_text {
                     let rest = self
                         .uids
                         .within(row.uid..=u32::MAX)
@@ -104,21 +115,27 @@ impl FetchReplies {
                     items: 0,
                     literal: None,
                 };
-                if !self.begin(&mut reply, row, backend, out) {
+                if !self.begin_reply(&mut reply, row, backend, out) {
                     self.current = Some(reply);
                     return Ok(false);
                 }
                 octets_read += reply.message.octets_read;
             }
-            // The summaries of a batch that does not fit would be read twice.
-            if batch.len() < BATCH || 2 * out.len() - start > TURN_OCTETS {
-                return Ok(batch.len() < BATCH);
+
+            if batch.len() < SUMMARY_BATCH {
+                return Ok(true);
+            }
+
+            // End the turn if another batch of this size would not fit, because its summaries would then be read twice.
+            let batch_bytes = out.len() - start;
+            if out.len() + batch_bytes > MAX_TURN_OUTPUT {
+                return Ok(false);
             }
         }
     }
 
     /// Begins the reply for a message, and returns whether it is complete. A message that cannot be read is left out.
-    fn begin(
+    fn begin_reply(
         &mut self,
         reply: &mut PartialReply,
         row: &MessageRow,
@@ -131,15 +148,17 @@ impl FetchReplies {
         };
         let start = out.len();
         put!(*out, "* ", number, " FETCH (");
-        self.write_items(reply, row, backend, out).unwrap_or_else(|why| {
-            out.truncate(start);
-            if why != ImapError::Expunged {
-                self.failure = Some(why);
-            }
-            true
-        })
+        self.write_items(reply, row, backend, out)
+            .unwrap_or_else(|error| {
+                out.truncate(start);
+                if error != ImapError::Expunged {
+                    self.failure = Some(error);
+                }
+                true
+            })
     }
 
+    /// Continues a message's reply with its remaining items, and returns whether the reply is complete.
     fn write_items(
         &self,
         reply: &mut PartialReply,
@@ -147,15 +166,17 @@ impl FetchReplies {
         backend: &dyn Backend,
         out: &mut Vec<u8>,
     ) -> Result<bool> {
-        // Short replies are not divided, so that they can be taken back if their message is gone.
-        let limit = out.len() + TURN_OCTETS;
-        while out.len() < limit && reply.message.octets_read < TURN_READ_OCTETS {
+        // The limit counts from the start of this call, so that a short reply is never split over two turns. It can then still be
+        // taken back if its message turns out to be expunged.
+        let limit = out.len() + MAX_TURN_OUTPUT;
+        while out.len() < limit && reply.message.octets_read < MAX_TURN_READ {
             if let Some(literal) = &mut reply.literal {
                 if !literal.read(&mut reply.message, backend, out)? {
                     reply.literal = None;
                 }
                 continue;
             }
+
             let Some(item) = self.items.get(reply.items) else {
                 put!(*out, ")\r\n");
                 return Ok(true);
@@ -206,17 +227,15 @@ impl FetchReplies {
             FetchItem::Envelope => put!(*out, "ENVELOPE ", message.summary(backend)?.envelope()),
             FetchItem::Body => {
                 put!(*out, "BODY ");
-                message
-                    .summary(backend)?
-                    .body()
-                    .for_each(|piece| put!(*out, piece));
+                for piece in message.summary(backend)?.body() {
+                    put!(*out, piece);
+                }
             }
             FetchItem::BodyStructure => {
                 put!(*out, "BODYSTRUCTURE ");
-                message
-                    .summary(backend)?
-                    .body_structure()
-                    .for_each(|piece| put!(*out, piece));
+                for piece in message.summary(backend)?.body_structure() {
+                    put!(*out, piece);
+                }
             }
             FetchItem::Section(section) => reply.literal = write_section(section, message, backend, out)?,
         }
@@ -224,7 +243,8 @@ impl FetchReplies {
     }
 }
 
-/// Writes a section up to its literal, and returns the reader of that. A section that the message does not have is empty.
+/// Writes the name and size of a section, and returns the reader for the content of its literal. Returns `None` if the item is
+/// already complete. A section that the message does not have is sent as empty.
 fn write_section(
     section: &BodySection,
     message: &mut OpenMessage,
@@ -243,6 +263,7 @@ fn write_section(
         put!(*out, "{", fields.len(), "}\r\n", fields);
         return Ok(None);
     }
+
     let range = message.range(backend, &section.part, section.text)?;
     if let SectionForm::Raw = section.form {
         let wanted = wanted(range.end - range.start);
@@ -251,6 +272,7 @@ fn write_section(
             range.start + wanted.start..range.start + wanted.end,
         )));
     }
+
     let reader = SectionReader::decoding(message, backend, &section.part, range, section.partial.clone())?;
     let (size, has_nul) = reader.measure(message, backend)?;
     if let SectionForm::DecodedSize = section.form {

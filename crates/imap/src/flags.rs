@@ -5,7 +5,7 @@ use message::mailbox::{Flags, Keyword, MAX_KEYWORDS, Rights, SystemFlags};
 use crate::{
     failure::{Result, bad, no},
     parser::Parser,
-    string::{put, separate},
+    string::{put, separate_item},
 };
 
 /// The system flags, and the right to change each. RFC 4314 §4
@@ -17,11 +17,13 @@ const SYSTEM: [(&str, SystemFlags, Rights); 5] = [
     ("Draft", SystemFlags::DRAFT, Rights::WRITE),
 ];
 
-/// Parses flags with or without parentheses. `\Recent` is ignored: programs that copy mail pass it on.
+/// Parses flags with or without parentheses. `\Recent` is ignored rather than refused, because tools that copy mail send it.
 pub(crate) fn parse(parser: &mut Parser<'_>) -> Result<Flags> {
-    let (mut system, mut keywords) = (SystemFlags::NONE, Vec::new());
+    let mut system = SystemFlags::NONE;
+    let mut keywords = Vec::new();
     let flag = |parser: &mut Parser<'_>| {
-        let (is_system, name) = (parser.accept("\\"), parser.atom()?);
+        let is_system = parser.accept("\\");
+        let name = parser.atom()?;
         if !is_system {
             keywords.push(Keyword::new(name).map_err(|_| no("[LIMIT] the keyword is too long"))?);
         } else if !name.eq_ignore_ascii_case("Recent") {
@@ -30,9 +32,11 @@ pub(crate) fn parse(parser: &mut Parser<'_>) -> Result<Flags> {
         }
         Ok(())
     };
-    match parser.is_at("(") {
-        true => parser.list(flag)?,
-        false => parser.separated(" ", flag)?,
+
+    if parser.is_at("(") {
+        parser.list(flag)?
+    } else {
+        parser.separated(" ", flag)?
     };
     if keywords.len() > MAX_KEYWORDS {
         return Err(no("[LIMIT] too many keywords"));
@@ -40,7 +44,7 @@ pub(crate) fn parse(parser: &mut Parser<'_>) -> Result<Flags> {
     Ok(Flags::new(system, keywords))
 }
 
-/// Appends a list of flags; `last` is `\Recent` or `\*`.
+/// Appends a parenthesised list of flags. `last` is an extra flag for the end of the list: `\Recent` or `\*`.
 pub(crate) fn write<'k>(
     system: SystemFlags,
     keywords: impl IntoIterator<Item = &'k Keyword>,
@@ -49,11 +53,11 @@ pub(crate) fn write<'k>(
 ) {
     out.push(b'(');
     for (name, ..) in SYSTEM.iter().filter(|(_, flag, _)| system.has(*flag)) {
-        separate(out);
+        separate_item(out);
         put!(*out, "\\", name);
     }
     for name in keywords.into_iter().map(Keyword::as_str).chain(last) {
-        separate(out);
+        separate_item(out);
         put!(*out, name);
     }
     out.push(b')');
@@ -67,7 +71,7 @@ pub(crate) fn all(keywords: &[Keyword]) -> Flags {
     Flags::new(system, keywords.iter().cloned())
 }
 
-/// Those of the flags that these rights allow to change.
+/// The subset of `flags` that a user with these rights may change.
 pub(crate) fn allowed(flags: &Flags, rights: Rights) -> Flags {
     let forbidden = SYSTEM.iter().filter(|(.., right)| !rights.has(*right));
     let system = forbidden.fold(flags.system, |left, (_, flag, _)| left.without(*flag));

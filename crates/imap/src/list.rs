@@ -12,10 +12,10 @@ use crate::{
     status::{self, StatusItem},
 };
 
-/// Patterns of one command.
+/// The most patterns in one LIST command.
 const MAX_PATTERNS: usize = 64;
-/// Octets of all of them.
-const MAX_PATTERN_OCTETS: usize = 8192;
+/// The most bytes in all patterns of one LIST command together.
+const MAX_PATTERN_BYTES: usize = 8192;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ListCommand {
@@ -29,9 +29,9 @@ pub(crate) enum ListCommand {
 #[derive(Debug, Default)]
 pub(crate) struct ListRequest {
     command: ListCommand,
-    /// Each with the reference before it.
+    /// The patterns, each with the command's reference name prepended.
     pub(crate) patterns: Vec<String>,
-    /// Whether it has the syntax of RFC 5258.
+    /// Whether the command uses the extended syntax of RFC 5258.
     pub(crate) is_extended: bool,
     only_subscribed: bool,
     only_special: bool,
@@ -40,17 +40,17 @@ pub(crate) struct ListRequest {
     pub(crate) status: Vec<(&'static str, StatusItem)>,
 }
 
-/// A name in the hierarchy.
+/// A name in the mailbox hierarchy: a mailbox, a subscription, or a parent of either.
 #[derive(Debug, Default)]
 pub(crate) struct ListEntry {
-    /// The name is the first `length` octets of `path`, which a mailbox shares with its parents.
+    /// The name is the first `length` bytes of `path`, which a mailbox shares with its parents.
     path: Arc<str>,
     length: usize,
     mailbox: Option<Arc<VisibleMailbox>>,
     is_subscribed: bool,
     has_children: bool,
     has_subscribed_children: bool,
-    /// Whether a subscribed name below it is not in the reply itself.
+    /// Whether a subscribed name below this name does not appear in the reply itself.
     has_unlisted_children: bool,
 }
 
@@ -62,8 +62,9 @@ pub(crate) struct ListReplies {
     pub(crate) entries: Vec<ListEntry>,
 }
 
-/// The mailboxes, the subscriptions and their parents by name, but INBOX first. Names are in the shown form.
-fn hierarchy(
+/// Builds one entry for each mailbox, each subscription and each of their parents, sorted by name with INBOX first. The names are
+/// in the form that is shown to clients.
+fn build_hierarchy(
     mailboxes: &[(String, Arc<VisibleMailbox>)],
     subscriptions: &[String],
     is_listed: impl Fn(&str) -> bool,
@@ -72,6 +73,7 @@ fn hierarchy(
         .iter()
         .map(|(name, mailbox)| (name.as_str(), Some(mailbox)));
     let subscribed = subscriptions.iter().map(|name| (name.as_str(), None));
+
     let mut entries = BTreeMap::new();
     for (whole, mailbox) in existing.chain(subscribed) {
         let path = Arc::from(whole);
@@ -93,13 +95,14 @@ fn hierarchy(
             }
         }
     }
+
     let inbox = entries.remove("INBOX");
     inbox.into_iter().chain(entries.into_values()).collect()
 }
 
 impl ListReplies {
     pub(crate) fn new(request: ListRequest, namespace: &Namespace<'_>) -> Result<Self> {
-        // A pattern that cannot be decoded is no error: it is taken as it is.
+        // A pattern that is not valid modified UTF-7 is no error, and is used undecoded.
         let compile = |given: &String| Pattern::new(namespace.decode(given).as_ref().unwrap_or(given));
         let patterns: Vec<Pattern> = request.patterns.iter().map(compile).collect();
 
@@ -115,7 +118,7 @@ impl ListReplies {
         let subscriptions = namespace.subscriptions()?;
         let subscriptions = Vec::from_iter(subscriptions.iter().map(|name| namespace.shown(name.as_str())));
 
-        let mut entries = hierarchy(&mailboxes, &subscriptions, is_listed);
+        let mut entries = build_hierarchy(&mailboxes, &subscriptions, is_listed);
         entries.retain(|entry| request.selects(entry));
         Ok(Self {
             request,
@@ -132,7 +135,10 @@ impl ListReplies {
     ) -> Option<(String, Option<&'e VisibleMailbox>)> {
         let (name, _) = entry.path.split_at(entry.length);
         let is_wanted = self.patterns.iter().any(|pattern| pattern.matches(name));
-        is_wanted.then(|| self.request.reply(namespace, name, entry))
+        if !is_wanted {
+            return None;
+        }
+        Some(self.request.reply(namespace, name, entry))
     }
 }
 
@@ -145,7 +151,10 @@ impl ListRequest {
         };
         args.options(|option, _| {
             match option {
-                "SUBSCRIBED" => (request.only_subscribed, request.returns_subscribed) = (true, true),
+                "SUBSCRIBED" => {
+                    request.only_subscribed = true;
+                    request.returns_subscribed = true;
+                }
                 "SPECIAL-USE" => request.only_special = true,
                 "RECURSIVEMATCH" => request.is_recursive = true,
                 "REMOTE" => {}
@@ -153,6 +162,7 @@ impl ListRequest {
             }
             Ok(())
         })?;
+
         let reference = args.space()?.pattern()?;
         request.is_extended |= args.is_at(" (");
         let patterns = args.space()?.one_or_list(Parser::pattern)?;
@@ -162,7 +172,7 @@ impl ListRequest {
                 match option {
                     "SUBSCRIBED" => request.returns_subscribed = true,
                     "STATUS" => request.status = status::parse_items(args)?,
-                    // Always returned: Apple Mail expects special uses without asking.
+                    // These attributes are always returned, because Apple Mail expects special uses without asking for them.
                     "CHILDREN" | "SPECIAL-USE" => {}
                     _ => return Err(bad("unknown return option")),
                 }
@@ -176,17 +186,19 @@ impl ListRequest {
         if request.is_recursive && !request.only_subscribed {
             return Err(bad("RECURSIVEMATCH needs SUBSCRIBED"));
         }
-        let octets: usize = patterns
+
+        let pattern_bytes: usize = patterns
             .iter()
             .map(|pattern| reference.len() + pattern.len())
             .sum();
-        if patterns.len() > MAX_PATTERNS || octets > MAX_PATTERN_OCTETS {
+        if patterns.len() > MAX_PATTERNS || pattern_bytes > MAX_PATTERN_BYTES {
             return Err(no("[LIMIT] the patterns are too many or too long"));
         }
+
         let patterns = patterns.iter().filter(|pattern| !pattern.is_empty());
         request.patterns = patterns.map(|pattern| format!("{reference}{pattern}")).collect();
         if command == ListCommand::Lsub {
-            // RFC 3501 §6.3.9: `%` also finds the parents of subscribed names.
+            // In LSUB, a pattern that ends in `%` also matches the parents of subscribed names. RFC 3501 §6.3.9
             request.only_subscribed = true;
             request.is_recursive = request.patterns.iter().any(|pattern| pattern.ends_with('%'));
         }
@@ -201,6 +213,7 @@ impl ListRequest {
         }
     }
 
+    /// Whether an entry meets the selection options of the command. The patterns are matched later.
     fn selects(&self, entry: &ListEntry) -> bool {
         if self.only_special
             && entry
@@ -210,12 +223,14 @@ impl ListRequest {
         {
             return false;
         }
-        match self.only_subscribed {
-            true => entry.is_subscribed || (self.is_recursive && entry.has_unlisted_children),
-            false => entry.mailbox.is_some() || entry.has_children,
+        if self.only_subscribed {
+            entry.is_subscribed || (self.is_recursive && entry.has_unlisted_children)
+        } else {
+            entry.mailbox.is_some() || entry.has_children
         }
     }
 
+    /// The reply line for an entry, and the mailbox whose STATUS must follow that line, if any.
     fn reply<'e>(
         &self,
         namespace: &Namespace<'_>,
@@ -243,6 +258,7 @@ impl ListRequest {
             (ListCommand::Xlist, _) if name == "INBOX" => Some("\\Inbox"),
             (_, special_use) => special_use,
         };
+
         let subscribed = (self.returns_subscribed && entry.is_subscribed).then_some("\\Subscribed");
         let children = if entry.has_children {
             "\\HasChildren"
@@ -253,10 +269,12 @@ impl ListRequest {
             .into_iter()
             .flatten()
             .collect();
+
         let name = namespace.encode_shown(name);
-        let more = match self.is_extended && self.is_recursive && entry.has_subscribed_children {
-            true => r#" ("CHILDINFO" ("SUBSCRIBED"))"#,
-            false => "",
+        let more = if self.is_extended && self.is_recursive && entry.has_subscribed_children {
+            r#" ("CHILDINFO" ("SUBSCRIBED"))"#
+        } else {
+            ""
         };
         let attributes = attributes.join(" ");
         let line = format!(

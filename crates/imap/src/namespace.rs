@@ -31,11 +31,11 @@ pub(crate) fn parents(name: &str) -> impl DoubleEndedIterator<Item = &str> {
 }
 
 /// Refuses a command that needs rights which the user does not have.
-pub(crate) fn require(rights: Rights, needed: Rights) -> Result<()> {
-    rights
-        .has(needed)
-        .then_some(())
-        .ok_or(no("[NOPERM] permission denied"))
+pub(crate) fn require_rights(rights: Rights, needed: Rights) -> Result<()> {
+    if !rights.has(needed) {
+        return Err(no("[NOPERM] permission denied"));
+    }
+    Ok(())
 }
 
 /// The mailboxes of a user who has logged in.
@@ -50,32 +50,33 @@ pub(crate) struct Namespace<'b> {
 /// A mailbox that the user has access to.
 #[derive(Clone, Debug)]
 pub(crate) struct VisibleMailbox {
-    /// Its name for this user.
+    /// The mailbox's name as this user sees it, with the namespace prefix if another account owns it.
     pub(crate) name: String,
     pub(crate) info: MailboxInfo,
     pub(crate) rights: Rights,
-    /// The attribute of its special use. Those of other users are hidden, or clients would file mail there.
+    /// The special-use attribute, such as `\Sent`. It is hidden for other users' mailboxes, because clients would file mail
+    /// there.
     pub(crate) special_use: Option<&'static str>,
 }
 
 impl Namespace<'_> {
-    /// A name or pattern from the client, in UTF-8 and in the shown form.
+    /// Decodes a name or pattern from the client to UTF-8, with `/` as the separator. Its namespace prefix stays as the client
+    /// wrote it.
     pub(crate) fn decode(self, given: &str) -> Result<String> {
         let given = &*self.backend.naming().swapped(given);
-        match self.is_utf8 {
-            true => Ok(given.to_owned()),
-            false => {
-                utf7::decode_tolerantly(given).ok_or(no("[CANNOT] the name is not valid modified UTF-7"))
-            }
+        if self.is_utf8 {
+            Ok(given.to_owned())
+        } else {
+            utf7::decode_tolerantly(given).ok_or(no("[CANNOT] the name is not valid modified UTF-7"))
         }
     }
 
-    /// The separator of levels, for a reply.
+    /// The hierarchy separator as a quoted string, for a reply.
     pub(crate) fn separator(self) -> String {
         format!("\"{}\"", self.backend.naming().separator)
     }
 
-    /// The domain of the user, if names depend on it.
+    /// The user's domain if names of shared mailboxes abbreviate their owners, and otherwise the empty string.
     fn domain(self) -> String {
         if !self.backend.naming().has_short_owners {
             return String::new();
@@ -84,38 +85,43 @@ impl Namespace<'_> {
         address.rsplit('@').next().unwrap_or_default().to_owned()
     }
 
-    /// The shown form of a stored name.
+    /// Converts a stored name to the form that is shown to clients, with the configured namespace prefixes.
     pub(crate) fn shown(self, name: &str) -> String {
         self.backend.naming().shown(name, &self.domain())
     }
 
-    /// A stored name for a reply.
+    /// Converts a stored name to the form that is shown to clients, and encodes it for a reply.
     pub(crate) fn encode(self, name: &str) -> String {
         self.encode_shown(&self.shown(name))
     }
 
+    /// Encodes a name that is already in the shown form: with the client's separator and character set, and quoted if needed.
     pub(crate) fn encode_shown(self, name: &str) -> String {
         let name = &*self.backend.naming().swapped(name);
-        match self.is_utf8 {
-            true if name.is_ascii() => astring(name),
-            true => format!("\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\"")),
-            false => astring(&utf7::encode(name)),
+        if !self.is_utf8 {
+            astring(&utf7::encode(name))
+        } else if name.is_ascii() {
+            astring(name)
+        } else {
+            format!("\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\""))
         }
     }
 
     /// Checks a name from the client, and returns its stored form.
-    pub(crate) fn name(self, given: &str) -> Result<MailboxName> {
-        let checked = |name: &str| MailboxName::new(name).map_err(|why| no(format!("[CANNOT] {why}")));
+    pub(crate) fn parse_name(self, given: &str) -> Result<MailboxName> {
+        let checked = |name: &str| MailboxName::new(name).map_err(|error| no(format!("[CANNOT] {error}")));
         let decoded = self.decode(given)?;
         let shown = checked(decoded.strip_suffix('/').unwrap_or(&decoded))?;
         checked(&self.backend.naming().stored(shown.as_str(), &self.domain()))
     }
 
-    /// The account to which a name from the client belongs, and the name there.
+    /// Splits a name from the client into the account that owns the mailbox, and the mailbox's name in that account.
     pub(crate) fn locate(self, given: &str) -> Result<(AccountId, MailboxName)> {
-        let name = self.name(given)?;
+        let name = self.parse_name(given)?;
         let (first, rest) = name.as_str().split_once('/').unwrap_or((name.as_str(), ""));
-        // A mailbox that the user had before there were public folders stays reachable.
+
+        // The user's own mailbox wins over a public folder of the same name, so that it stays reachable once public folders
+        // exist.
         if first == PUBLIC_FOLDERS
             && let Some(owner) = self.backend.public_owner()
             && self.backend.find(self.user, &name).is_err()
@@ -128,7 +134,8 @@ impl Namespace<'_> {
         if first != OTHER_USERS {
             return Ok((self.user, name));
         }
-        // A local part may contain `/`.
+
+        // The owner's address ends with the first level that contains `@`, because its local part may contain `/`.
         let shared = parents(rest)
             .find(|address| address.contains('@'))
             .and_then(|address| {
@@ -141,17 +148,18 @@ impl Namespace<'_> {
         shared.ok_or(ImapError::NoSuchMailbox)
     }
 
-    /// Finds a mailbox in which the user needs some rights. One that the user cannot see does not exist. RFC 4314 §6
+    /// Finds a mailbox, and checks that the user has the `needed` rights in it. A mailbox that the user may not see is reported
+    /// as nonexistent. RFC 4314 §6
     pub(crate) fn find(self, given: &str, needed: Rights) -> Result<VisibleMailbox> {
         let (owner, name) = self.locate(given)?;
-        let found = self.visible(self.backend.find(owner, &name)?)?;
+        let found = self.describe_for_user(self.backend.find(owner, &name)?)?;
         if !found
             .rights
             .has_any(Rights::LOOKUP.with(Rights::READ).with(needed))
         {
             return Err(ImapError::NoSuchMailbox);
         }
-        require(found.rights, needed)?;
+        require_rights(found.rights, needed)?;
         Ok(found)
     }
 
@@ -161,10 +169,10 @@ impl Namespace<'_> {
             .backend
             .mailboxes()?
             .into_iter()
-            .map(|info| self.visible(info));
+            .map(|info| self.describe_for_user(info));
         all.filter(|found| match found {
             Ok(found) => found.rights.has(Rights::LOOKUP),
-            Err(why) => *why != ImapError::NoSuchMailbox,
+            Err(error) => *error != ImapError::NoSuchMailbox,
         })
         .collect()
     }
@@ -179,7 +187,7 @@ impl Namespace<'_> {
         Ok(self.backend.limit_rights(mailbox, granted))
     }
 
-    /// The subscribed names. A restricted login gets only those of the mailboxes that it can see.
+    /// The subscribed names. A restricted login gets only the names of mailboxes that it can see.
     pub(crate) fn subscriptions(self) -> Result<Vec<MailboxName>> {
         let mut subscriptions = self.backend.subscriptions()?;
         if self.backend.is_restricted() {
@@ -189,7 +197,8 @@ impl Namespace<'_> {
         Ok(subscriptions)
     }
 
-    /// The entries of a mailbox that the caller has found readable, or of the server. A restricted login gets none of the server.
+    /// The METADATA entries of a mailbox, or of the server for `None`. The caller has checked that the mailbox is readable. A
+    /// restricted login gets no entries of the server.
     pub(crate) fn metadata(self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>> {
         if mailbox.is_none() && self.backend.is_restricted() {
             return Ok(Vec::new());
@@ -197,7 +206,7 @@ impl Namespace<'_> {
         self.backend.metadata(mailbox)
     }
 
-    /// The usage and the limit of bytes, and of messages. To a restricted login, the account looks like one without a quota.
+    /// The quota as two pairs of usage and limit: first in bytes, then in messages. A restricted login sees no quota.
     pub(crate) fn quota(self) -> Result<[(u64, Option<u64>); 2]> {
         if self.backend.is_restricted() {
             return Ok([(0, None); 2]);
@@ -205,7 +214,7 @@ impl Namespace<'_> {
         self.backend.quota()
     }
 
-    fn visible(self, info: MailboxInfo) -> Result<VisibleMailbox> {
+    fn describe_for_user(self, info: MailboxInfo) -> Result<VisibleMailbox> {
         let (name, special_use) = if info.mailbox.owner == self.user {
             (info.name.to_string(), info.special_use.map(SpecialUse::attribute))
         } else if self.backend.public_owner() == Some(info.mailbox.owner) {

@@ -1,5 +1,5 @@
-//! What a client has asked for with NOTIFY. Events in other mailboxes than the selected one are found by comparing their state
-//! with what was reported last, so none is lost and none piles up. RFC 5465
+//! The events that a client has asked for with NOTIFY. Events in mailboxes other than the selected one are found by comparing
+//! their state with the state that was last reported, so events are never lost and never pile up. RFC 5465
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +14,16 @@ use crate::{
     view::MailboxCounters,
 };
 
-/// Octets of the metadata that a session watches. It keeps the names, and reads the values at every change.
-const MAX_METADATA_OCTETS: usize = 512 << 10;
+/// The most bytes of METADATA that a session watches with NOTIFY. The session keeps the names, and reads all values again at
+/// every change.
+const MAX_METADATA_BYTES: usize = 512 << 10;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notifications {
     pub(crate) selected: Option<WantedEvents>,
-    /// The first filter that matches a mailbox decides.
+    /// The events wanted for mailboxes other than the selected one. The first filter that matches a mailbox applies.
     pub(crate) others: Vec<(MailboxFilter, WantedEvents)>,
-    /// The accounts that have such mailboxes.
+    /// The accounts that own the mailboxes which the user can see. The session watches these accounts for changes.
     pub(crate) owners: BTreeSet<AccountId>,
     pub(crate) reported: AccountSnapshot,
 }
@@ -37,11 +38,11 @@ pub(crate) enum MailboxFilter {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WantedEvents {
-    /// MessageNew and MessageExpunge.
+    /// Whether the client wants the events MessageNew and MessageExpunge.
     pub(crate) messages: bool,
-    /// What is sent of a new message in the selected mailbox.
+    /// The FETCH items to send for each new message in the selected mailbox.
     pub(crate) items: Vec<FetchItem>,
-    /// Whether expunges in the selected mailbox wait for a command.
+    /// Whether expunges in the selected mailbox are reported only during a command (SELECTED-DELAYED).
     pub(crate) is_delayed: bool,
     pub(crate) flags: bool,
     pub(crate) names: bool,
@@ -50,12 +51,13 @@ pub(crate) struct WantedEvents {
     pub(crate) server_metadata: bool,
 }
 
+/// The state of the user's mailboxes as it was last reported to the client.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AccountSnapshot {
     names: BTreeMap<MailboxId, String>,
     pub(crate) counters: BTreeMap<MailboxId, MailboxCounters>,
     subscriptions: BTreeSet<String>,
-    /// The mailbox, the name and the hash of the value of each entry.
+    /// For each watched METADATA entry: its mailbox (`None` for the server), its name, and the hash of its value.
     metadata: BTreeSet<(Option<MailboxId>, String, [u8; 32])>,
 }
 
@@ -70,7 +72,7 @@ impl Notifications {
         matching.is_some_and(|(_, wanted)| event(wanted))
     }
 
-    /// The replies for what has changed since the last call.
+    /// Compares the mailboxes with the state that was last reported, and returns the untagged replies for the differences.
     pub(crate) fn update(
         &mut self,
         namespace: Namespace<'_>,
@@ -87,61 +89,38 @@ impl Notifications {
             ..AccountSnapshot::default()
         };
         let toggled = &new.subscriptions ^ &self.reported.subscriptions;
-        // For this comparison, both old and new subscriptions match the filter `subscribed`.
+
+        // During this comparison, both old and new subscriptions must match the filter `subscribed`, so that an unsubscribe is
+        // reported too.
         self.reported.subscriptions.extend(toggled.iter().cloned());
-        self.read(namespace, &mut new)?;
+        self.read_mailboxes(namespace, &mut new)?;
 
         let mut out = Vec::new();
-        for name in toggled
-            .iter()
-            .filter(|name| self.wants(name, |wanted| wanted.subscriptions))
-        {
-            let attribute = if new.subscriptions.contains(name) {
-                "\\Subscribed"
-            } else {
-                ""
-            };
-            untagged!(
-                out,
-                "LIST ({attribute}) {} {}",
-                namespace.separator(),
-                namespace.encode(name)
-            );
-        }
-        self.compare_names(namespace, &new, &mut out);
-        for (id, name) in new
-            .names
-            .iter()
-            .filter(|(id, _)| selected.is_none_or(|selected| selected.id != **id))
-        {
-            if let Some(items) = new
-                .counters
-                .get(id)
-                .and_then(|counters| self.status(*id, name, counters, condstore))
+        self.report_subscription_changes(namespace, &toggled, &new, &mut out);
+        self.report_name_changes(namespace, &new, &mut out);
+
+        for (id, name) in &new.names {
+            let is_selected = selected.is_some_and(|selected| selected.id == *id);
+            if !is_selected
+                && let Some(counters) = new.counters.get(id)
+                && let Some(items) = self.changed_status_items(*id, name, counters, condstore)
             {
                 untagged!(out, "STATUS {} ({items})", namespace.encode(name));
             }
         }
-        let entries = new.metadata.symmetric_difference(&self.reported.metadata);
-        for (mailbox, entry) in entries
-            .map(|(mailbox, entry, _)| (mailbox, entry))
-            .collect::<BTreeSet<_>>()
-        {
-            if let Some(name) = mailbox.map_or(Some(""), |id| new.names.get(&id).map(String::as_str)) {
-                untagged!(out, "METADATA {} {}", namespace.encode(name), astring(entry));
-            }
-        }
+        self.report_metadata_changes(namespace, &new, &mut out);
+
         self.reported = new;
         Ok(out)
     }
 
-    fn read(&mut self, namespace: Namespace<'_>, new: &mut AccountSnapshot) -> Result<()> {
-        let mut annotated = Vec::from_iter(
-            self.others
-                .iter()
-                .any(|(_, wanted)| wanted.server_metadata)
-                .then_some(None),
-        );
+    fn read_mailboxes(&mut self, namespace: Namespace<'_>, new: &mut AccountSnapshot) -> Result<()> {
+        // The mailboxes whose METADATA is watched. `None` stands for the server.
+        let mut annotated = Vec::new();
+        if self.others.iter().any(|(_, wanted)| wanted.server_metadata) {
+            annotated.push(None);
+        }
+
         self.owners.clear();
         for found in namespace.list()? {
             let mailbox = found.info.mailbox;
@@ -152,15 +131,18 @@ impl Notifications {
                     counters => new.counters.insert(mailbox.id, counters?),
                 };
             }
-            annotated.extend(wants(|wanted| wanted.mailbox_metadata).then_some(Some(mailbox)));
+            if wants(|wanted| wanted.mailbox_metadata) {
+                annotated.push(Some(mailbox));
+            }
             self.owners.insert(mailbox.owner);
             new.names.insert(mailbox.id, found.name);
         }
-        let mut octets = 0;
+
+        let mut metadata_bytes = 0;
         for mailbox in annotated {
             for (entry, value) in namespace.metadata(mailbox)? {
-                octets += entry.len() + value.len();
-                if octets > MAX_METADATA_OCTETS {
+                metadata_bytes += entry.len() + value.len();
+                if metadata_bytes > MAX_METADATA_BYTES {
                     return Err(no("[NOTIFICATIONOVERFLOW] too much metadata"));
                 }
                 new.metadata.insert((
@@ -173,7 +155,47 @@ impl Notifications {
         Ok(())
     }
 
-    fn compare_names(&self, namespace: Namespace<'_>, new: &AccountSnapshot, out: &mut Vec<u8>) {
+    /// Writes a LIST reply for each name in `toggled`, which was subscribed or unsubscribed.
+    fn report_subscription_changes(
+        &self,
+        namespace: Namespace<'_>,
+        toggled: &BTreeSet<String>,
+        new: &AccountSnapshot,
+        out: &mut Vec<u8>,
+    ) {
+        for name in toggled {
+            if !self.wants(name, |wanted| wanted.subscriptions) {
+                continue;
+            }
+
+            let attribute = if new.subscriptions.contains(name) {
+                "\\Subscribed"
+            } else {
+                ""
+            };
+            untagged!(
+                *out,
+                "LIST ({attribute}) {} {}",
+                namespace.separator(),
+                namespace.encode(name)
+            );
+        }
+    }
+
+    /// Writes a METADATA reply for each entry that was added, changed or removed.
+    fn report_metadata_changes(&self, namespace: Namespace<'_>, new: &AccountSnapshot, out: &mut Vec<u8>) {
+        // A changed entry differs twice, with its old and its new hash, so the names are collected into a set.
+        let differences = new.metadata.symmetric_difference(&self.reported.metadata);
+        let entries: BTreeSet<_> = differences.map(|(mailbox, entry, _)| (mailbox, entry)).collect();
+
+        for (mailbox, entry) in entries {
+            if let Some(name) = mailbox.map_or(Some(""), |id| new.names.get(&id).map(String::as_str)) {
+                untagged!(*out, "METADATA {} {}", namespace.encode(name), astring(entry));
+            }
+        }
+    }
+
+    fn report_name_changes(&self, namespace: Namespace<'_>, new: &AccountSnapshot, out: &mut Vec<u8>) {
         let wants = |name: &String| self.wants(name, |wanted| wanted.names);
         for (id, name) in &self.reported.names {
             if !new.names.contains_key(id) && wants(name) {
@@ -204,7 +226,13 @@ impl Notifications {
     }
 
     /// The items of a STATUS reply, if the mailbox has changed in a way that the client wants to know.
-    fn status(&self, id: MailboxId, name: &str, new: &MailboxCounters, condstore: bool) -> Option<String> {
+    fn changed_status_items(
+        &self,
+        id: MailboxId,
+        name: &str,
+        new: &MailboxCounters,
+        condstore: bool,
+    ) -> Option<String> {
         let old = self.reported.counters.get(&id).copied().unwrap_or_default();
         let MailboxCounters {
             uid_validity,
@@ -217,17 +245,19 @@ impl Notifications {
         let has_other_flags = unseen != old.unseen || (condstore && modseq != old.modseq);
         let has_changed = (uid_next, messages) != (old.uid_next, old.messages)
             || (has_other_flags && self.wants(name, |wanted| wanted.flags));
-        has_changed.then(|| {
-            // The first one has it also without ENABLE. RFC 5465 §3.1
-            let is_first = !self.reported.counters.contains_key(&id);
-            let modseq = if condstore || (is_first && self.wants(name, |wanted| wanted.flags)) {
-                format!(" HIGHESTMODSEQ {modseq}")
-            } else {
-                String::new()
-            };
-            format!(
-                "MESSAGES {messages} UIDNEXT {uid_next} UIDVALIDITY {uid_validity} UNSEEN {unseen}{modseq}"
-            )
-        })
+        if !has_changed {
+            return None;
+        }
+
+        // The first STATUS for a mailbox includes HIGHESTMODSEQ if FlagChange is wanted, even without CONDSTORE. RFC 5465 §3.1
+        let is_first = !self.reported.counters.contains_key(&id);
+        let modseq = if condstore || (is_first && self.wants(name, |wanted| wanted.flags)) {
+            format!(" HIGHESTMODSEQ {modseq}")
+        } else {
+            String::new()
+        };
+        Some(format!(
+            "MESSAGES {messages} UIDNEXT {uid_next} UIDVALIDITY {uid_validity} UNSEEN {unseen}{modseq}"
+        ))
     }
 }

@@ -2,8 +2,8 @@
 
 use std::{fmt, ops::RangeInclusive};
 
-/// A set of numbers from 1, kept as ranges. It finds the position of a number, and the number at a position, by binary
-/// search: the UIDs of a mailbox are also its table of sequence numbers.
+/// A set of positive numbers, stored as sorted ranges. Binary search finds the position of a number, and the number at a
+/// position. So the set of a mailbox's UIDs also maps between UIDs and sequence numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NumberSet(Vec<Run>);
 
@@ -11,7 +11,7 @@ pub struct NumberSet(Vec<Run>);
 struct Run {
     first: u32,
     last: u32,
-    /// How many smaller numbers the set has.
+    /// How many numbers of the set are smaller than `first`.
     before: u32,
 }
 
@@ -25,9 +25,11 @@ impl NumberSet {
         set
     }
 
-    /// Adds a range that does not begin before the last one.
+    /// Adds a range, which must not begin before the start of the set's last range.
     pub fn push(&mut self, range: RangeInclusive<u32>) {
-        let (first, last, before) = (1.max(*range.start()), *range.end(), self.len());
+        let first = 1.max(*range.start());
+        let last = *range.end();
+        let before = self.len();
         match self.0.last_mut() {
             _ if first > last => {}
             Some(run) if first - 1 <= run.last => run.last = run.last.max(last),
@@ -35,14 +37,14 @@ impl NumberSet {
         }
     }
 
-    /// How many numbers it has.
+    /// How many numbers the set contains.
     pub fn len(&self) -> u32 {
         self.0
             .last()
             .map_or(0, |run| run.before + (run.last - run.first) + 1)
     }
 
-    /// Whether it has none.
+    /// Whether the set contains no number.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -52,18 +54,18 @@ impl NumberSet {
         self.0.last().map(|run| run.last)
     }
 
-    /// Whether it has this number.
+    /// Whether the set contains this number.
     pub fn contains(&self, number: u32) -> bool {
         self.position(number).is_some()
     }
 
-    /// The position of a number, from 1.
+    /// The position of a number in the set, counted from 1. For a UID, this is its sequence number.
     pub fn position(&self, number: u32) -> Option<u32> {
         let run = self.0.get(self.0.partition_point(|run| run.last < number))?;
         Some(run.before + number.checked_sub(run.first)? + 1)
     }
 
-    /// The number at a position, from 1.
+    /// The number at a position in the set, counted from 1. For a sequence number, this is its UID.
     pub fn at(&self, position: u32) -> Option<u32> {
         let following = self.0.partition_point(|run| run.before < position);
         let run = self.0.get(following.checked_sub(1)?)?;
@@ -71,12 +73,12 @@ impl NumberSet {
         (number <= run.last).then_some(number)
     }
 
-    /// The numbers at these positions.
+    /// The members of this set at the given positions. For a mailbox's UIDs, this converts sequence numbers to UIDs.
     pub fn at_positions(&self, positions: &Self) -> Self {
         self.intersection(&self.spanning(positions))
     }
 
-    /// The numbers at these positions, and the missing ones between neighbours.
+    /// Ranges that cover the numbers at these positions. A range also includes the gaps between consecutive members of the set.
     pub(crate) fn spanning(&self, positions: &Self) -> Self {
         let ranges = positions.ranges();
         let ranges = ranges
@@ -84,7 +86,7 @@ impl NumberSet {
         Self::of_ranges(ranges)
     }
 
-    /// The positions of the numbers of a subset.
+    /// The positions in this set of the members of `subset`. For a mailbox's UIDs, this converts UIDs to sequence numbers.
     pub fn positions(&self, subset: &Self) -> Self {
         let ranges = subset.ranges();
         Self::of_ranges(
@@ -102,7 +104,7 @@ impl NumberSet {
         self.0.iter().map(|run| run.first..=run.last)
     }
 
-    /// The parts of the ranges that are within bounds.
+    /// The ranges of the set, clipped to `bounds`.
     pub fn within(&self, bounds: RangeInclusive<u32>) -> impl Iterator<Item = RangeInclusive<u32>> {
         let (first, last) = bounds.into_inner();
         let runs = self.0.iter().skip(self.0.partition_point(|run| run.last < first));
@@ -110,7 +112,7 @@ impl NumberSet {
             .map(move |run| run.first.max(first)..=run.last.min(last))
     }
 
-    /// The numbers that are in both sets. It is fastest if the other one is the smaller.
+    /// The numbers that are in both sets. This is fastest if `other` is the smaller set.
     pub fn intersection(&self, other: &Self) -> Self {
         Self::of_ranges(other.ranges().flat_map(|range| self.within(range)))
     }
@@ -126,7 +128,7 @@ impl NumberSet {
     }
 }
 
-/// From ascending numbers.
+/// Collects numbers, which must come in ascending order.
 impl FromIterator<u32> for NumberSet {
     fn from_iter<I: IntoIterator<Item = u32>>(numbers: I) -> Self {
         let mut set = Self::default();
@@ -135,7 +137,7 @@ impl FromIterator<u32> for NumberSet {
     }
 }
 
-/// As in `1:4,7`.
+/// Displays the set in IMAP's syntax, such as `1:4,7`.
 impl fmt::Display for NumberSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for Run { first, last, before } in &self.0 {
@@ -148,17 +150,17 @@ impl fmt::Display for NumberSet {
     }
 }
 
-/// Messages as a command names them.
+/// A set of sequence numbers or UIDs as a command gives it, before `*` and `$` are resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SequenceSet {
     /// `$`: the saved result of a search. RFC 5182
     Saved,
-    /// The ends of ranges in any order; `None` is `*`.
+    /// The two ends of each range, in either order. `None` stands for `*`.
     Ranges(Vec<[Option<u32>; 2]>),
 }
 
 impl SequenceSet {
-    /// The numbers that it names if `*` is `last`; none for `$`.
+    /// The numbers in the set, with `last` in place of `*`. The result is empty for `$`.
     pub(crate) fn numbers(&self, last: u32) -> NumberSet {
         let Self::Ranges(ranges) = self else {
             return NumberSet::default();
@@ -168,7 +170,7 @@ impl SequenceSet {
     }
 }
 
-/// A page of results, counted from the first or from the last. RFC 9394
+/// The range of PARTIAL: a page of results, counted from the first result or from the last. RFC 9394
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PartialRange {
     pub(crate) first: u32,
@@ -178,7 +180,8 @@ pub(crate) struct PartialRange {
 
 impl PartialRange {
     pub(crate) fn of(self, all: &NumberSet) -> NumberSet {
-        let (low, high) = (self.first.min(self.last), self.first.max(self.last));
+        let low = self.first.min(self.last);
+        let high = self.first.max(self.last);
         let from_end = |position: u32| all.len().saturating_sub(position - 1);
         let positions = if self.is_from_end {
             from_end(high)..=from_end(low)

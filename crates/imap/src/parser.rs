@@ -10,22 +10,23 @@ use crate::{
     numbers::{PartialRange, SequenceSet},
 };
 
-/// Octets of a tag.
+/// The longest tag of a command, in bytes.
 const MAX_TAG: usize = 128;
 
-/// Reads a line that contains its literals, without its last CRLF. Nothing here recurses.
+/// Parses an IMAP command line, with its literals inline and without its final CRLF. No method recurses, so input cannot overflow
+/// the stack.
 #[derive(Clone, Debug)]
 pub struct Parser<'a> {
     line: &'a [u8],
     rest: &'a [u8],
 }
 
-fn is_atom(octet: u8) -> bool {
-    octet.is_ascii_graphic() && !b"(){%*\"\\]".contains(&octet)
+fn is_atom(byte: u8) -> bool {
+    byte.is_ascii_graphic() && !b"(){%*\"\\]".contains(&byte)
 }
 
 fn skip_spaces(text: &[u8]) -> &[u8] {
-    let spaces = text.iter().take_while(|octet| **octet == b' ').count();
+    let spaces = text.iter().take_while(|byte| **byte == b' ').count();
     text.split_at(spaces).1
 }
 
@@ -39,18 +40,18 @@ impl<'a> Parser<'a> {
         Self { line, rest: line }
     }
 
-    /// What was not read yet.
+    /// The input that has not been read yet.
     pub const fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// Whether this text comes next, in any case.
+    /// Whether this text comes next, ignoring ASCII case. Nothing is consumed.
     pub fn is_at(&self, text: &str) -> bool {
-        self.after(text).is_some()
+        self.rest_after(text).is_some()
     }
 
-    /// What follows this text, if it comes next. A space in it stands for the gap between two arguments.
-    fn after(&self, text: &str) -> Option<&'a [u8]> {
+    /// The input after `text`, if `text` comes next. A space in `text` matches any gap between two arguments.
+    fn rest_after(&self, text: &str) -> Option<&'a [u8]> {
         let mut rest = self.rest;
         for wanted in text.bytes() {
             rest = match wanted {
@@ -67,7 +68,8 @@ impl<'a> Parser<'a> {
         Some(rest)
     }
 
-    /// The next argument, if `rest` begins with the gap before one.
+    /// Skips the gap at the start of `rest`, and returns the input from the next argument on. Returns `None` if there is no gap
+    /// or no argument.
     fn after_gap(&self, rest: &'a [u8]) -> Option<&'a [u8]> {
         let read = self.line.get(..self.line.len() - rest.len())?;
         let is_gap = matches!(rest, [b' ' | b'(', ..]) || matches!(read, [.., b')' | b'"']);
@@ -80,20 +82,21 @@ impl<'a> Parser<'a> {
         self.rest.first().is_some_and(u8::is_ascii_digit)
     }
 
-    /// Reads this text if it comes next.
+    /// Consumes this text if it comes next, and returns whether it did.
     pub fn accept(&mut self, text: &str) -> bool {
-        let Some(rest) = self.after(text) else {
+        let Some(rest) = self.rest_after(text) else {
             return false;
         };
         self.rest = rest;
         true
     }
 
-    /// Reads this text.
+    /// Consumes this text, or fails with BAD if something else comes next.
     pub fn require(&mut self, text: &str) -> Result<&mut Self> {
-        match self.accept(text) {
-            true => Ok(self),
-            false => Err(expected(&format!("{text:?}"))),
+        if self.accept(text) {
+            Ok(self)
+        } else {
+            Err(expected(&format!("{text:?}")))
         }
     }
 
@@ -107,15 +110,16 @@ impl<'a> Parser<'a> {
 
     /// Checks that nothing follows but spaces, which some clients send.
     pub fn end(&self) -> Result<()> {
-        match self.rest.iter().all(|octet| *octet == b' ') {
-            true => Ok(()),
-            false => Err(expected("the end of the command")),
+        if self.rest.iter().all(|byte| *byte == b' ') {
+            Ok(())
+        } else {
+            Err(expected("the end of the command"))
         }
     }
 
-    /// Reads at least one character.
-    fn take(&mut self, what: &str, is_part: impl Fn(u8) -> bool) -> Result<&'a str> {
-        let length = self.rest.iter().take_while(|octet| is_part(**octet)).count();
+    /// Reads one or more bytes that satisfy `is_part`. `what` names the expected element in the error.
+    fn take_while_part(&mut self, what: &str, is_part: impl Fn(u8) -> bool) -> Result<&'a str> {
+        let length = self.rest.iter().take_while(|byte| is_part(**byte)).count();
         let text = self
             .rest
             .split_off(..length)
@@ -123,31 +127,32 @@ impl<'a> Parser<'a> {
         text.filter(|text| !text.is_empty()).ok_or_else(|| expected(what))
     }
 
-    /// The tag of a command.
+    /// Reads the tag at the start of a command.
     pub fn tag(&mut self) -> Result<&'a str> {
-        let tag = self.take("a tag", |octet| {
-            octet != b'+' && (is_atom(octet) || octet == b']')
-        })?;
+        let tag = self.take_while_part("a tag", |byte| byte != b'+' && (is_atom(byte) || byte == b']'))?;
         let is_valid = tag.len() <= MAX_TAG && matches!(self.rest, [] | [b' ', ..]);
-        is_valid.then_some(tag).ok_or_else(|| expected("a tag"))
+        if !is_valid {
+            return Err(expected("a tag"));
+        }
+        Ok(tag)
     }
 
-    /// An atom.
+    /// Reads an atom: an unquoted word without special characters.
     pub fn atom(&mut self) -> Result<&'a str> {
-        self.take("an atom", is_atom)
+        self.take_while_part("an atom", is_atom)
     }
 
-    /// The name of a command, an option or an item, in capitals. It ends before `[`.
+    /// Reads the name of a command, an option or an item, and converts it to upper case. The name ends before `[`.
     pub fn word(&mut self) -> Result<String> {
         Ok(self
-            .take("a keyword", |octet| is_atom(octet) && octet != b'[')?
+            .take_while_part("a keyword", |byte| is_atom(byte) && byte != b'[')?
             .to_ascii_uppercase())
     }
 
-    /// A number of at most 63 bits. Some clients put it in quotes.
+    /// Reads a number of at most 63 bits. The number may be in quotes, because some clients send it so.
     pub fn number<N: TryFrom<i64>>(&mut self) -> Result<N> {
         let is_quoted = self.accept("\"");
-        let digits = self.take("a number", |octet| octet.is_ascii_digit())?;
+        let digits = self.take_while_part("a number", |byte| byte.is_ascii_digit())?;
         if is_quoted {
             self.require("\"")?;
         }
@@ -158,22 +163,26 @@ impl<'a> Parser<'a> {
             .ok_or(bad("the number is too large"))
     }
 
-    /// A number from 1.
+    /// Reads a 32-bit number that must not be 0.
     pub fn positive(&mut self) -> Result<u32> {
-        Some(self.number()?)
-            .filter(|number| *number > 0)
-            .ok_or(bad("the number must not be 0"))
+        let number: u32 = self.number()?;
+        if number == 0 {
+            return Err(bad("the number must not be 0"));
+        }
+        Ok(number)
     }
 
-    /// A quoted string or a literal, without NUL.
+    /// Reads a quoted string or a literal, which must not contain NUL.
     pub fn string(&mut self) -> Result<Cow<'a, [u8]>> {
-        let string = match self.is_at("{") {
-            true => Cow::Borrowed(self.literal()?),
-            false => Cow::Owned(self.quoted()?),
+        let string = if self.is_at("{") {
+            Cow::Borrowed(self.literal()?)
+        } else {
+            Cow::Owned(self.quoted()?)
         };
-        match string.contains(&0) {
-            true => Err(bad("a string must not contain NUL")),
-            false => Ok(string),
+        if string.contains(&0) {
+            Err(bad("a string must not contain NUL"))
+        } else {
+            Ok(string)
         }
     }
 
@@ -183,17 +192,18 @@ impl<'a> Parser<'a> {
         loop {
             match self.rest.split_off_first() {
                 Some(b'"') => return Ok(string),
-                // Like Dovecot, also before characters that need no backslash.
+                // A backslash may escape any character, not only a quote or a backslash, as in Dovecot.
                 Some(b'\\') if !matches!(self.rest, [] | [b'\r' | b'\n', ..]) => {
                     string.extend(self.rest.split_off_first())
                 }
                 None | Some(b'\\' | b'\r' | b'\n') => return Err(bad("malformed quoted string")),
-                Some(octet) => string.push(*octet),
+                Some(byte) => string.push(*byte),
             }
         }
     }
 
-    /// The announcement of a literal: its size, and whether the client waits before it sends it.
+    /// Reads `{n}` or `{n+}`. Returns the size of the literal, and whether the client waits for a continuation request before
+    /// sending it.
     pub fn literal_size(&mut self) -> Result<(u64, bool)> {
         let size = self.require("{")?.number()?;
         let is_synchronizing = !self.accept("+");
@@ -201,7 +211,7 @@ impl<'a> Parser<'a> {
         Ok((size, is_synchronizing))
     }
 
-    /// A literal with any octets.
+    /// Reads a literal with its content, which may contain any bytes.
     pub fn literal(&mut self) -> Result<&'a [u8]> {
         let size = usize::try_from(self.literal_size()?.0).unwrap_or(usize::MAX);
         self.require("\r\n")?;
@@ -210,32 +220,36 @@ impl<'a> Parser<'a> {
             .ok_or(bad("the literal is incomplete"))
     }
 
-    /// A string or `NIL`.
+    /// Reads a string, or `NIL` as `None`.
     pub fn nstring(&mut self) -> Result<Option<Cow<'a, [u8]>>> {
-        (!self.accept("NIL")).then(|| self.string()).transpose()
+        if self.accept("NIL") {
+            return Ok(None);
+        }
+        self.string().map(Some)
     }
 
-    /// An atom or a string. Clients leave out the quotes around names and passwords with wildcards, backslashes or UTF-8.
+    /// Reads an atom or a string. An unquoted value may also contain wildcards, backslashes and UTF-8, because clients leave out
+    /// the quotes around such names and passwords.
     pub fn astring(&mut self) -> Result<Cow<'a, [u8]>> {
         if self.is_at("\"") || self.is_at("{") {
             return self.string();
         }
 
-        let is_part = |octet: u8| is_atom(octet) || b"]%*\\".contains(&octet) || !octet.is_ascii();
-        Ok(self.take("a string", is_part)?.as_bytes().into())
+        let is_part = |byte: u8| is_atom(byte) || b"]%*\\".contains(&byte) || !byte.is_ascii();
+        Ok(self.take_while_part("a string", is_part)?.as_bytes().into())
     }
 
-    /// An atom or a string, in UTF-8.
+    /// Reads an atom or a string, which must be valid UTF-8.
     pub fn text(&mut self) -> Result<String> {
         String::from_utf8(self.astring()?.into_owned()).map_err(|_| expected("UTF-8"))
     }
 
-    /// A pattern of LIST. One that is not UTF-8 matches nothing.
+    /// Reads a pattern of LIST. Invalid UTF-8 is no error: such a pattern just matches nothing.
     pub(crate) fn pattern(&mut self) -> Result<String> {
         Ok(String::from_utf8_lossy(&self.astring()?).into_owned())
     }
 
-    /// One or more items with a separator between them.
+    /// Reads one or more items with a separator between them.
     pub fn separated<T>(
         &mut self,
         separator: &str,
@@ -248,7 +262,7 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
-    /// Any number of items in parentheses.
+    /// Reads a parenthesised list of items, which may be empty.
     pub fn list<T>(&mut self, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         if self.accept("()") {
             return Ok(Vec::new());
@@ -258,15 +272,17 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
-    /// One item, or at least one in parentheses.
+    /// Reads a single item, or a parenthesised list of at least one item.
     pub(crate) fn one_or_list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
-        match self.is_at("(") && !self.is_at("()") {
-            true => self.list(item),
-            false => Ok(vec![item(self)?]),
+        if self.is_at("(") && !self.is_at("()") {
+            self.list(item)
+        } else {
+            Ok(vec![item(self)?])
         }
     }
 
-    /// A space and a list of options, if they come next. `option` gets the name of each and reads its value. RFC 4466
+    /// Reads a space and a parenthesised list of options, if they come next. The callback `option` gets the name of each option,
+    /// and reads its value. RFC 4466
     pub(crate) fn options(&mut self, mut option: impl FnMut(&str, &mut Self) -> Result<()>) -> Result<()> {
         if self.is_at(" (") {
             self.space()?.list(|parser| option(&parser.word()?, parser))?;
@@ -278,17 +294,29 @@ impl<'a> Parser<'a> {
         if self.accept("$") {
             return Ok(SequenceSet::Saved);
         }
-        let end = |parser: &mut Self| (!parser.accept("*")).then(|| parser.positive()).transpose();
         let mut ranges = Vec::new();
         loop {
-            let first = end(self)?;
-            ranges.push([first, if self.accept(":") { end(self)? } else { first }]);
+            let first = self.sequence_number()?;
+            let last = if self.accept(":") {
+                self.sequence_number()?
+            } else {
+                first
+            };
+            ranges.push([first, last]);
 
-            // Scripts put a comma after the last number, too.
+            // Accept a trailing comma, which some scripts send.
             if !self.accept(",") || !(self.is_at_digit() || self.is_at("*")) {
                 return Ok(SequenceSet::Ranges(ranges));
             }
         }
+    }
+
+    /// Reads a sequence number or UID, or `*` as `None`.
+    fn sequence_number(&mut self) -> Result<Option<u32>> {
+        if self.accept("*") {
+            return Ok(None);
+        }
+        self.positive().map(Some)
     }
 
     pub(crate) fn partial_range(&mut self) -> Result<PartialRange> {

@@ -1,7 +1,8 @@
-//! What SEARCH, SORT and THREAD share: messages are examined in as many turns as it takes, and then the reply is made.
+//! The common part of SEARCH, SORT and THREAD: messages are examined over as many turns of the session as needed, and then the
+//! reply is built.
 //!
-//! Without an index, a search of a large mailbox can take minutes. In turns it holds no thread, exceeds no time limit,
-//! and ends with a shutdown.
+//! Without an index, a search of a large mailbox can take minutes. Split into turns, it does not occupy a thread or exceed a time
+//! limit, and a shutdown can end it.
 
 pub(crate) mod criteria;
 mod forest;
@@ -28,14 +29,15 @@ use crate::{
     view::{MailboxView, MessageRow},
 };
 
-/// The work of a turn. The unit is a key that is tested or an octet that is decoded: about 10 ns.
+/// The work budget of one turn of a search. One unit is a tested key or a decoded byte, and takes about 10 ns.
 const TURN_WORK: usize = 1 << 20;
-/// Turns after which something is sent. It keeps the client waiting, and ends the work if the client has gone.
+/// A progress reply is sent after this many turns. It keeps the client from timing out, and ends the search if the client has
+/// disconnected.
 const PROGRESS_TURNS: u32 = 256;
-/// The work of reading a record of the store.
+/// The cost of reading one record from the store, in the units of [`TURN_WORK`].
 const READ_WORK: usize = 1000;
 
-/// A command that is examining messages. Copies of the session share it, because it grows with the mailbox.
+/// A SEARCH, SORT or THREAD in progress. Copies of the session share it instead of cloning it, because it grows with the mailbox.
 #[derive(Debug)]
 pub(crate) struct Query {
     view: Arc<MailboxView>,
@@ -48,7 +50,7 @@ pub(crate) struct Query {
     /// The UIDs that match.
     found: NumberSet,
     results: Results,
-    /// With these the reply is ESEARCH.
+    /// The RETURN options of the command. If there are any, the reply is ESEARCH.
     options: Option<ReturnOptions>,
 }
 
@@ -56,7 +58,8 @@ pub(crate) struct Query {
 #[derive(Debug)]
 pub(crate) enum Results {
     Numbers,
-    /// The keys, and whether each is reversed; the [value](order::sort_value) and the number of each message.
+    /// For SORT: the sort keys, each with whether it is reversed; and for each matching message, its [sort
+    /// value](order::sort_value) and number.
     Sorted(Vec<(SortKey, bool)>, Vec<(Vec<u8>, u32)>),
     Threads(Algorithm, Vec<Member>),
 }
@@ -88,7 +91,7 @@ impl Query {
         }
     }
 
-    /// Does the work of one turn. Returns the reply if that was all.
+    /// Examines messages until the work budget of this turn is used up. Returns the reply once all messages are examined.
     pub(crate) fn step(
         &mut self,
         tag: &str,
@@ -96,7 +99,8 @@ impl Query {
         backend: &dyn Backend,
         out: &mut Vec<u8>,
     ) -> Result<Option<Vec<u8>>> {
-        let (view, mut work) = (Arc::clone(&self.view), 0);
+        let view = Arc::clone(&self.view);
+        let mut work = 0;
         let (first, last) = self.matcher.criteria.bounds;
         for row in view.range(first.max(self.done.saturating_add(1))..=last) {
             if work >= TURN_WORK {
@@ -106,6 +110,7 @@ impl Query {
                 }
                 return Ok(None);
             }
+
             let mut content = None;
             if self.matcher.is_opening_all() {
                 content = self
@@ -115,7 +120,7 @@ impl Query {
 
             match self.examine(row, content.as_ref(), selected, backend) {
                 Ok(()) | Err(ImapError::Expunged) => self.done = row.uid,
-                Err(why) => return Err(why),
+                Err(error) => return Err(error),
             }
             work += mem::take(&mut self.matcher.work);
         }
@@ -132,9 +137,11 @@ impl Query {
         if !self.matcher.matches_opened(row, content, backend)? {
             return Ok(());
         }
-        let number = match self.by_uid {
-            true => row.uid,
-            false => selected.uids.position(row.uid).ok_or(ImapError::Expunged)?,
+
+        let number = if self.by_uid {
+            row.uid
+        } else {
+            selected.uids.position(row.uid).ok_or(ImapError::Expunged)?
         };
         let mut header = || {
             let mut message = OpenMessage::new(selected.mailbox, row, None);
@@ -142,10 +149,11 @@ impl Query {
             self.matcher.work += READ_WORK + message.octets_read as usize;
             fields
         };
+
         match &mut self.results {
             Results::Numbers => {}
             Results::Sorted(keys, values) => values.push((order::sort_value(keys, row, header)?, number)),
-            Results::Threads(_, members) => members.push(order::member(number, row, &header()?)),
+            Results::Threads(_, members) => members.push(order::thread_member(number, row, &header()?)),
         }
         self.found.push(row.uid..=row.uid);
         Ok(())
@@ -178,7 +186,9 @@ impl Query {
         }
 
         put!(out, "* ", name);
-        numbers.iter().for_each(|number| put!(out, " ", number));
+        for number in &numbers {
+            put!(out, " ", number);
+        }
         if let Some(modseq) = self.modseq(&self.found) {
             put!(out, " (MODSEQ ", modseq, ")");
         }
@@ -186,7 +196,7 @@ impl Query {
         out
     }
 
-    /// ESEARCH. Also saves the result.
+    /// Builds the ESEARCH reply, and saves the result as `$` if the client has asked for SAVE.
     fn extended_reply(
         &self,
         options: ReturnOptions,
@@ -221,15 +231,18 @@ impl Query {
     }
 
     fn numbers(&self, selected: &SelectedMailbox) -> NumberSet {
-        match self.by_uid {
-            true => self.found.clone(),
-            false => selected.uids.positions(&self.found),
+        if self.by_uid {
+            self.found.clone()
+        } else {
+            selected.uids.positions(&self.found)
         }
     }
 
-    /// The highest MODSEQ of these messages, if the client has searched by it. RFC 7162 §3.1.5
+    /// The highest MODSEQ among these messages, if the search has used the key MODSEQ. RFC 7162 §3.1.5
     fn modseq(&self, uids: &NumberSet) -> Option<u64> {
-        let rows = self.matcher.criteria.has_modseq.then(|| self.view.rows(uids))?;
-        rows.map(|row| row.modseq).max()
+        if !self.matcher.criteria.has_modseq {
+            return None;
+        }
+        self.view.rows(uids).map(|row| row.modseq).max()
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     view::MessageRow,
 };
 
-/// Messages that are read ahead together.
+/// The most messages that are read ahead in one batch.
 const WINDOW: usize = 64;
 
 /// How far a command has read ahead. Commands open messages by ascending UID.
@@ -18,7 +18,8 @@ pub(crate) struct ReadAhead {
 }
 
 impl ReadAhead {
-    /// The first of these messages, if the backend has opened it ahead. At the end of a window, the next one is read.
+    /// Returns the content of the first message in `rows`, if the backend has opened it ahead. When that message is beyond the
+    /// current window, the next window is read first.
     pub(crate) fn next<'v>(
         &mut self,
         mailbox: MailboxRef,
@@ -29,7 +30,8 @@ impl ReadAhead {
         if uid > self.last_uid {
             let mut uids = vec![uid];
             uids.extend(rows.take(WINDOW - 1).map(|row| row.uid));
-            // A single message gains nothing.
+
+            // Reading ahead gains nothing for a single message.
             if uids.len() == 1 {
                 return None;
             }

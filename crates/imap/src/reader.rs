@@ -2,15 +2,16 @@
 
 use std::mem;
 
-/// Octets at the end of a line in which a literal is announced.
-const ANNOUNCEMENT: usize = 64;
+/// How many bytes at the end of an overlong line are left in the input, so that the announcement of a literal there is not cut in
+/// two.
+const MAX_ANNOUNCEMENT: usize = 64;
 
-/// Collects one command.
+/// Collects the lines and literals of one IMAP command from input that arrives in pieces.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CommandReader {
-    /// The command so far.
+    /// The text of the command that has been collected so far.
     text: Vec<u8>,
-    /// Octets of a literal that are still to come.
+    /// Bytes of a literal that are still to come.
     literal: u64,
     destination: LiteralUse,
 }
@@ -20,7 +21,7 @@ enum LiteralUse {
     #[default]
     Collect,
     Stream,
-    /// The command was refused: all the rest of it is skipped, so that no text in it is taken for a command.
+    /// The command was refused. Its remaining lines and literals are skipped, so that none of their text is taken for a command.
     Discard,
 }
 
@@ -32,9 +33,10 @@ pub(crate) struct Literal {
     pub(crate) is_synchronizing: bool,
 }
 
-/// What was read.
+/// One unit of input that [`CommandReader`] has read.
 pub(crate) enum Frame<'i> {
-    /// A command, or a command up to a literal. Unless the caller decides otherwise, the literal is refused.
+    /// A whole command, or a command up to the announcement of a literal. That literal is refused unless the caller then calls
+    /// `collect` or `stream`.
     Line(Vec<u8>, Option<Literal>),
     /// The beginning of a command that is too long.
     TooLong(Vec<u8>),
@@ -45,7 +47,7 @@ pub(crate) enum Frame<'i> {
 impl CommandReader {
     pub(crate) fn is_ready(&self, input: &[u8], limit: usize) -> bool {
         !input.is_empty()
-            && (self.literal > 0 || input.len() > limit.max(ANNOUNCEMENT) || input.contains(&b'\n'))
+            && (self.literal > 0 || input.len() > limit.max(MAX_ANNOUNCEMENT) || input.contains(&b'\n'))
     }
 
     pub(crate) fn is_in_literal(&self) -> bool {
@@ -65,23 +67,29 @@ impl CommandReader {
                 }
                 continue;
             }
+
             let end = memchr::memchr(b'\n', input);
-            let line = input.split_off(..end.map_or_else(|| input.len() - ANNOUNCEMENT, |end| end + 1))?;
+            let line =
+                input.split_off(..end.map_or_else(|| input.len() - MAX_ANNOUNCEMENT, |end| end + 1))?;
             let line = line
                 .strip_suffix(b"\r\n")
                 .or(line.strip_suffix(b"\n"))
                 .unwrap_or(line);
-            let literal = end.and_then(|_| announced(line));
-            let unasked = literal.filter(|literal| !literal.is_synchronizing);
+            let literal = end.and_then(|_| parse_announcement(line));
+            let non_synchronizing = literal.filter(|literal| !literal.is_synchronizing);
+
+            // Assume that the command is refused, and skip whatever the client sends without waiting. `collect` and `stream`
+            // override this.
             let Self {
                 mut text,
                 destination,
                 ..
             } = mem::take(self);
-            if end.is_none() || unasked.is_some() {
-                (self.literal, self.destination) =
-                    (unasked.map_or(0, |literal| literal.size), LiteralUse::Discard);
+            if end.is_none() || non_synchronizing.is_some() {
+                self.literal = non_synchronizing.map_or(0, |literal| literal.size);
+                self.destination = LiteralUse::Discard;
             }
+
             if destination != LiteralUse::Discard {
                 text.extend_from_slice(line);
                 let is_too_long = end.is_none() || text.len() > limit;
@@ -95,24 +103,32 @@ impl CommandReader {
         None
     }
 
-    /// Adds the literal and the next line to the command.
+    /// Accepts an announced literal: its content and the line after it are appended to `text`, the command so far.
     pub(crate) fn collect(&mut self, mut text: Vec<u8>, literal: Literal) {
         text.extend_from_slice(b"\r\n");
-        (self.text, self.literal, self.destination) = (text, literal.size, LiteralUse::Collect);
+        self.text = text;
+        self.literal = literal.size;
+        self.destination = LiteralUse::Collect;
     }
 
-    /// Returns the literal as it comes, and then the next line alone.
+    /// Accepts an announced literal for streaming: its content is returned piece by piece, and the following line as a frame of
+    /// its own.
     pub(crate) fn stream(&mut self, size: u64) {
-        (self.literal, self.destination) = (size, LiteralUse::Stream);
+        self.literal = size;
+        self.destination = LiteralUse::Stream;
     }
 }
 
 /// The literal that is announced at the end of a line.
-fn announced(line: &[u8]) -> Option<Literal> {
+fn parse_announcement(line: &[u8]) -> Option<Literal> {
     let line = line.strip_suffix(b"}")?;
     let inside = line.get(memchr::memrchr(b'{', line)? + 1..)?;
     let digits = str::from_utf8(inside.strip_suffix(b"+").unwrap_or(inside)).ok()?;
-    (!digits.is_empty() && digits.bytes().all(|octet| octet.is_ascii_digit())).then(|| Literal {
+    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+
+    Some(Literal {
         size: digits.parse().unwrap_or(u64::MAX),
         is_synchronizing: digits.len() == inside.len(),
     })

@@ -1,4 +1,4 @@
-//! Makes lines of a message that is appended or imported, without damage to its binary parts. RFC 3516 §4.4
+//! Converts the line ends of an appended or imported message to CRLF, without damaging its binary parts. RFC 3516 §4.4
 
 use std::mem;
 
@@ -7,8 +7,8 @@ use message::{
     line_ends::LineEnds,
 };
 
-/// Bytes at the beginning of a line in which a binary part is announced.
-const ANNOUNCEMENT: usize = 64;
+/// How many bytes at the start of each line are kept, to recognise `Content-Transfer-Encoding: binary`.
+const KEPT_LINE_START: usize = 64;
 
 /// Repairs the [line ends](LineEnds) of a message up to its first binary part, where CR and LF are data.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl LineRepair {
             chunk = rest;
             self.line_ends.feed(piece, out);
 
-            let room = ANNOUNCEMENT - self.line.len();
+            let room = KEPT_LINE_START - self.line.len();
             self.line.extend_from_slice(piece.get(..room).unwrap_or(piece));
             if piece.ends_with(b"\n") {
                 self.has_binary_part = self.announces_binary_part();
@@ -41,7 +41,7 @@ impl LineRepair {
         out.extend_from_slice(chunk);
     }
 
-    /// Ends the message. A last line without an end gets none.
+    /// Ends the message. No line end is added to a last line that lacks one.
     pub fn finish(&mut self, out: &mut Vec<u8>) {
         self.line_ends.finish(out);
     }
@@ -52,42 +52,43 @@ impl LineRepair {
             return false;
         };
 
-        // Scripts that write LF call plain text binary, as Perl's MIME::Lite does.
+        // Believe the field only in a binary literal or if it ends in CRLF. Scripts that end lines with LF, such as Perl's
+        // MIME::Lite, label plain text as binary.
         let is_credible = self.expects_binary || value.ends_with(b"\r\n");
         is_credible && name.eq_ignore_ascii_case(FIELD) && value.trim_ascii().eq_ignore_ascii_case(b"binary")
     }
 }
 
-/// What is done to a message of APPEND.
+/// The filter that an appended message passes through before it is stored.
 #[derive(Debug)]
 pub(crate) enum MessageRepair {
     Lines(LineRepair),
     /// Binary parts become base64, so that POP3 and clients without BINARY can read them.
     Encoding {
         converter: Box<EncodingConverter>,
-        unchanged: Option<Unchanged>,
+        fallback: Option<Fallback>,
     },
 }
 
-/// How to go on without the converter, as long as that has changed nothing: a message whose structure cannot be followed is
-/// still stored.
+/// The state for continuing without the converter, which is kept while the converter has changed nothing. So a message whose MIME
+/// structure cannot be parsed is still stored.
 #[derive(Debug)]
-pub(crate) struct Unchanged {
-    /// It has seen what the converter has passed on.
+pub(crate) struct Fallback {
+    /// A line repair that has been fed the converter's output so far, and so can take over at any point.
     lines: LineRepair,
     /// The input that the converter holds back.
     held: Vec<u8>,
 }
 
 impl MessageRepair {
-    pub(crate) fn of_text() -> Self {
+    pub(crate) fn for_text() -> Self {
         Self::Lines(LineRepair::default())
     }
 
-    pub(crate) fn of_binary() -> Self {
+    pub(crate) fn for_binary() -> Self {
         Self::Encoding {
             converter: Box::new(EncodingConverter::new(ConversionTarget::Lines)),
-            unchanged: Some(Unchanged {
+            fallback: Some(Fallback {
                 lines: LineRepair {
                     expects_binary: true,
                     ..LineRepair::default()
@@ -100,29 +101,29 @@ impl MessageRepair {
     /// Takes the next bytes and returns those to be stored.
     pub(crate) fn feed(&mut self, chunk: &[u8]) -> Result<Vec<u8>, ConversionFault> {
         let mut out = Vec::new();
-        let (converter, unchanged) = match self {
-            Self::Encoding { converter, unchanged } => (converter, unchanged),
+        let (converter, fallback) = match self {
+            Self::Encoding { converter, fallback } => (converter, fallback),
             Self::Lines(lines) => {
                 lines.feed(chunk, &mut out);
                 return Ok(out);
             }
         };
 
-        if let Some(unchanged) = unchanged {
-            unchanged.held.extend_from_slice(chunk);
+        if let Some(fallback) = fallback {
+            fallback.held.extend_from_slice(chunk);
         }
         if let Err(fault) = converter.feed(chunk, &mut out) {
-            let Unchanged { lines, held } = unchanged.take().ok_or(fault)?;
+            let Fallback { lines, held } = fallback.take().ok_or(fault)?;
             *self = Self::Lines(lines);
             return self.feed(&held);
         }
 
-        match unchanged {
-            Some(Unchanged { lines, held }) if held.starts_with(&out) => {
+        match fallback {
+            Some(Fallback { lines, held }) if held.starts_with(&out) => {
                 held.drain(..out.len());
                 lines.feed(&out, &mut Vec::new());
             }
-            _ => *unchanged = None,
+            _ => *fallback = None,
         }
         Ok(out)
     }
@@ -130,14 +131,15 @@ impl MessageRepair {
     /// Ends the message and returns its last bytes.
     pub(crate) fn finish(&mut self) -> Result<Vec<u8>, ConversionFault> {
         let mut out = Vec::new();
-        if let Self::Encoding { converter, unchanged } = self {
+        if let Self::Encoding { converter, fallback } = self {
             let fresh = EncodingConverter::new(ConversionTarget::Lines);
             match (
                 mem::replace(&mut **converter, fresh).finish(&mut out),
-                unchanged.take(),
+                fallback.take(),
             ) {
-                // Without the line end that the converter adds.
-                (Ok(0) | Err(_), Some(Unchanged { lines, held })) => {
+                // The converter has encoded nothing or has failed. Use the original bytes, which lack the final line end that the
+                // converter adds.
+                (Ok(0) | Err(_), Some(Fallback { lines, held })) => {
                     *self = Self::Lines(lines);
                     out = self.feed(&held)?;
                 }
@@ -173,7 +175,7 @@ mod tests {
 
     #[test]
     fn text_is_stored_alike_from_both_kinds_of_literal() {
-        for begin in [MessageRepair::of_text, MessageRepair::of_binary] {
+        for begin in [MessageRepair::for_text, MessageRepair::for_binary] {
             check(begin, "A: 1\r\n\r\nlast", "A: 1\r\n\r\nlast");
             check(
                 begin,
@@ -198,7 +200,7 @@ mod tests {
             )
         };
         check(
-            MessageRepair::of_binary,
+            MessageRepair::for_binary,
             &multipart(BINARY, "a\nb\0\rc"),
             &multipart("Content-Transfer-Encoding: base64", "YQpiAA1j"),
         );
@@ -207,12 +209,12 @@ mod tests {
     #[test]
     fn binary_parts_that_are_not_encoded_keep_their_bytes() {
         check(
-            MessageRepair::of_text,
+            MessageRepair::for_text,
             &format!("A: 1\n{BINARY}\r\n\r\na\nb\r"),
             &format!("A: 1\r\n{BINARY}\r\n\r\na\nb\r"),
         );
         check(
-            MessageRepair::of_binary,
+            MessageRepair::for_binary,
             &format!("{BINARY}\n\na\nb\r"),
             &format!("{BINARY}\r\n\na\nb\r"),
         );
@@ -221,7 +223,7 @@ mod tests {
     #[test]
     fn text_of_scripts_is_repaired_though_it_is_called_binary() {
         check(
-            MessageRepair::of_text,
+            MessageRepair::for_text,
             &format!("{BINARY}\n\na\n"),
             &format!("{BINARY}\r\n\r\na\r\n"),
         );

@@ -12,21 +12,23 @@ use crate::{
 pub(crate) struct SelectedMailbox {
     pub(crate) mailbox: MailboxRef,
     pub(crate) is_read_only: bool,
-    /// Its messages, including expunged ones that were not reported yet. Their positions are the sequence numbers.
+    /// The UIDs that the client knows, including expunged messages that were not reported yet. Their positions are the sequence
+    /// numbers.
     pub(crate) uids: Arc<NumberSet>,
     /// Messages from this UID on were not reported yet.
     pub(crate) uid_next: u32,
-    /// Changes of flags up to this MODSEQ were reported.
+    /// The client has been told of all flag changes up to this MODSEQ.
     pub(crate) modseq: u64,
-    /// Expunges, too, up to this one.
-    pub(crate) complete_modseq: u64,
-    /// Messages whose flags the client knows from the current command, up to a later MODSEQ.
-    pub(crate) known: Option<(Arc<NumberSet>, u64)>,
-    /// How many keywords were reported.
+    /// Expunges, as well as changes of flags, were reported up to this MODSEQ.
+    pub(crate) expunge_modseq: u64,
+    /// The messages whose flags the current command has told the client, and the MODSEQ of those flags. They need not be reported
+    /// again.
+    pub(crate) known_flags: Option<(Arc<NumberSet>, u64)>,
+    /// How many of the mailbox's keywords were reported in FLAGS, or `None` before the first report.
     pub(crate) keywords: Option<usize>,
-    /// The UIDs that have `\Recent` in this session, if they exist.
+    /// The UIDs that have `\Recent` in this session. The set may also include UIDs without a message.
     pub(crate) recent: Arc<NumberSet>,
-    /// The UIDs that `$` stands for.
+    /// The UIDs of the saved search result, which a command names as `$`. RFC 5182
     pub(crate) saved: Arc<NumberSet>,
 }
 

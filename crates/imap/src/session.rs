@@ -19,31 +19,31 @@ use crate::{
     selected::SelectedMailbox,
 };
 
-/// Enough for the longest ID. RFC 2971 §3.3
+/// The longest command before the login, in bytes. It has room for the longest ID command. RFC 2971 §3.3
 const MAX_LINE_BEFORE_LOGIN: usize = 32 << 10;
 
 /// What a listener offers and allows.
 #[derive(Clone, Debug)]
 pub struct ImapSettings {
-    /// The name in the greeting.
+    /// The server's host name, for the greeting.
     pub hostname: String,
     /// Whether STARTTLS is offered.
     pub starttls: bool,
-    /// The SASL mechanisms. LOGIN is allowed where PLAIN is.
+    /// The offered SASL mechanisms. The command LOGIN is allowed whenever the mechanism PLAIN is.
     pub mechanisms: Mechanisms,
-    /// Octets of a command with its literals, except messages.
+    /// The longest command in bytes, including its literals but not appended messages.
     pub max_line: usize,
-    /// Octets of a message in APPEND.
+    /// The largest message in APPEND, in bytes.
     pub max_message: u64,
-    /// Malformed commands in a row after which a session without a log-in is closed.
+    /// Malformed commands in a row after which a session without a login is closed.
     pub max_errors: u32,
-    /// Failed log-ins after which the session is closed.
+    /// Failed logins after which the session is closed.
     pub max_failed_logins: u32,
-    /// The time limit for the log-in.
+    /// The time limit for the login.
     pub login_timeout: Duration,
-    /// The longest wait for the client after that.
+    /// The inactivity timeout for a client that has logged in.
     pub idle_timeout: Duration,
-    /// How often something is sent during IDLE, so that routers keep the connection.
+    /// The interval of keepalive replies during IDLE, which stop routers from dropping the connection.
     pub keepalive: Duration,
 }
 
@@ -53,13 +53,13 @@ pub enum AfterTurn {
     /// Wait for input.
     #[default]
     Read,
-    /// Ask for more output.
+    /// Run another turn with [`ImapInput::Continue`](crate::ImapInput::Continue), because more output is waiting.
     Continue,
     /// Discard the remaining input and start TLS.
     StartTls,
-    /// Compress from now on.
+    /// Compress the connection with DEFLATE from now on.
     Compress,
-    /// Close.
+    /// Close the connection.
     Close,
 }
 
@@ -78,9 +78,9 @@ pub struct ImapServer {
     pub(crate) tag: String,
     /// Untagged replies that are still to be written.
     pub(crate) replies: VecDeque<QueuedReply>,
-    /// The tagged reply, which follows them.
+    /// The tagged reply, which is sent after all queued untagged replies.
     pub(crate) completion: Option<Result<Cow<'static, str>>>,
-    /// What follows the tagged reply.
+    /// What the connection does once the tagged reply is sent.
     pub(crate) then: AfterTurn,
     pub(crate) errors: u32,
     pub(crate) failed_logins: u32,
@@ -100,7 +100,7 @@ pub(crate) struct Enabled {
     pub(crate) compress: bool,
 }
 
-/// What the next line is.
+/// The kind of line that the server expects next from the client.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Expecting {
     #[default]
@@ -108,7 +108,7 @@ pub(crate) enum Expecting {
     SaslResponse,
     /// The `DONE` that ends IDLE.
     Done,
-    /// What follows a literal of APPEND.
+    /// The rest of an APPEND or REPLACE command, after one of its literals.
     RestOfAppend(Box<Appending>),
 }
 
@@ -119,38 +119,39 @@ pub(crate) struct Appending {
     pub(crate) rights: Rights,
     pub(crate) replaced: Option<(MailboxRef, u32)>,
     pub(crate) messages: u32,
-    /// What is done to the last message. Copies of the session share it: a crash loses the message anyway.
+    /// The filter for the current message. Copies of the session share it without harm, because a crash loses the message anyway.
     pub(crate) repair: Arc<Mutex<MessageRepair>>,
-    /// Its size so far, as the client counts it.
+    /// The size of the current message so far, in bytes as the client has sent them.
     pub(crate) size: u64,
-    /// Whether it is made of parts. RFC 4469
+    /// Whether the current message is assembled from parts with CATENATE. RFC 4469
     pub(crate) is_catenated: bool,
-    /// The URLs of all messages, and the bytes that they have named.
+    /// The number of CATENATE URLs in the whole command.
     pub(crate) urls: u32,
+    /// The bytes that the CATENATE URLs of the whole command have copied.
     pub(crate) copied: u64,
     /// Whether the last literal is in `UTF8 (…)`. RFC 6855 §4
     pub(crate) is_utf8: bool,
-    /// Whether it is a binary literal. RFC 3516
+    /// Whether the last literal is a binary literal, `~{n}`. RFC 3516
     pub(crate) is_binary: bool,
-    /// Why the command will fail when the message has ended.
+    /// An error during the upload, which is reported after the client has sent the rest of the literal.
     pub(crate) failure: Option<ImapError>,
 }
 
 /// Untagged replies that may be too long for one turn.
 #[derive(Clone, Debug)]
 pub(crate) enum QueuedReply {
-    /// What has changed in the selected mailbox.
+    /// A report of the changes in the selected mailbox, which are determined when this entry is reached.
     Changes { may_expunge: bool },
-    /// The data that a command has asked for.
+    /// The FETCH replies that a command has asked for.
     Fetch(Box<FetchReplies>),
-    /// Data about changed and new messages.
+    /// FETCH replies about changed and new messages, which no FETCH command has asked for.
     Unsolicited(Box<FetchReplies>),
     /// SEARCH, SORT or THREAD while it examines messages.
     Query(Arc<Mutex<Query>>),
-    /// LIST, and how many of its names are done.
+    /// The replies to LIST. `done` counts the names that are already processed.
     List { replies: Arc<ListReplies>, done: usize },
-    /// The rest of a long reply.
-    Octets(Bytes),
+    /// The unsent rest of a long reply that is already encoded.
+    Encoded(Bytes),
     /// EXPUNGE for these sequence numbers, the highest first.
     Expunged(Vec<RangeInclusive<u32>>),
     /// VANISHED for these UIDs.
@@ -183,7 +184,8 @@ impl ImapServer {
         }
     }
 
-    /// Tells the session that its next turn has crashed before. The command of that turn then fails, unless it was committed.
+    /// Tells the session that its next turn repeats a turn that has crashed. The command of that turn then fails, unless it was
+    /// committed before the crash.
     pub const fn recover(&mut self) {
         self.has_crashed = true;
     }
@@ -233,25 +235,26 @@ impl ImapServer {
         self.notifications.as_ref()?.selected.as_ref()
     }
 
-    /// Clients that have not logged in get less memory.
+    /// The longest accepted command, in bytes. The limit is fixed and small before the login, so that strangers cannot use much
+    /// memory.
     pub(crate) fn max_line(&self) -> usize {
         self.user
             .map_or(MAX_LINE_BEFORE_LOGIN, |_| self.settings.max_line)
     }
 
-    /// For commands of the not authenticated state.
-    pub(crate) fn not_authenticated(&self) -> Result<()> {
+    /// Fails if the client has logged in. It guards the commands of the "not authenticated" state.
+    pub(crate) fn require_not_authenticated(&self) -> Result<()> {
         self.user.map_or(Ok(()), |_| Err(bad("already logged in")))
     }
 
-    /// For commands of the authenticated and the selected state.
-    pub(crate) fn authenticated(&self) -> Result<AccountId> {
+    /// Returns the user, or fails if the client has not logged in.
+    pub(crate) fn require_authenticated(&self) -> Result<AccountId> {
         self.user.ok_or(bad("log in first"))
     }
 
-    /// For commands of the selected state.
-    pub(crate) fn selected(&mut self) -> Result<&mut SelectedMailbox> {
-        self.authenticated()?;
+    /// Returns the selected mailbox, or fails if there is none.
+    pub(crate) fn require_selected(&mut self) -> Result<&mut SelectedMailbox> {
+        self.require_authenticated()?;
         self.selected.as_mut().ok_or(bad("no mailbox is selected"))
     }
 }

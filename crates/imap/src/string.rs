@@ -20,10 +20,10 @@ macro_rules! untagged {
 }
 pub(crate) use untagged;
 
-/// Appends `text`, which must not have NUL: quoted, or as a literal if it is not ASCII or has line ends. Clients accept such a
-/// literal in both revisions, with and without `UTF8=ACCEPT`.
+/// Appends `text`, which must not contain NUL, as a quoted string. Text that is not ASCII or has line ends is sent as a literal,
+/// which clients accept in IMAP4rev1 and IMAP4rev2, with or without `UTF8=ACCEPT`.
 pub(crate) fn string(text: &[u8], out: &mut Vec<u8>) {
-    let is_quotable = |octet: &u8| octet.is_ascii() && !matches!(octet, b'\r' | b'\n');
+    let is_quotable = |byte: &u8| byte.is_ascii() && !matches!(byte, b'\r' | b'\n');
     if !text.iter().all(is_quotable) {
         return put!(*out, "{", text.len(), "}\r\n", text);
     }
@@ -44,12 +44,12 @@ pub(crate) fn nstring(text: Option<&RawText>, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends a number. Those of RFC 3501 have 32 bits.
+/// Appends a number, capped at the 32 bits that RFC 3501 allows.
 pub(crate) fn number(value: u64, out: &mut Vec<u8>) {
     value.min(u32::MAX.into()).encode(out);
 }
 
-/// A value in a reply. Texts and octets are written as they are.
+/// A value in a reply. Texts and bytes are written as they are.
 pub(crate) trait Encode {
     fn encode(&self, out: &mut Vec<u8>);
 }
@@ -77,9 +77,9 @@ macro_rules! encode_numbers {
 }
 encode_numbers!(u32, u64, usize);
 
-/// A text as an atom if it is a plain word, and else as a string.
+/// Encodes text as an atom if it is a plain word, and otherwise as a string.
 pub(crate) fn astring(text: &str) -> String {
-    let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"-_./@".contains(&octet);
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./@".contains(&byte);
     if !text.is_empty() && text.bytes().all(is_plain) && !text.eq_ignore_ascii_case("NIL") {
         return text.to_owned();
     }
@@ -89,7 +89,7 @@ pub(crate) fn astring(text: &str) -> String {
 }
 
 /// Appends the space before an item of a list, unless it is the first.
-pub(crate) fn separate(out: &mut Vec<u8>) {
+pub(crate) fn separate_item(out: &mut Vec<u8>) {
     if out.last() != Some(&b'(') {
         out.push(b' ');
     }

@@ -4,7 +4,7 @@
 //! It is made by a [`SummaryScanner`] while the message streams by, and stored beside it. A [`Summary`] finds one item in it
 //! without decoding the others. What is too large to be stored can be made again from the message at any time.
 //!
-//! Format: a version octet, then the items, each after its length. The store reads the second item, for threads.
+//! Format: a version byte, then the items, each after its length. The store reads the second item, for threads.
 //!
 //! ENVELOPE and the usual header fields are stored in their final form, so that a listing copies bytes and opens no
 //! message.
@@ -28,29 +28,29 @@ pub use fields::FieldSelection;
 pub(crate) use fields::fields;
 pub use sections::SectionText;
 
-/// The first octet. Summaries of other versions are not read but made again.
+/// The format version, which is the first byte of a summary. A summary of another version is computed again from its message.
 const VERSION: u8 = 1;
 
-/// Enough for the summaries of most messages.
-const USUAL_OCTETS: usize = 2048;
+/// The initial buffer size for a summary, in bytes. It is enough for most messages.
+const INITIAL_CAPACITY: usize = 2048;
 
 /// The summary of one message, encoded.
 #[derive(Debug, Clone, Copy)]
 pub struct Summary<'a> {
     envelope: &'a [u8],
-    /// Listed header fields, as they are in the message.
+    /// The header fields that clients show in message lists, exactly as they are in the message.
     listed: &'a [u8],
-    /// Hashes of the names of all other fields.
+    /// 16-bit hashes of the names of all header fields that are not in `listed`.
     others: &'a [u8],
-    /// BODYSTRUCTURE with marks around extension data.
+    /// The encoded BODYSTRUCTURE, with a marker byte before and after each part's extension data.
     body: &'a [u8],
     sections: &'a [u8],
 }
 
 impl<'a> Summary<'a> {
     /// Reads what [`SummaryScanner::finish`] has written; `None` if another version wrote it.
-    pub fn read(octets: &'a [u8]) -> Option<Self> {
-        let mut rest = octets.strip_prefix(&[VERSION])?;
+    pub fn read(bytes: &'a [u8]) -> Option<Self> {
+        let mut rest = bytes.strip_prefix(&[VERSION])?;
         let mut item = || {
             let length = usize::try_from(take_number(&mut rest)?).ok()?;
             let (item, behind) = rest.split_at_checked(length)?;
@@ -66,9 +66,9 @@ impl<'a> Summary<'a> {
         })
     }
 
-    /// Whether this version has written it.
-    pub(crate) fn is_current(octets: &[u8]) -> bool {
-        octets.first() == Some(&VERSION)
+    /// Whether an encoded summary has the current format version.
+    pub(crate) fn is_current(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&VERSION)
     }
 
     /// The value of ENVELOPE.
@@ -76,7 +76,7 @@ impl<'a> Summary<'a> {
         self.envelope
     }
 
-    /// The thread of replies that name this message first.
+    /// The hash of the message's Message-ID. It is also the thread id of replies whose references begin with this message.
     pub fn message_id_hash(&self) -> Option<ThreadId> {
         MessageIds::of(self.listed)
             .own
@@ -84,7 +84,7 @@ impl<'a> Summary<'a> {
             .map(ThreadId::of_message_id)
     }
 
-    /// The same for the message that a header names in In-Reply-To.
+    /// The hash of the first Message-ID in a header's In-Reply-To, for comparison with [`Self::message_id_hash`].
     pub fn answered_by(header: &[u8]) -> Option<ThreadId> {
         MessageIds::of(header)
             .parents
@@ -100,7 +100,7 @@ impl<'a> Summary<'a> {
 
     /// The value of BODYSTRUCTURE, in pieces.
     pub fn body_structure(&self) -> impl Iterator<Item = &'a [u8]> {
-        self.body.split(|octet| *octet == body::EXTENSION)
+        self.body.split(|byte| *byte == body::EXTENSION)
     }
 
     /// The value of BODY, which is BODYSTRUCTURE without extension data, in pieces.
@@ -108,8 +108,8 @@ impl<'a> Summary<'a> {
         self.body_structure().step_by(2)
     }
 
-    /// Appends the selected fields of the message's header and an empty line. Returns false, and appends nothing, if
-    /// [`FieldSelection::select`] must do this with the header in the message.
+    /// Appends the selected header fields and an empty line. Returns false, and appends nothing, if the summary may lack a
+    /// selected field. The caller must then apply [`FieldSelection::select`] to the header in the message.
     pub fn header_fields(&self, selection: &FieldSelection, out: &mut Vec<u8>) -> bool {
         let is_complete = !selection.may_select_from(self.others);
         if is_complete {
@@ -118,46 +118,47 @@ impl<'a> Summary<'a> {
         is_complete
     }
 
-    /// The parts as [`message::Structure`] has them, but without those inside of attached messages, and without envelopes,
-    /// descriptions and numbers of lines.
+    /// The MIME parts as [`message::Structure`] has them, except that parts inside attached messages, envelopes, descriptions and
+    /// line counts are missing.
     pub fn parts(&self) -> Option<Vec<MimePart>> {
         parts::read(self.body, self.sections)
     }
 
-    /// Where the octets of a section such as `1.2.MIME` are in the message; `None` if it has no such section.
+    /// The byte range of a section such as `1.2.MIME` in the message, or `None` if the message has no such section.
     pub fn section(&self, part: &[u32], text: SectionText) -> Option<Range<u64>> {
         sections::find(self.sections, part, text)
     }
 }
 
-/// Makes the summary of a message that is fed to it in chunks of any size, with the fields that its delivery has added.
+/// Computes the summary of a message that is fed to it in chunks of any size. The input includes the header fields that delivery
+/// has added.
 #[derive(Debug, Clone, Default)]
 pub struct SummaryScanner {
     structure: StructureScanner,
-    /// The message's header, of which at most [`MAX_HEADER`] octets are kept.
+    /// The message's header, of which at most [`MAX_HEADER`] bytes are kept.
     header: Vec<u8>,
 }
 
-/// A message that was scanned once, from which each of its copies gets a summary.
+/// The structure and header of a scanned message, from which a summary is built for each delivered copy without scanning again.
 #[derive(Debug)]
 pub struct MessageOutline {
     structure: Structure,
     header: Vec<u8>,
 }
 
-/// What was found in a message.
+/// The result of scanning a message: its summary and its thread.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScannedMessage {
-    /// Its summary, for [`Summary::read`]. It has about 1.5 KiB for ordinary messages, and no useful limit for others.
+    /// The encoded summary, for [`Summary::read`]. It is about 1.5 KiB for an ordinary message, but has no useful upper limit.
     pub summary: Vec<u8>,
-    /// Whether something is missing because the message exceeds a limit of [`message::structure`].
+    /// Whether the summary is incomplete, because the message exceeds a limit of [`message::structure`].
     pub is_truncated: bool,
-    /// Its conversation; `None` if it has no Message-ID and is not a reply.
+    /// The message's thread, or `None` if the message has no Message-ID and is not a reply.
     pub thread: Option<ThreadId>,
 }
 
 impl SummaryScanner {
-    /// Scans the next octets of the message.
+    /// Scans the next bytes of the message.
     pub fn feed(&mut self, chunk: &[u8]) {
         self.structure.feed(chunk);
         let kept = self.header.len();
@@ -167,12 +168,12 @@ impl SummaryScanner {
         self.header.extend_from_slice(piece);
     }
 
-    /// Ends the message.
+    /// Ends the scan, and builds the summary of the message.
     pub fn finish(self) -> ScannedMessage {
         self.outline().summarize(b"")
     }
 
-    /// Ends a message of which there will be copies with different trace fields.
+    /// Ends the scan of a message that will be delivered in several copies, each with its own trace fields and summary.
     pub fn outline(self) -> MessageOutline {
         MessageOutline {
             structure: self.structure.finish(),
@@ -182,12 +183,14 @@ impl SummaryScanner {
 }
 
 impl MessageOutline {
-    /// For a bounce or a receipt: the thread of the message that it returns, if its header is within these first chunks.
+    /// For a bounce or a read receipt: the thread of the original message that it quotes. The original's header must lie within
+    /// `beginning`, the first chunks of the report.
     pub fn thread_of_returned(&self, beginning: &[&[u8]]) -> Option<ThreadId> {
         thread::of_returned(&self.structure.parts, beginning)
     }
 
-    /// The summary of a copy that begins with further header fields. These must be neither of MIME nor of the ENVELOPE.
+    /// Builds the summary for a copy that has `trace_fields` before its header. These must not include MIME fields or fields of
+    /// the ENVELOPE.
     pub fn summarize(&self, trace_fields: &[u8]) -> ScannedMessage {
         let structure = &self.structure;
         let added = trace_fields.len() as u64;
@@ -203,13 +206,14 @@ impl MessageOutline {
         let is_whole = header.len() as u64 == header_octets;
         let (listed, others) = fields::divide(header, is_whole);
 
-        let mut summary = Vec::with_capacity(USUAL_OCTETS);
+        let mut summary = Vec::with_capacity(INITIAL_CAPACITY);
         summary.push(VERSION);
-        let mut item = Vec::with_capacity(USUAL_OCTETS);
+        let mut item = Vec::with_capacity(INITIAL_CAPACITY);
         let mut add = |item: &[u8]| {
             put_number(item.len() as u64, &mut summary);
             summary.extend_from_slice(item);
         };
+
         envelope::write(&structure.envelope, &mut item);
         add(&item);
         add(&listed);
@@ -220,15 +224,16 @@ impl MessageOutline {
         item.clear();
         sections::write(&structure.parts, added, &mut item);
         add(&item);
+
         ScannedMessage {
             summary,
             is_truncated: structure.is_truncated || !is_whole,
-            thread: thread::of(header),
+            thread: thread::from_header(header),
         }
     }
 }
 
-/// Appends a number, seven bits in each octet, the lowest first.
+/// Appends a number as a varint (LEB128): seven bits in each byte, the lowest bits first.
 fn put_number(mut value: u64, out: &mut Vec<u8>) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
@@ -237,14 +242,14 @@ fn put_number(mut value: u64, out: &mut Vec<u8>) {
     out.push(value as u8);
 }
 
-/// Takes a number from the beginning of `rest`.
+/// Takes a varint (LEB128) from the beginning of `rest`.
 fn take_number(rest: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for shift in (0..u64::BITS).step_by(7) {
-        let (octet, behind) = rest.split_first()?;
+        let (byte, behind) = rest.split_first()?;
         *rest = behind;
-        value |= u64::from(octet & 0x7f) << shift;
-        if *octet < 0x80 {
+        value |= u64::from(byte & 0x7f) << shift;
+        if *byte < 0x80 {
             return Some(value);
         }
     }

@@ -17,20 +17,20 @@ use crate::{
     string::{put, untagged},
 };
 
-/// What has happened to the connection.
+/// The event on the connection that starts a turn of the session.
 #[derive(Clone, Copy, Debug)]
 pub enum ImapInput<'i> {
-    /// It is open, perhaps with TLS.
+    /// The connection has just been opened, with or without TLS.
     Connected(ClientSecurity),
     /// The handshake after STARTTLS has succeeded.
     Secured(ClientSecurity),
-    /// All input that was not consumed yet.
+    /// Data has arrived. The slice holds all input that earlier turns have not consumed.
     Received(&'i [u8]),
-    /// The last output was sent: see [`AfterTurn::Continue`].
+    /// The previous turn's output was sent, and that turn has asked to go on with [`AfterTurn::Continue`].
     Continue,
-    /// Something that the session [watches](Backend::watch) may have changed.
+    /// A mailbox or account that the session [watches](Backend::watch) may have changed.
     Changed,
-    /// The deadline has passed.
+    /// The deadline of the previous turn has passed.
     Timeout,
     /// The session must end, for this reason.
     End(&'i str),
@@ -39,11 +39,11 @@ pub enum ImapInput<'i> {
 /// The result of a turn.
 #[derive(Debug)]
 pub struct ImapOutput {
-    /// How many octets of the input were consumed.
+    /// How many bytes of the input were consumed.
     pub consumed: usize,
-    /// What to send.
+    /// The bytes to send to the client.
     pub octets: Vec<u8>,
-    /// What to do then.
+    /// What the connection must do after it has sent the bytes.
     pub then: AfterTurn,
     /// When [`ImapInput::Timeout`] is due.
     pub deadline: Tick,
@@ -52,7 +52,7 @@ pub struct ImapOutput {
 }
 
 impl ImapServer {
-    /// Handles one input. It waits only for the backend.
+    /// Handles one input, and returns the output for it. The future waits only for the backend, never for the client.
     pub async fn turn(&mut self, input: ImapInput<'_>, now: Tick, backend: &mut dyn Backend) -> ImapOutput {
         let errors = self.errors;
         let mut cx = CommandContext {
@@ -63,6 +63,7 @@ impl ImapServer {
             may_expunge: false,
         };
         let mut consumed = 0;
+
         match input {
             ImapInput::Connected(security) => {
                 cx.session.security = security;
@@ -77,7 +78,7 @@ impl ImapServer {
             _ if cx.session.user.is_none() && now >= cx.session.expires => cx.bye("the log-in took too long"),
             ImapInput::Received(octets) => consumed = receive(&mut cx, octets).await,
             ImapInput::Continue => {}
-            ImapInput::Changed => changed(&mut cx),
+            ImapInput::Changed => report_watched_changes(&mut cx),
             ImapInput::Timeout if now < cx.session.expires => untagged!(cx.out, "OK still here"),
             ImapInput::Timeout => cx.bye("inactive for too long"),
             ImapInput::End(reason) => {
@@ -85,7 +86,8 @@ impl ImapServer {
                 cx.bye(reason);
             }
         }
-        // Before the mailbox is read, so that no change is missed.
+
+        // Start watching before the replies read the mailbox, so that no change in between is missed.
         cx.session.watch(cx.backend);
         let is_complete = replies::write(&mut cx);
         let octets = cx.out;
@@ -94,6 +96,7 @@ impl ImapServer {
         if self.user.is_some() && matches!(input, ImapInput::Received(_) | ImapInput::Continue) {
             self.expires = now + self.settings.idle_timeout;
         }
+
         ImapOutput {
             consumed,
             octets,
@@ -102,9 +105,10 @@ impl ImapServer {
             } else {
                 AfterTurn::Continue
             },
-            deadline: match self.is_idle() {
-                true => self.expires.min(now + self.settings.keepalive),
-                false => self.expires,
+            deadline: if self.is_idle() {
+                self.expires.min(now + self.settings.keepalive)
+            } else {
+                self.expires
             },
             is_malformed: self.errors > errors,
         }
@@ -123,17 +127,18 @@ impl ImapServer {
     }
 }
 
-/// Reads until a command has ended or waits for the client. Returns how many octets were consumed.
+/// Reads until a command has ended or waits for the client. Returns how many bytes were consumed.
 async fn receive(cx: &mut CommandContext<'_>, input: &[u8]) -> usize {
-    let (mut rest, limit) = (input, cx.session.max_line());
+    let mut rest = input;
+    let limit = cx.session.max_line();
     while let Some(frame) = cx.session.reader.read(&mut rest, limit) {
         let completion = match frame {
             Frame::Data(octets) => {
                 append::receive(cx, octets).await;
                 continue;
             }
-            Frame::Line(text, Some(literal)) if !has_message(cx.session, &text) => {
-                if is_acceptable(cx.session, &text, literal) {
+            Frame::Line(text, Some(literal)) if !announces_message(cx.session, &text) => {
+                if fits_line_limit(cx.session, &text, literal) {
                     if literal.is_synchronizing {
                         put!(cx.out, "+ ready\r\n");
                     }
@@ -142,12 +147,12 @@ async fn receive(cx: &mut CommandContext<'_>, input: &[u8]) -> usize {
                 }
                 refuse(cx.session, &text, "[TOOBIG] the literal is too large")
             }
-            Frame::Line(text, _) => line(cx, &text).await,
+            Frame::Line(text, _) => handle_line(cx, &text).await,
             Frame::TooLong(text) => refuse(cx.session, &text, "[TOOBIG] the line is too long"),
         };
         match cx.session.expecting {
             Expecting::RestOfAppend(_) => continue,
-            Expecting::Command => complete(cx, completion),
+            Expecting::Command => complete_command(cx, completion),
             Expecting::SaslResponse | Expecting::Done => {}
         }
         break;
@@ -155,8 +160,9 @@ async fn receive(cx: &mut CommandContext<'_>, input: &[u8]) -> usize {
     input.len() - rest.len()
 }
 
-/// Whether the literal at the end of this text is a message, or a part of one.
-fn has_message(session: &ImapServer, text: &[u8]) -> bool {
+/// Whether the literal at the end of `text` holds a message to append, or a part of one. Such a literal is streamed, not
+/// collected.
+fn announces_message(session: &ImapServer, text: &[u8]) -> bool {
     let rest = if session.is_appending() {
         Some(text)
     } else {
@@ -165,7 +171,7 @@ fn has_message(session: &ImapServer, text: &[u8]) -> bool {
     rest.is_some_and(|rest| !append::ends_before_url(rest))
 }
 
-fn is_acceptable(session: &ImapServer, text: &[u8], literal: Literal) -> bool {
+fn fits_line_limit(session: &ImapServer, text: &[u8], literal: Literal) -> bool {
     literal.size.saturating_add(text.len() as u64) <= session.max_line() as u64
 }
 
@@ -176,7 +182,7 @@ fn refuse(session: &mut ImapServer, text: &[u8], reason: &'static str) -> Comple
     Err(bad(reason))
 }
 
-async fn line(cx: &mut CommandContext<'_>, text: &[u8]) -> Completion {
+async fn handle_line(cx: &mut CommandContext<'_>, text: &[u8]) -> Completion {
     let mut parser = Parser::new(text);
     cx.may_expunge = true;
     match mem::take(&mut cx.session.expecting) {
@@ -193,23 +199,26 @@ async fn line(cx: &mut CommandContext<'_>, text: &[u8]) -> Completion {
 }
 
 /// Queues the end of a command: the changes of the selected mailbox, then the tagged reply.
-fn complete(cx: &mut CommandContext<'_>, completion: Completion) {
+fn complete_command(cx: &mut CommandContext<'_>, completion: Completion) {
     cx.backend.discard_uploads();
-    if let Err(why @ ImapError::Unconfirmed) = completion {
-        return cx.bye(&why.to_string());
+    if let Err(error @ ImapError::Unconfirmed) = completion {
+        return cx.bye(&error.to_string());
     }
+
     let session = &mut *cx.session;
     session.errors = if matches!(completion, Err(ImapError::Bad(_))) {
         session.errors.saturating_add(1)
     } else {
         0
     };
-    // After a crash nothing is read, because that may have been its cause.
+
+    // After a crash, the mailbox is not read for changes, because reading it may have caused the crash.
     if session.selected.is_some() && session.errors == 0 && completion != Err(ImapError::Crashed) {
         session.replies.push_back(QueuedReply::Changes {
             may_expunge: cx.may_expunge,
         });
     }
+
     session.completion = Some(completion);
     if session.user.is_none() && session.errors >= session.settings.max_errors {
         cx.bye("too many malformed commands");
@@ -219,10 +228,11 @@ fn complete(cx: &mut CommandContext<'_>, completion: Completion) {
 }
 
 /// Reports changes between commands: during IDLE, or after NOTIFY.
-fn changed(cx: &mut CommandContext<'_>) {
-    // A restarted session watches nothing yet.
+fn report_watched_changes(cx: &mut CommandContext<'_>) {
+    // Start watching before reading the mailboxes, because a session that was just restarted watches nothing yet.
     cx.session.watch(cx.backend);
     notify::report(cx);
+
     let session = &mut *cx.session;
     let wanted = session
         .notifications

@@ -2,47 +2,51 @@
 
 use base64ct::{Base64Unpadded, Encoding};
 
-/// Encodes a name.
+/// Encodes a mailbox name in modified UTF-7.
 pub fn encode(name: &str) -> String {
     let is_direct = |character| matches!(character, ' '..='~');
-    let (mut encoded, mut rest) = (String::new(), name);
+    let mut encoded = String::new();
+    let mut rest = name;
     while !rest.is_empty() {
         let (direct, behind) =
             rest.split_at(rest.find(|character| !is_direct(character)).unwrap_or(rest.len()));
         let (shifted, behind) = behind.split_at(behind.find(is_direct).unwrap_or(behind.len()));
         encoded += &direct.replace('&', "&-");
         if !shifted.is_empty() {
-            let octets: Vec<u8> = shifted.encode_utf16().flat_map(u16::to_be_bytes).collect();
-            encoded += &format!("&{}-", Base64Unpadded::encode_string(&octets).replace('/', ","));
+            let bytes: Vec<u8> = shifted.encode_utf16().flat_map(u16::to_be_bytes).collect();
+            encoded += &format!("&{}-", Base64Unpadded::encode_string(&bytes).replace('/', ","));
         }
         rest = behind;
     }
     encoded
 }
 
-/// Decodes a name. Only what [`encode`] writes is valid, so that no name has two spellings and none hides a `/`.
+/// Decodes a mailbox name. Only the canonical form that [`encode`] writes is accepted, so that no name has two spellings or hides
+/// a `/`.
 pub fn decode(encoded: &str) -> Option<String> {
     let mut pieces = encoded.split('&');
     let mut name = pieces.next()?.to_owned();
     for piece in pieces {
         let (shifted, direct) = piece.split_once('-')?;
-        let octets = Base64Unpadded::decode_vec(&shifted.replace(',', "/")).ok()?;
-        let units = octets.as_chunks().0.iter().copied().map(u16::from_be_bytes);
+        let bytes = Base64Unpadded::decode_vec(&shifted.replace(',', "/")).ok()?;
+        let units = bytes.as_chunks().0.iter().copied().map(u16::from_be_bytes);
         name.extend(char::decode_utf16(units).flatten());
-        name.extend(shifted.is_empty().then_some('&'));
+        if shifted.is_empty() {
+            name.push('&');
+        }
         name += direct;
     }
     (encode(&name) == encoded).then_some(name)
 }
 
-/// Decodes a name from a client, which may not have encoded it: a level such as `R&D` or `Entwürfe` stands for itself. `None` if a
-/// level has something that looks encoded and is not [valid](decode), because that has two readings.
+/// Decodes a name from a client that may not have encoded it: a level such as `R&D` or `Entwürfe` is taken literally. Returns
+/// `None` if a level looks encoded but is not [valid](decode), because its meaning is then ambiguous.
 pub(crate) fn decode_tolerantly(given: &str) -> Option<String> {
     let looks_encoded = |level: &str| {
         let shifted = level.split('&').skip(1).filter_map(|piece| piece.split_once('-'));
         let mut decoded =
             shifted.flat_map(|(shifted, _)| Base64Unpadded::decode_vec(&shifted.replace(',', "/")));
-        decoded.any(|octets| !octets.is_empty() && octets.len().is_multiple_of(2))
+        decoded.any(|bytes| !bytes.is_empty() && bytes.len().is_multiple_of(2))
     };
 
     let levels = given.split('/').map(|level| match decode(level) {

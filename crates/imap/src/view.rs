@@ -1,4 +1,5 @@
-//! The messages of a mailbox at one MODSEQ, in memory: 40 octets for each. Copies share the chunks that have not changed.
+//! An in-memory view of a mailbox's messages at one MODSEQ, which takes 40 bytes per message. Copies of a view share their
+//! unchanged chunks.
 
 use std::{ops::RangeInclusive, sync::Arc};
 
@@ -9,32 +10,33 @@ use message::{
 
 use crate::numbers::NumberSet;
 
-/// Messages in a chunk.
-const CHUNK: usize = 512;
+/// The most messages in one chunk of a view. A change copies only the chunks that it touches.
+const ROWS_PER_CHUNK: usize = 512;
 
-/// What is listed of a message.
+/// The properties of a message that a mailbox's view keeps in memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageRow {
-    /// Its UID.
+    /// The message's UID in this mailbox.
     pub uid: u32,
-    /// Its number in the search index.
+    /// The message's document number in the full-text index.
     pub document: u32,
-    /// See [`search::id_check`].
+    /// A short check value of the message's id, for lookups in the full-text index. See [`search::id_check`].
     pub id_check: [u8; 3],
-    /// RFC822.SIZE.
+    /// The message's size in bytes (RFC822.SIZE).
     pub size: u32,
-    /// Its system flags.
+    /// The message's system flags, such as `\Seen`.
     pub flags: SystemFlags,
-    /// The numbers of its keywords, if it has any. A pointer to a slice would be twice as large.
+    /// The message's keywords, as indexes into [`MailboxView::keywords`]. This is `Arc<Vec<u8>>` because a pointer to a slice is
+    /// twice as large.
     pub keywords: Option<Arc<Vec<u8>>>,
-    /// The MODSEQ of its last change.
+    /// The MODSEQ of the message's last change.
     pub modseq: u64,
-    /// INTERNALDATE.
+    /// The time at which the message arrived (INTERNALDATE).
     pub internal_date: Timestamp,
 }
 
 impl MessageRow {
-    /// The numbers of its keywords in [`MailboxView::keywords`].
+    /// The message's keywords, as indexes into [`MailboxView::keywords`].
     pub fn keyword_numbers(&self) -> &[u8] {
         self.keywords.as_ref().map_or(&[], |numbers| numbers)
     }
@@ -43,28 +45,28 @@ impl MessageRow {
 /// The counters of a mailbox.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MailboxCounters {
-    /// UIDVALIDITY.
+    /// The mailbox's UIDVALIDITY. A change of it tells clients that their cached UIDs are invalid.
     pub uid_validity: u32,
     /// The UID of the next message.
     pub uid_next: u32,
-    /// The MODSEQ of its last change.
+    /// The MODSEQ of the mailbox's last change.
     pub modseq: u64,
-    /// Messages.
+    /// The number of messages in the mailbox.
     pub messages: u64,
-    /// Messages without `\Seen`.
+    /// The number of messages without `\Seen`.
     pub unseen: u32,
-    /// Messages with `\Deleted`.
+    /// The number of messages with `\Deleted`.
     pub deleted: u32,
-    /// The sum of their sizes.
+    /// The total size of all messages, in bytes.
     pub octets: u64,
 }
 
 /// The messages of a mailbox at one MODSEQ.
 #[derive(Clone, Debug, Default)]
 pub struct MailboxView {
-    /// Its counters.
+    /// The mailbox's counters at the MODSEQ of this view.
     pub counters: MailboxCounters,
-    /// Its keywords.
+    /// The keywords of the mailbox, to which rows refer by index.
     pub keywords: Keywords,
     uids: Arc<NumberSet>,
     chunks: Vec<Arc<RowChunk>>,
@@ -73,9 +75,9 @@ pub struct MailboxView {
 #[derive(Clone, Debug, Default)]
 struct RowChunk {
     rows: Vec<MessageRow>,
-    /// No row has a higher UID, and all rows of the next chunk have.
+    /// An upper bound for the UIDs in this chunk. All UIDs in the next chunk are higher.
     last_uid: u32,
-    /// No row has a higher MODSEQ.
+    /// An upper bound for the MODSEQs in this chunk, with which a search for changes can skip it.
     modseq: u64,
 }
 
@@ -85,19 +87,24 @@ impl MailboxView {
         &self.uids
     }
 
-    /// About how much memory it takes.
+    /// The approximate memory use of the view, in bytes.
     pub fn octets(&self) -> usize {
         self.uids.len() as usize * size_of::<MessageRow>() + self.uids.ranges().len() * size_of::<[u32; 3]>()
     }
 
-    /// Adds a message with a higher UID than all before.
+    /// Adds a message, whose UID must be higher than all UIDs in the view.
     pub fn push(&mut self, row: MessageRow) {
-        if self.chunks.last().is_none_or(|chunk| chunk.rows.len() == CHUNK) {
+        if self
+            .chunks
+            .last()
+            .is_none_or(|chunk| chunk.rows.len() == ROWS_PER_CHUNK)
+        {
             self.chunks.push(Arc::default());
         }
         Arc::make_mut(&mut self.uids).push(row.uid..=row.uid);
         if let Some(chunk) = self.chunks.last_mut().map(Arc::make_mut) {
-            (chunk.last_uid, chunk.modseq) = (row.uid, chunk.modseq.max(row.modseq));
+            chunk.last_uid = row.uid;
+            chunk.modseq = chunk.modseq.max(row.modseq);
             chunk.rows.push(row);
         }
     }
@@ -114,7 +121,7 @@ impl MailboxView {
         }
     }
 
-    /// A copy in which each message has the system flags that a function returns for it.
+    /// A copy of the view in which `flags_of` gives each message's system flags. The count of unseen messages is recomputed.
     #[must_use]
     pub fn with_flags(&self, flags_of: impl Fn(&MessageRow) -> SystemFlags) -> Self {
         let mut view = self.clone();
@@ -130,7 +137,7 @@ impl MailboxView {
         view
     }
 
-    /// Removes messages.
+    /// Removes the messages with these UIDs from the view. The counters are not updated.
     pub fn remove(&mut self, uids: &NumberSet) {
         self.uids = Arc::new(self.uids.without(uids));
         self.chunks.retain_mut(|chunk| {
@@ -191,7 +198,7 @@ impl MailboxView {
             .filter(move |row| row.modseq > modseq)
     }
 
-    /// The flags of a message with the texts of its keywords.
+    /// The flags of a message, with its keywords resolved from indexes to names.
     pub fn flags(&self, row: &MessageRow) -> Flags {
         let numbers = row.keyword_numbers().iter();
         Flags::new(

@@ -1,5 +1,5 @@
-//! The commands of ACL. Identifiers are `anyone`, and the addresses of accounts and groups of the same tenant;
-//! the owner always has all rights. RFC 4314
+//! The commands for access control lists (ACL). An identifier is `anyone`, or the address of an account or group of the same
+//! tenant. The owner of a mailbox always has all rights. RFC 4314
 
 use message::mailbox::Rights;
 
@@ -11,16 +11,18 @@ use crate::{
     string::{astring, put, untagged},
 };
 
-/// SETACL, and without rights DELETEACL.
+/// Handles SETACL, or DELETEACL if `has_rights` is false.
 pub(super) async fn set(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, has_rights: bool) -> Completion {
     let namespace = cx.namespace()?;
-    let (name, identifier) = (args.space()?.text()?, args.space()?.text()?);
+    let name = args.space()?.text()?;
+    let identifier = args.space()?.text()?;
     let letters = if has_rights {
         args.space()?.text()?
     } else {
         String::new()
     };
     args.end()?;
+
     let rights =
         Rights::parse(letters.strip_prefix(['+', '-']).unwrap_or(&letters)).ok_or(bad("unknown right"))?;
     let (remove, add) = match letters.chars().next() {
@@ -53,12 +55,20 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
     let namespace = cx.namespace()?;
     let name = args.space()?.text()?;
     args.end()?;
+
     let found = namespace.find(&name, Rights::ADMINISTER)?;
-    let (name, acl) = (namespace.encode(&found.name), cx.backend.acl(found.info.mailbox)?);
+    let name = namespace.encode(&found.name);
+    let acl = cx.backend.acl(found.info.mailbox)?;
     put!(cx.out, "* ACL ", name);
     for (account, rights) in [(found.info.mailbox.owner, Rights::ALL)].into_iter().chain(acl) {
         if let Some(address) = cx.backend.identifier(account) {
-            put!(cx.out, " ", astring(&address), " ", astring(&letters(rights)));
+            put!(
+                cx.out,
+                " ",
+                astring(&address),
+                " ",
+                astring(&format_rights(rights))
+            );
         }
     }
     put!(cx.out, "\r\n");
@@ -67,11 +77,13 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
 
 pub(super) fn list_rights(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     let namespace = cx.namespace()?;
-    let (name, identifier) = (args.space()?.text()?, args.space()?.text()?);
+    let name = args.space()?.text()?;
+    let identifier = args.space()?.text()?;
     args.end()?;
+
     let found = namespace.find(&name, Rights::ADMINISTER)?;
     let rights = match cx.backend.grantee(&identifier) {
-        Some(account) if account == found.info.mailbox.owner => &letters(Rights::ALL),
+        Some(account) if account == found.info.mailbox.owner => &format_rights(Rights::ALL),
         Some(_) => "\"\" l r s w i p k x t e a c d",
         None => "\"\"",
     };
@@ -84,24 +96,26 @@ pub(super) fn my_rights(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     let namespace = cx.namespace()?;
     let name = args.space()?.text()?;
     args.end()?;
-    // RFC 4314 §4: any of these rights is enough.
-    let others = [
+
+    // MYRIGHTS is allowed with the right to look up or read the mailbox, or with any of the following rights. RFC 4314 §4
+    let mut found = namespace.find(&name, Rights::NONE);
+    for right in [
         Rights::INSERT,
         Rights::CREATE,
         Rights::DELETE_MAILBOX,
         Rights::ADMINISTER,
-    ]
-    .into_iter();
-    let found = others.fold(namespace.find(&name, Rights::NONE), |found, right| {
-        found.or_else(|_| namespace.find(&name, right))
-    })?;
+    ] {
+        found = found.or_else(|_| namespace.find(&name, right));
+    }
+    let found = found?;
+
     let name = namespace.encode(&found.name);
-    untagged!(cx.out, "MYRIGHTS {name} {}", letters(found.rights));
+    untagged!(cx.out, "MYRIGHTS {name} {}", format_rights(found.rights));
     COMPLETED
 }
 
-/// With the two letters for clients of RFC 2086. RFC 4314 §2.1.1
-fn letters(rights: Rights) -> String {
+/// Formats rights as letters, and adds the obsolete letters `c` and `d` for clients of RFC 2086. RFC 4314 §2.1.1
+fn format_rights(rights: Rights) -> String {
     let implied = ["c", "d"]
         .into_iter()
         .filter(|letter| Rights::parse(letter).is_some_and(|members| rights.has_any(members)));

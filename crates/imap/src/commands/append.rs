@@ -1,4 +1,4 @@
-//! APPEND with one or several messages, also of parts, and REPLACE. RFC 9051 §6.3.12, RFC 3502, RFC 4469, RFC 8508
+//! APPEND and REPLACE, including MULTIAPPEND and CATENATE. RFC 9051 §6.3.12, RFC 3502, RFC 4469, RFC 8508
 //!
 //! The command runs when its first literal is announced. Messages stream to the backend, and are committed together at the end.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use message::mailbox::{Flags, Rights};
 use parking_lot::Mutex;
 
-use super::copy::REMOVING;
+use super::copy::RIGHTS_TO_REMOVE;
 use crate::{
     backend::MailboxRef,
     context::{COMPLETED, CommandContext, Completion},
@@ -15,7 +15,7 @@ use crate::{
     failure::{ImapError, Result, bad, no},
     fetch::url::UrlReader,
     flags,
-    namespace::require,
+    namespace::require_rights,
     numbers::{NumberSet, SequenceSet},
     parser::Parser,
     reader::Literal,
@@ -24,23 +24,23 @@ use crate::{
     string::{put, untagged},
 };
 
-/// URLs of one command.
+/// The most CATENATE URLs in one command.
 const MAX_URLS: u32 = 256;
 
-/// What comes next in the command.
+/// The next element that the parser of APPEND expects.
 enum Next {
-    /// The flags and the date of a message.
+    /// The optional flags and date with which a message begins.
     Message,
-    /// A URL or a text of CATENATE.
+    /// A part of CATENATE: either `URL` or `TEXT`.
     Part,
-    /// What follows a literal or a URL.
+    /// The input after a literal or a URL: a further part, a further message, or the end of the command.
     AfterPart,
-    /// The literal that was announced.
+    /// The content of the literal that the client has just announced.
     Literal,
     End,
 }
 
-/// What follows the mailbox, if a command is one of these and complete up to there.
+/// If `text` is an APPEND or REPLACE command that is complete up to its mailbox name, returns the text after that name.
 pub(crate) fn after_mailbox(text: &[u8]) -> Option<&[u8]> {
     let mut args = Parser::new(text);
     args.tag().ok()?;
@@ -54,24 +54,31 @@ pub(crate) fn after_mailbox(text: &[u8]) -> Option<&[u8]> {
 
 /// Whether the literal that is announced at the end of these arguments is a URL.
 pub(crate) fn ends_before_url(arguments: &[u8]) -> bool {
-    let mut words = arguments.rsplit(|octet| matches!(octet, b' ' | b'('));
+    let mut words = arguments.rsplit(|byte| matches!(byte, b' ' | b'('));
     let before_literal = words.next().and_then(|_| words.find(|word| !word.is_empty()));
     before_literal.is_some_and(|word| word.eq_ignore_ascii_case(b"URL"))
 }
 
 pub(super) async fn append(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.authenticated()?;
+    cx.session.require_authenticated()?;
     begin(cx, args, None).await
 }
 
 pub(super) async fn replace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    let mailbox = cx.session.selected()?.mailbox;
-    let number = (!args.space()?.accept("*"))
-        .then(|| args.positive())
-        .transpose()?;
-    require(cx.rights()?, REMOVING)?;
-    let uid = cx.messages(&SequenceSet::Ranges(vec![[number; 2]]))?.last();
-    // After a crash, this command itself may have removed the message.
+    let mailbox = cx.session.require_selected()?.mailbox;
+    let number = if args.space()?.accept("*") {
+        None
+    } else {
+        Some(args.positive()?)
+    };
+
+    require_rights(cx.selected_rights()?, RIGHTS_TO_REMOVE)?;
+    let uid = cx
+        .resolve_to_uids(&SequenceSet::Ranges(vec![[number; 2]]))?
+        .last();
+
+    // In a turn that is repeated after a crash, this command itself may already have removed the message, so trust the client's
+    // UID.
     let uid = uid.or(number.filter(|_| cx.by_uid && cx.session.has_crashed));
     begin(cx, args, Some((mailbox, uid.ok_or(no("no such message"))?))).await
 }
@@ -91,7 +98,7 @@ async fn begin(
         rights: to.rights,
         replaced,
         messages: 0,
-        repair: Arc::new(Mutex::new(MessageRepair::of_text())),
+        repair: Arc::new(Mutex::new(MessageRepair::for_text())),
         size: 0,
         is_catenated: false,
         urls: 0,
@@ -100,16 +107,16 @@ async fn begin(
         is_binary: false,
         failure: None,
     };
-    proceed(cx, args, Box::new(appending), Next::Message).await
+    run_to_next_literal(cx, args, Box::new(appending), Next::Message).await
 }
 
-/// Handles a piece of a literal.
-pub(crate) async fn receive(cx: &mut CommandContext<'_>, octets: &[u8]) {
+/// Uploads a piece of a message literal. A failure is remembered, and reported after the literal.
+pub(crate) async fn receive(cx: &mut CommandContext<'_>, bytes: &[u8]) {
     let Expecting::RestOfAppend(mut appending) = std::mem::take(&mut cx.session.expecting) else {
         return;
     };
     if appending.failure.is_none() {
-        appending.failure = upload(cx, &appending, Some(octets)).await.err();
+        appending.failure = upload(cx, &appending, Some(bytes)).await.err();
     }
     cx.session.expecting = Expecting::RestOfAppend(appending);
 }
@@ -120,17 +127,17 @@ pub(crate) async fn after_literal(
     args: &mut Parser<'_>,
     appending: Box<Appending>,
 ) -> Completion {
-    if let Some(why) = appending.failure {
-        return Err(why);
+    if let Some(error) = appending.failure {
+        return Err(error);
     }
     if appending.is_utf8 {
         args.require(")")?;
     }
-    proceed(cx, args, appending, Next::AfterPart).await
+    run_to_next_literal(cx, args, appending, Next::AfterPart).await
 }
 
 /// Runs the command up to its next literal, or to its end.
-async fn proceed(
+async fn run_to_next_literal(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
     mut appending: Box<Appending>,
@@ -165,35 +172,36 @@ fn begin_message(
         Flags::default()
     };
     let flags = flags::allowed(&flags, appending.rights);
-    let date = args
-        .is_at(" \"")
-        .then(|| date::parse_date_time(&args.space()?.text()?).ok_or(bad("invalid date")));
-    let date = date.transpose()?;
+    let mut date = None;
+    if args.is_at(" \"") {
+        let text = args.space()?.text()?;
+        date = Some(date::parse_date_time(&text).ok_or(bad("invalid date"))?);
+    }
 
     appending.messages += 1;
     appending.size = 0;
     appending.is_catenated = args.space()?.accept("CATENATE (");
     if appending.is_catenated {
-        appending.repair = Arc::new(Mutex::new(MessageRepair::of_binary()));
+        appending.repair = Arc::new(Mutex::new(MessageRepair::for_binary()));
         cx.backend.begin_upload(0, flags, date)?;
         return Ok(Next::Part);
     }
 
-    let literal = announcement(cx, args, appending)?;
+    let literal = parse_literal_announcement(cx, args, appending)?;
     if literal.size == 0 {
         return Err(no("the message is empty"));
     }
     appending.repair = Arc::new(Mutex::new(if appending.is_binary {
-        MessageRepair::of_binary()
+        MessageRepair::for_binary()
     } else {
-        MessageRepair::of_text()
+        MessageRepair::for_text()
     }));
     cx.backend.begin_upload(literal.size, flags, date)?;
-    Ok(invite(cx, literal))
+    Ok(request_literal(cx, literal))
 }
 
 /// Reads the announcement of a literal, which ends the line.
-fn announcement(
+fn parse_literal_announcement(
     cx: &CommandContext<'_>,
     args: &mut Parser<'_>,
     appending: &mut Appending,
@@ -205,14 +213,14 @@ fn announcement(
         return Err(bad("expected the end of the line"));
     }
 
-    grow(cx, appending, size)?;
+    add_to_message_size(cx, appending, size)?;
     Ok(Literal {
         size,
         is_synchronizing,
     })
 }
 
-fn invite(cx: &mut CommandContext<'_>, literal: Literal) -> Next {
+fn request_literal(cx: &mut CommandContext<'_>, literal: Literal) -> Next {
     if literal.is_synchronizing {
         put!(cx.out, "+ ready\r\n");
     }
@@ -220,7 +228,7 @@ fn invite(cx: &mut CommandContext<'_>, literal: Literal) -> Next {
     Next::Literal
 }
 
-fn grow(cx: &CommandContext<'_>, appending: &mut Appending, size: u64) -> Result<()> {
+fn add_to_message_size(cx: &CommandContext<'_>, appending: &mut Appending, size: u64) -> Result<()> {
     appending.size = appending.size.saturating_add(size);
     if appending.size > cx.session.settings.max_message {
         return Err(no("[TOOBIG] the message is too large"));
@@ -235,21 +243,23 @@ async fn catenate(
     appending: &mut Appending,
 ) -> Result<Next> {
     if args.accept("TEXT ") || args.is_at("UTF8 (") {
-        let literal = announcement(cx, args, appending)?;
-        return Ok(invite(cx, literal));
+        let literal = parse_literal_announcement(cx, args, appending)?;
+        return Ok(request_literal(cx, literal));
     }
     if !args.accept("URL ") {
         return Err(bad("expected TEXT or URL"));
     }
     let url = args.astring()?;
-    // Only the outcome is looked up then, and REPLACE may have removed the source.
+
+    // A turn that is repeated after a crash only looks up the outcome of the command. Do not read the URL, whose message REPLACE
+    // may already have removed.
     if cx.session.has_crashed {
         return Ok(Next::AfterPart);
     }
 
-    // A short command must not make the server write more than a large message would.
-    let mut source = UrlReader::open(cx, &url)?;
-    grow(cx, appending, source.size())?;
+    // Limit the data that URLs copy, so that a short command cannot make the server write more than a large message would.
+    let mut source = UrlReader::open(cx.namespace()?, cx.session.mailbox(), &url)?;
+    add_to_message_size(cx, appending, source.size())?;
     appending.urls += 1;
     appending.copied += source.size();
     if appending.urls > MAX_URLS || appending.copied > cx.session.settings.max_message {
@@ -259,30 +269,31 @@ async fn catenate(
     }
 
     appending.is_binary = false;
-    while let Some(octets) = source.read(cx.backend)? {
-        upload(cx, appending, Some(&octets)).await?;
+    while let Some(bytes) = source.read(cx.backend)? {
+        upload(cx, appending, Some(&bytes)).await?;
     }
     Ok(Next::AfterPart)
 }
 
-/// Repairs the next bytes of the message, or its end, and passes them on.
-async fn upload(cx: &mut CommandContext<'_>, appending: &Appending, octets: Option<&[u8]>) -> Result<()> {
-    // The repair has had these bytes before. The message is committed or lost, which the backend knows.
+/// Repairs the next bytes of the message, and passes them to the backend. `None` marks the end of the message.
+async fn upload(cx: &mut CommandContext<'_>, appending: &Appending, bytes: Option<&[u8]>) -> Result<()> {
+    // After a crash, the repair filter has already seen these bytes. The message is either committed or lost, and the backend
+    // knows which.
     if cx.session.has_crashed {
         return Ok(());
     }
 
     let repaired = {
         let mut repair = appending.repair.lock();
-        match octets {
-            Some(octets) => repair.feed(octets),
+        match bytes {
+            Some(bytes) => repair.feed(bytes),
             None => repair.finish(),
         }
     };
     let repaired =
-        repaired.map_err(|why| no(format!("[UNKNOWN-CTE] cannot encode the binary parts: {why}")))?;
+        repaired.map_err(|error| no(format!("[UNKNOWN-CTE] cannot encode the binary parts: {error}")))?;
 
-    // RFC 3516 §4.4. Clients without BINARY could not read such a part.
+    // Refuse NUL outside of a binary MIME part, because clients without BINARY could not read such a message. RFC 3516 §4.4
     if appending.is_binary && repaired.contains(&0) {
         return Err(no(
             "[UNKNOWN-CTE] binary data must be in a MIME part with the encoding binary",
@@ -314,20 +325,24 @@ async fn commit(cx: &mut CommandContext<'_>, appending: &Appending) -> Completio
         messages,
         ..
     } = *appending;
-    // They may have been withdrawn during the upload.
+
+    // Check the rights again, because they may have been withdrawn during the upload.
     let rights = cx.namespace()?.rights(to)?;
-    require(rights, Rights::INSERT)?;
+    require_rights(rights, Rights::INSERT)?;
     if replaced.is_some() {
-        require(cx.rights()?, REMOVING)?;
+        require_rights(cx.selected_rights()?, RIGHTS_TO_REMOVE)?;
     }
+
     let (uid_validity, first) = cx
         .backend
         .append(to, messages, replaced)
         .await
         .map_err(ImapError::suggest_create)?;
+
     if !rights.has(Rights::READ) {
         return COMPLETED;
     }
+
     let code = format!(
         "[APPENDUID {uid_validity} {}]",
         NumberSet::of_ranges(std::iter::once(first..=first + (messages - 1)))

@@ -15,28 +15,34 @@ use crate::{
 };
 
 pub(super) async fn login(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.not_authenticated()?;
+    cx.session.require_not_authenticated()?;
     let name = args.space()?.text()?;
     let password = Secret::new(args.space()?.astring()?.into_owned());
     args.end()?;
+
     if !capability::offers_login(cx.session) {
-        return Err(refusal(LineError::TlsRequired));
+        return Err(sasl_line_error(LineError::TlsRequired));
     }
     let request = LoginRequest::Password {
         command: "LOGIN",
         name,
         password,
     };
-    step(cx, request).await
+    run_login_step(cx, request).await
 }
 
 pub(super) async fn authenticate(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.not_authenticated()?;
+    cx.session.require_not_authenticated()?;
     let name = args.space()?.atom()?;
-    let initial = args.accept(" ").then(|| args.rest().trim_ascii_end());
+    let initial = if args.accept(" ") {
+        Some(args.rest().trim_ascii_end())
+    } else {
+        None
+    };
+
     let mechanisms = &cx.session.settings.mechanisms;
     let request = mechanisms.begin(cx.session.security, name.as_bytes(), initial);
-    step(cx, request.map_err(refusal)?).await
+    run_login_step(cx, request.map_err(sasl_line_error)?).await
 }
 
 /// Handles the response to a challenge.
@@ -44,11 +50,11 @@ pub(crate) async fn respond(cx: &mut CommandContext<'_>, line: &[u8]) -> Complet
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);
     }
-    let response = lines::parse_response(line).map_err(refusal)?;
-    step(cx, LoginRequest::Response(response)).await
+    let response = lines::parse_response(line).map_err(sasl_line_error)?;
+    run_login_step(cx, LoginRequest::Response(response)).await
 }
 
-async fn step(cx: &mut CommandContext<'_>, request: LoginRequest) -> Completion {
+async fn run_login_step(cx: &mut CommandContext<'_>, request: LoginRequest) -> Completion {
     match cx.backend.log_in(request).await {
         LoginStep::Challenge(challenge) => {
             put!(cx.out, "+ ", lines::encode_challenge(&challenge), "\r\n");
@@ -69,7 +75,7 @@ async fn step(cx: &mut CommandContext<'_>, request: LoginRequest) -> Completion 
     }
 }
 
-fn refusal(error: LineError) -> ImapError {
+fn sasl_line_error(error: LineError) -> ImapError {
     match error {
         LineError::UnknownMechanism => no("this mechanism is not supported"),
         LineError::TlsRequired => no("[PRIVACYREQUIRED] use TLS to log in"),

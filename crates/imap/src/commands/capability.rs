@@ -9,7 +9,7 @@ use crate::{
     string::untagged,
 };
 
-/// All of them are also named before the log-in, because some clients do not ask again.
+/// The extensions that are always offered. They are all listed before the login too, because some clients do not ask again.
 const EXTENSIONS: &str = "IMAP4rev1 IMAP4rev2 ACL BINARY CATENATE CHILDREN COMPRESS=DEFLATE CONDSTORE CREATE-SPECIAL-USE ENABLE \
     ESEARCH ESORT ID IDLE LIST-EXTENDED LIST-STATUS METADATA MOVE MULTIAPPEND NAMESPACE NOTIFY OBJECTID PARTIAL PREVIEW QRESYNC \
     QUOTA QUOTA=RES-MESSAGE QUOTA=RES-STORAGE REPLACE RIGHTS=texk SASL-IR SAVEDATE SEARCHRES SORT SORT=DISPLAY SPECIAL-USE \
@@ -17,14 +17,17 @@ const EXTENSIONS: &str = "IMAP4rev1 IMAP4rev2 ACL BINARY CATENATE CHILDREN COMPR
 
 pub(super) fn capability(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     args.end()?;
+
     untagged!(cx.out, "{}", list(cx.session));
     COMPLETED
 }
 
-/// `CAPABILITY` and the capabilities of this moment.
+/// The word `CAPABILITY`, followed by the capabilities in the session's current state.
 pub(crate) fn list(session: &ImapServer) -> String {
     let settings = &session.settings;
-    // Only users may send large literals unasked. A server names one of the two. RFC 7888 §5
+
+    // Only logged-in users may send large literals without waiting for a continuation request (LITERAL+). A server must not offer
+    // both LITERAL+ and LITERAL-. RFC 7888 §5
     let literals = if session.user.is_some() {
         "LITERAL+"
     } else {
@@ -34,15 +37,18 @@ pub(crate) fn list(session: &ImapServer) -> String {
         "CAPABILITY {EXTENSIONS} {literals} APPENDLIMIT={}",
         settings.max_message
     );
+
     if session.user.is_none() {
-        list.extend(offers_starttls(session).then_some(" STARTTLS"));
-        list.extend((!offers_login(session)).then_some(" LOGINDISABLED"));
-        list.extend(
-            settings
-                .mechanisms
-                .offered(session.security)
-                .flat_map(|mechanism| [" AUTH=", mechanism.name()]),
-        );
+        if offers_starttls(session) {
+            list.push_str(" STARTTLS");
+        }
+        if !offers_login(session) {
+            list.push_str(" LOGINDISABLED");
+        }
+        for mechanism in settings.mechanisms.offered(session.security) {
+            list.push_str(" AUTH=");
+            list.push_str(mechanism.name());
+        }
     }
     list
 }
@@ -56,7 +62,7 @@ pub(super) fn offers_login(session: &ImapServer) -> bool {
     mechanisms.offers(session.security, Mechanism::Plain)
 }
 
-/// What the client tells about itself is not used, so it may have any form.
+/// Handles ID. The client's description of itself is not used, so it is not parsed and may have any form.
 pub(super) fn id(cx: &mut CommandContext<'_>) -> Completion {
     untagged!(cx.out, r#"ID ("name" "Angarium")"#);
     COMPLETED

@@ -10,25 +10,28 @@ use crate::{
 
 pub(super) fn noop(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     args.end()?;
+
     notify::report(cx);
     COMPLETED
 }
 
-/// Every change is durable already.
+/// Handles CHECK like NOOP: there is nothing to flush, because every change is already durable.
 pub(super) fn check(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.selected()?;
+    cx.session.require_selected()?;
     noop(cx, args)
 }
 
 pub(super) fn logout(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     args.end()?;
+
     cx.bye("logging out");
     COMPLETED
 }
 
 pub(super) fn starttls(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.not_authenticated()?;
+    cx.session.require_not_authenticated()?;
     args.end()?;
+
     if !capability::offers_starttls(cx.session) {
         return Err(bad("STARTTLS is not available"));
     }
@@ -37,7 +40,7 @@ pub(super) fn starttls(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Co
 }
 
 pub(super) fn compress(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.authenticated()?;
+    cx.session.require_authenticated()?;
     args.space()?.require("DEFLATE")?.end()?;
     if std::mem::replace(&mut cx.session.enabled.compress, true) {
         return Err(no("[COMPRESSIONACTIVE] the connection is compressed already"));

@@ -1,4 +1,4 @@
-//! DELETE. Children stay, and the name is then listed as `\Noselect`. RFC 9051 §6.3.5
+//! The command DELETE. The children of a deleted mailbox stay, and its name is then listed as `\Noselect`. RFC 9051 §6.3.5
 
 use message::mailbox::Rights;
 
@@ -13,6 +13,7 @@ pub(super) async fn delete(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -
     let namespace = cx.namespace()?;
     let name = args.space()?.text()?;
     args.end()?;
+
     let info = namespace.find(&name, Rights::DELETE_MAILBOX)?.info;
     let mailbox = info.mailbox;
     cx.backend.change(ListChange::Delete(info)).await?;

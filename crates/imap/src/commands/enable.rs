@@ -1,4 +1,4 @@
-//! ENABLE. RFC 9051 §6.3.1
+//! The command ENABLE, with which a client turns on IMAP4rev2, UTF8=ACCEPT, CONDSTORE or QRESYNC. RFC 9051 §6.3.1
 
 use std::mem;
 
@@ -9,12 +9,13 @@ use crate::{
 };
 
 pub(super) fn enable(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.authenticated()?;
+    cx.session.require_authenticated()?;
     let mut names = Vec::new();
     while args.accept(" ") {
         names.push(args.atom()?);
     }
     args.end()?;
+
     let mut enabled = cx.session.enabled;
     put!(cx.out, "* ENABLED");
     for name in names {
@@ -30,6 +31,7 @@ pub(super) fn enable(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
         }
     }
     put!(cx.out, "\r\n");
+
     enabled.condstore |= enabled.qresync;
     if enabled.condstore {
         cx.enable_condstore();

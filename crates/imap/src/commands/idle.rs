@@ -1,4 +1,5 @@
-//! IDLE. RFC 9051 §6.3.13
+//! The command IDLE, during which the server reports changes of the selected mailbox until the client sends DONE.
+//! RFC 9051 §6.3.13
 
 use crate::{
     context::{COMPLETED, CommandContext, Completion},
@@ -8,8 +9,9 @@ use crate::{
 };
 
 pub(super) fn idle(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.authenticated()?;
+    cx.session.require_authenticated()?;
     args.end()?;
+
     put!(cx.out, "+ idling\r\n");
     cx.session.expecting = Expecting::Done;
     if cx.session.selected.is_some() {

@@ -7,13 +7,14 @@ use crate::{
     context::{COMPLETED, CommandContext, Completion},
     failure::{ImapError, Result},
     list::{ListCommand, ListReplies, ListRequest},
+    namespace::Namespace,
     parser::Parser,
     session::QueuedReply,
     string::untagged,
 };
 
-/// Names that are matched and written in one turn.
-const BATCH: usize = 128;
+/// How many mailbox names LIST matches and writes in one turn of the session.
+const NAMES_PER_TURN: usize = 128;
 
 pub(super) fn list(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, command: ListCommand) -> Completion {
     let namespace = cx.namespace()?;
@@ -23,6 +24,7 @@ pub(super) fn list(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, command: 
         untagged!(cx.out, r#"{} (\Noselect) {separator} """#, request.name());
         return COMPLETED;
     }
+
     request.is_extended |= cx.session.enabled.rev2 && command == ListCommand::List;
     let replies = Arc::new(ListReplies::new(request, &namespace)?);
     cx.session
@@ -31,12 +33,12 @@ pub(super) fn list(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, command: 
     COMPLETED
 }
 
-/// Writes the replies for the next names after `done`, and returns whether that was all.
+/// Writes the LIST replies for the next batch of names, starting at index `done`. Returns whether all names are written.
 pub(crate) fn write(cx: &mut CommandContext<'_>, replies: &ListReplies, done: &mut usize) -> Result<bool> {
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);
     }
-    for entry in replies.entries.iter().skip(*done).take(BATCH) {
+    for entry in replies.entries.iter().skip(*done).take(NAMES_PER_TURN) {
         let Some((line, mailbox)) = replies.reply(&cx.namespace()?, entry) else {
             continue;
         };
@@ -46,7 +48,8 @@ pub(crate) fn write(cx: &mut CommandContext<'_>, replies: &ListReplies, done: &m
             Some(written) => written?,
         }
     }
-    *done += BATCH;
+
+    *done += NAMES_PER_TURN;
     Ok(*done >= replies.entries.len())
 }
 
@@ -55,27 +58,30 @@ pub(super) fn namespace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     args.end()?;
 
     let naming = cx.backend.naming();
-    let entry = |prefix: &str| {
-        let prefix = if prefix.is_empty() {
-            String::new()
-        } else {
-            format!("{prefix}/")
-        };
-        // NAMESPACE has strings, not atoms.
-        let encoded = namespace.encode_shown(&prefix);
-        let quote = if encoded.starts_with(['"', '{']) { "" } else { "\"" };
-        format!("(({quote}{encoded}{quote} {}))", namespace.separator())
-    };
     let public = match cx.backend.public_owner() {
-        Some(_) => entry(&naming.public),
+        Some(_) => format_namespace(namespace, &naming.public),
         None => "NIL".to_owned(),
     };
 
     let line = format!(
         "NAMESPACE {} {} {public}",
-        entry(&naming.personal),
-        entry(&naming.shared)
+        format_namespace(namespace, &naming.personal),
+        format_namespace(namespace, &naming.shared)
     );
     untagged!(cx.out, "{line}");
     COMPLETED
+}
+
+/// One entry of the NAMESPACE reply: a prefix and the hierarchy separator. RFC 2342 §5
+fn format_namespace(namespace: Namespace<'_>, prefix: &str) -> String {
+    let prefix = if prefix.is_empty() {
+        String::new()
+    } else {
+        format!("{prefix}/")
+    };
+
+    // The grammar of NAMESPACE allows only strings, so a prefix that was encoded as an atom needs quotes.
+    let encoded = namespace.encode_shown(&prefix);
+    let quote = if encoded.starts_with(['"', '{']) { "" } else { "\"" };
+    format!("(({quote}{encoded}{quote} {}))", namespace.separator())
 }

@@ -9,9 +9,9 @@ use crate::{
     backend::ListChange,
     context::{COMPLETED, CommandContext, Completion},
     failure::{Result, bad, no},
-    namespace::{Namespace, VisibleMailbox, parents, parse_special_use, require},
+    namespace::{Namespace, VisibleMailbox, parents, parse_special_use, require_rights},
     parser::Parser,
-    string::{astring, put, separate, string},
+    string::{astring, put, separate_item, string},
 };
 
 /// The entry for the special use of a mailbox. RFC 6154 §4
@@ -19,7 +19,8 @@ const SPECIAL_USE: &str = "/private/specialuse";
 
 pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     let namespace = cx.namespace()?;
-    let (mut max_size, mut depth) = (usize::MAX, 0);
+    let mut max_size = usize::MAX;
+    let mut depth = 0;
     let mut option = |option: &str, args: &mut Parser<'_>| {
         match option {
             "MAXSIZE" => max_size = args.space()?.number()?,
@@ -32,20 +33,21 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
     };
     args.options(&mut option)?;
     let name = args.space()?.text()?;
-    // The examples of the RFC have the options here, and clients follow them.
+
+    // Also accept options after the mailbox name: the examples in RFC 5464 put them there, and clients follow those examples.
     if args.is_at(" (MAXSIZE ") || args.is_at(" (DEPTH ") {
         args.options(&mut option)?;
     }
-    let wanted = args.space()?.one_or_list(entry_name)?;
+    let wanted = args.space()?.one_or_list(parse_entry_name)?;
     args.end()?;
 
-    let found = find(namespace, &name)?;
+    let found = find_mailbox(namespace, &name)?;
     let mut stored = namespace.metadata(found.as_ref().map(|found| found.info.mailbox))?;
-    stored.extend(
-        found
-            .as_ref()
-            .and_then(|found| Some((SPECIAL_USE.to_owned(), found.special_use?.into()))),
-    );
+    if let Some(special_use) = found.as_ref().and_then(|found| found.special_use) {
+        stored.push((SPECIAL_USE.to_owned(), special_use.into()));
+    }
+
+    // Without DEPTH, a requested entry that does not exist is returned as NIL. With DEPTH, entries below a requested name match too.
     let mut entries: BTreeMap<&str, Option<&Bytes>> = wanted
         .iter()
         .filter(|_| depth == 0)
@@ -57,16 +59,19 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
             entries.insert(name, Some(value));
         }
     }
+
+    // Leave out values above MAXSIZE. The tagged reply then gives the size of the longest.
     let longest = entries.values().flatten().map(|value| value.len()).max();
     entries.retain(|_, value| value.is_none_or(|value| value.len() <= max_size));
     if !entries.is_empty() {
         let name = namespace.encode(found.as_ref().map_or("", |found| &found.name));
         put!(cx.out, "* METADATA ", name, " (");
-        entries
-            .into_iter()
-            .for_each(|(name, value)| write_entry(name, value, &mut cx.out));
+        for (name, value) in entries {
+            write_entry(name, value, &mut cx.out);
+        }
         put!(cx.out, ")\r\n");
     }
+
     match longest.filter(|longest| *longest > max_size) {
         Some(longest) => Ok(format!("[METADATA LONGENTRIES {longest}] completed").into()),
         None => COMPLETED,
@@ -74,7 +79,7 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
 }
 
 fn write_entry(name: &str, value: Option<&Bytes>, out: &mut Vec<u8>) {
-    separate(out);
+    separate_item(out);
     put!(*out, astring(name), " ");
     match value {
         None => put!(*out, "NIL"),
@@ -87,7 +92,7 @@ pub(super) async fn set(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     let namespace = cx.namespace()?;
     let name = args.space()?.text()?;
     let mut entries = args.require(" (")?.separated(" ", |args| {
-        let name = entry_name(args)?;
+        let name = parse_entry_name(args)?;
         if parents(&name).count() < 2 {
             return Err(bad("invalid entry name"));
         }
@@ -100,13 +105,14 @@ pub(super) async fn set(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     })?;
     args.require(")")?.end()?;
 
-    let found = find(namespace, &name)?;
+    let found = find_mailbox(namespace, &name)?;
     if entries.iter().any(|(name, _)| name.starts_with("/shared")) {
-        require(
+        require_rights(
             found.as_ref().map_or(Rights::NONE, |found| found.rights),
             Rights::WRITE,
         )?;
     }
+
     let mailbox = found.map(|found| found.info.mailbox);
     let special_use = match entries.extract_if(.., |(name, _)| name == SPECIAL_USE).last() {
         None => None,
@@ -119,6 +125,7 @@ pub(super) async fn set(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
                 .transpose()?,
         ),
     };
+
     cx.backend
         .change(ListChange::Metadata {
             mailbox,
@@ -129,14 +136,16 @@ pub(super) async fn set(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     COMPLETED
 }
 
-fn find(namespace: Namespace<'_>, name: &str) -> Result<Option<VisibleMailbox>> {
-    (!name.is_empty())
-        .then(|| namespace.find(name, Rights::LOOKUP.with(Rights::READ)))
-        .transpose()
+/// Finds the mailbox that a METADATA command names. The empty name stands for the server, and gives `None`.
+fn find_mailbox(namespace: Namespace<'_>, name: &str) -> Result<Option<VisibleMailbox>> {
+    if name.is_empty() {
+        return Ok(None);
+    }
+    namespace.find(name, Rights::LOOKUP.with(Rights::READ)).map(Some)
 }
 
-/// The name of an entry, in lower case. RFC 5464 §3.2
-fn entry_name(args: &mut Parser<'_>) -> Result<String> {
+/// Parses the name of a METADATA entry, and converts it to lower case. RFC 5464 §3.2
+fn parse_entry_name(args: &mut Parser<'_>) -> Result<String> {
     let name = args.text()?.to_ascii_lowercase();
     let mut levels = name.split('/');
     let is_valid = matches!(
@@ -145,6 +154,10 @@ fn entry_name(args: &mut Parser<'_>) -> Result<String> {
     ) && levels.all(|level| !level.is_empty())
         && name
             .bytes()
-            .all(|octet| matches!(octet, b' '..=b'~') && !matches!(octet, b'*' | b'%'));
-    is_valid.then_some(name).ok_or(bad("invalid entry name"))
+            .all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'*' | b'%'));
+
+    if !is_valid {
+        return Err(bad("invalid entry name"));
+    }
+    Ok(name)
 }

@@ -1,4 +1,4 @@
-//! NOTIFY. RFC 5465
+//! The command NOTIFY, with which a client chooses the mailboxes and events that the server reports unasked. RFC 5465
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -12,7 +12,7 @@ use crate::{
     string::{put, untagged},
 };
 
-/// Groups of mailboxes in one command.
+/// The most groups of mailboxes in one NOTIFY command.
 const MAX_FILTERS: usize = 64;
 
 pub(super) fn notify(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
@@ -22,11 +22,13 @@ pub(super) fn notify(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
         cx.session.notifications = None;
         return COMPLETED;
     }
+
     let wants_status = args.require("SET")?.accept(" STATUS");
     let mut notifications = Notifications::default();
     args.space()?
         .separated(" ", |args| parse_group(args, namespace, &mut notifications))?;
     args.end()?;
+
     if notifications.others.len() > MAX_FILTERS {
         return Err(no("[NOTIFICATIONOVERFLOW] too many groups of mailboxes"));
     }
@@ -47,7 +49,8 @@ pub(crate) fn report(cx: &mut CommandContext<'_>) {
     let Some(mut notifications) = cx.session.notifications.take() else {
         return;
     };
-    let (selected, condstore) = (cx.session.mailbox(), cx.session.enabled.condstore);
+    let selected = cx.session.mailbox();
+    let condstore = cx.session.enabled.condstore;
     match cx
         .namespace()
         .and_then(|namespace| Arc::make_mut(&mut notifications).update(namespace, selected, condstore))
@@ -70,18 +73,19 @@ fn parse_group(
         let names = args.space()?.one_or_list(Parser::text)?;
         names
             .iter()
-            .map(|name| Ok(namespace.name(name)?.to_string()))
+            .map(|name| Ok(namespace.parse_name(name)?.to_string()))
             .collect()
     };
     let filter = match word.as_str() {
         "SELECTED" | "SELECTED-DELAYED" => None,
-        // RFC 5465 §6.3 allows both to be the same.
+        // INBOXES is treated like PERSONAL, as RFC 5465 §6.3 allows.
         "INBOXES" | "PERSONAL" => Some(MailboxFilter::Personal),
         "SUBSCRIBED" => Some(MailboxFilter::Subscribed),
         "SUBTREE" => Some(MailboxFilter::Subtrees(names()?)),
         "MAILBOXES" => Some(MailboxFilter::Names(names()?)),
         _ => return Err(bad("unknown group of mailboxes")),
     };
+
     let mut wanted = if args.accept(" NONE") {
         WantedEvents::default()
     } else {
@@ -89,6 +93,7 @@ fn parse_group(
     };
     wanted.is_delayed = word == "SELECTED-DELAYED";
     args.require(")")?;
+
     match filter {
         Some(_) if !wanted.items.is_empty() => {
             return Err(bad("FETCH items are for the selected mailbox only"));
@@ -101,7 +106,8 @@ fn parse_group(
 }
 
 fn parse_events(args: &mut Parser<'_>) -> Result<WantedEvents> {
-    let (mut wanted, mut expunges) = (WantedEvents::default(), false);
+    let mut wanted = WantedEvents::default();
+    let mut expunges = false;
     args.space()?.list(|args| {
         match args.word()?.as_str() {
             "MESSAGENEW" => {
@@ -125,6 +131,7 @@ fn parse_events(args: &mut Parser<'_>) -> Result<WantedEvents> {
         }
         Ok(())
     })?;
+
     if wanted.messages != expunges || (wanted.flags && !expunges) {
         return Err(bad(
             "MessageNew and MessageExpunge belong together, and FlagChange needs both",

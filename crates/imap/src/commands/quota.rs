@@ -10,24 +10,27 @@ use crate::{
 };
 
 pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.authenticated()?;
+    cx.session.require_authenticated()?;
     let root = args.space()?.astring()?;
     args.end()?;
-    let reply = reply(cx)?.filter(|_| root.is_empty());
+
+    let reply = quota_reply(cx)?.filter(|_| root.is_empty());
     put!(cx.out, reply.ok_or(no("[NONEXISTENT] no such quota root"))?);
     COMPLETED
 }
 
-/// The quota of another user is not shown.
+/// Handles GETQUOTAROOT. For a mailbox of another user, no quota root is shown.
 pub(super) fn get_root(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     let namespace = cx.namespace()?;
     let given = args.space()?.text()?;
     args.end()?;
-    let reply = match namespace.locate(&given)?.0 == namespace.user {
-        true => reply(cx)?,
-        false => namespace.find(&given, Rights::READ).map(|_| None)?,
+
+    let reply = if namespace.locate(&given)?.0 == namespace.user {
+        quota_reply(cx)?
+    } else {
+        namespace.find(&given, Rights::READ).map(|_| None)?
     };
-    let name = namespace.encode(namespace.name(&given)?.as_str());
+    let name = namespace.encode(namespace.parse_name(&given)?.as_str());
     match reply {
         Some(reply) => put!(cx.out, "* QUOTAROOT ", name, " \"\"\r\n", reply),
         None => untagged!(cx.out, "QUOTAROOT {name}"),
@@ -36,12 +39,12 @@ pub(super) fn get_root(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Co
 }
 
 pub(super) fn set(cx: &CommandContext<'_>) -> Completion {
-    cx.session.authenticated()?;
+    cx.session.require_authenticated()?;
     Err(no("[NOPERM] only an administrator can change a quota"))
 }
 
 /// The QUOTA reply, if there is a limit.
-fn reply(cx: &CommandContext<'_>) -> Result<Option<String>> {
+fn quota_reply(cx: &CommandContext<'_>) -> Result<Option<String>> {
     let resources = [("STORAGE", 1024), ("MESSAGE", 1)]
         .into_iter()
         .zip(cx.namespace()?.quota()?);
@@ -50,5 +53,8 @@ fn reply(cx: &CommandContext<'_>) -> Result<Option<String>> {
             Some(format!("{name} {} {}", used.div_ceil(unit), limit? / unit))
         })
         .collect();
-    Ok((!limited.is_empty()).then(|| format!("* QUOTA \"\" ({})\r\n", limited.join(" "))))
+    if limited.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(format!("* QUOTA \"\" ({})\r\n", limited.join(" "))))
 }

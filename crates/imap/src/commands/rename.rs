@@ -1,8 +1,8 @@
-//! RENAME. RFC 9051 §6.3.6
+//! The command RENAME, which renames a mailbox together with its children. RFC 9051 §6.3.6
 
 use message::mailbox::Rights;
 
-use super::{copy::REMOVING, create::NewName};
+use super::{copy::RIGHTS_TO_REMOVE, create::NewName};
 use crate::{
     backend::{CopyRequest, ListChange},
     context::{COMPLETED, CommandContext, Completion},
@@ -12,11 +12,13 @@ use crate::{
 
 pub(super) async fn rename(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     let namespace = cx.namespace()?;
-    let (old, new) = (args.space()?.text()?, args.space()?.text()?);
+    let old = args.space()?.text()?;
+    let new = args.space()?.text()?;
     args.end()?;
 
     let (owner, from) = namespace.locate(&old)?;
-    // The owner may also rename a level that only has children.
+
+    // The owner's rename needs no existing mailbox, so that a level of the hierarchy that only has children can be renamed too.
     if owner != namespace.user {
         namespace.find(&old, Rights::DELETE_MAILBOX)?;
     }
@@ -24,10 +26,16 @@ pub(super) async fn rename(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -
     if new.owner != owner {
         return Err(no("[CANNOT] a mailbox cannot be moved to another user"));
     }
+
     if from.is_inbox() {
-        // The INBOX stays, and its messages move.
-        let from = namespace.find(&old, REMOVING.with(Rights::READ))?.info.mailbox;
-        let (to, view) = (new.create(cx, None).await?, cx.backend.view(from)?);
+        // Renaming INBOX moves its messages to a new mailbox, and leaves INBOX empty. RFC 9051 §6.3.6
+
+        let from = namespace
+            .find(&old, RIGHTS_TO_REMOVE.with(Rights::READ))?
+            .info
+            .mailbox;
+        let to = new.create(cx, None).await?;
+        let view = cx.backend.view(from)?;
         cx.backend
             .copy(
                 CopyRequest {
@@ -41,6 +49,7 @@ pub(super) async fn rename(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -
             .await?;
         return COMPLETED;
     }
+
     if new.name.is_below(&from) {
         return Err(no("[CANNOT] a mailbox cannot be moved into itself"));
     }

@@ -13,14 +13,24 @@ use crate::{
 };
 
 pub(super) fn search(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.selected()?;
-    let options = ReturnOptions::parse(args)?.or(cx.session.enabled.rev2.then(ReturnOptions::all));
-    let charset = args.accept(" CHARSET ").then(|| args.astring()).transpose()?;
+    cx.session.require_selected()?;
+
+    // IMAP4rev2 always answers with ESEARCH, even without RETURN.
+    let mut options = ReturnOptions::parse(args)?;
+    if options.is_none() && cx.session.enabled.rev2 {
+        options = Some(ReturnOptions::all());
+    }
+
+    let charset = if args.accept(" CHARSET ") {
+        Some(args.astring()?)
+    } else {
+        None
+    };
     let charset = charset.as_deref().unwrap_or(b"UTF-8");
     begin_returning(cx, args, charset, Results::Numbers, options)
 }
 
-/// [Begins](begin) a command that may save its result.
+/// Like [`begin`], for a command that may save its result as `$` with `RETURN (SAVE)`.
 pub(super) fn begin_returning(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
@@ -34,14 +44,14 @@ pub(super) fn begin_returning(
         begin(cx, args, charset, results, options)
     };
 
-    // A search that ends with NO, now or in a later turn, saves nothing. RFC 5182 §2.1
+    // Clear the saved result now, so that it is empty if the search fails with NO, in this turn or a later one. RFC 5182 §2.1
     if options.is_some_and(|options| options.save) && !matches!(completion, Err(ImapError::Bad(_))) {
-        cx.session.selected()?.saved = Arc::default();
+        cx.session.require_selected()?.saved = Arc::default();
     }
     completion
 }
 
-/// Parses the search keys with which SEARCH, SORT and THREAD end, and queues its work.
+/// Parses the search keys at the end of SEARCH, SORT or THREAD, and queues the search.
 pub(super) fn begin(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
@@ -49,21 +59,23 @@ pub(super) fn begin(
     results: Results,
     options: Option<ReturnOptions>,
 ) -> Completion {
-    let view = cx.view()?;
+    let view = cx.selected_view()?;
     cx.report_new(&view)?;
     let criteria = Criteria::parse(
         args.space()?,
         charset,
-        cx.session.selected()?,
+        cx.session.require_selected()?,
         &view,
         cx.backend.now(),
     )?;
-    // RFC 7162 §3.2.10.2
+
+    // Expunges must not be reported during a search whose keys use sequence numbers. RFC 7162 §3.2.10.2
     cx.may_expunge &= !criteria.has_sequence_numbers;
     if criteria.has_modseq {
         cx.enable_condstore();
     }
-    let matcher = Matcher::new(cx.session.selected()?.mailbox, criteria);
+
+    let matcher = Matcher::new(cx.session.require_selected()?.mailbox, criteria);
     let query = Query::new(view, matcher, cx.by_uid, results, options);
     cx.session
         .replies

@@ -15,13 +15,13 @@ use crate::{
 };
 
 /// Without any of these rights a mailbox is read-only. RFC 4314 §5.2
-const WRITING: Rights = Rights::INSERT
+const WRITE_RIGHTS: Rights = Rights::INSERT
     .with(Rights::EXPUNGE)
     .with(Rights::SEEN)
     .with(Rights::WRITE)
     .with(Rights::DELETE_MESSAGES);
 
-/// What a client remembers of the mailbox.
+/// The QRESYNC parameter of SELECT: the state of the mailbox that the client has cached. RFC 7162 §3.2.5
 struct Qresync {
     uid_validity: u32,
     modseq: u64,
@@ -33,9 +33,10 @@ pub(super) async fn select(
     args: &mut Parser<'_>,
     is_examine: bool,
 ) -> Completion {
-    cx.session.authenticated()?;
+    cx.session.require_authenticated()?;
     let name = args.space()?.text()?;
-    let (mut condstore, mut qresync) = (false, None);
+    let mut condstore = false;
+    let mut qresync = None;
     args.options(|option, args| {
         match option {
             "CONDSTORE" => condstore = true,
@@ -47,26 +48,28 @@ pub(super) async fn select(
     })?;
     args.end()?;
 
-    // Even if the command fails.
+    // The previous mailbox is closed even if this command fails. RFC 9051 §6.3.2
     if cx.session.selected.take().is_some() {
         untagged!(cx.out, "OK [CLOSED] the previous mailbox is closed");
     }
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);
     }
+
     cx.backend.catch_up().await?;
     cx.session.enabled.condstore |= condstore;
-    open(cx, &name, is_examine, qresync).inspect_err(|_| cx.session.selected = None)
+    open_mailbox(cx, &name, is_examine, qresync).inspect_err(|_| cx.session.selected = None)
 }
 
 fn parse_qresync(args: &mut Parser<'_>) -> Result<Qresync> {
     let uid_validity = args.require(" (")?.positive()?;
     let modseq = args.space()?.number()?;
-    let uids = match !args.is_at(" (") && args.accept(" ") {
-        true => args.sequence_set()?.numbers(u32::MAX),
-        false => NumberSet::of_ranges(std::iter::once(1..=u32::MAX)),
+    let uids = if !args.is_at(" (") && args.accept(" ") {
+        args.sequence_set()?.numbers(u32::MAX)
+    } else {
+        NumberSet::of_ranges(std::iter::once(1..=u32::MAX))
     };
-    // Pairs of sequence numbers and UIDs only help servers that do not record expunges.
+    // Skip the optional pairs of sequence numbers and UIDs, which only help servers that do not record expunges.
     if args.accept(" ") {
         args.list(Parser::sequence_set)?;
     }
@@ -78,25 +81,36 @@ fn parse_qresync(args: &mut Parser<'_>) -> Result<Qresync> {
     })
 }
 
-fn open(cx: &mut CommandContext<'_>, name: &str, is_examine: bool, qresync: Option<Qresync>) -> Completion {
+/// Selects the mailbox, and writes the untagged replies that describe it. With QRESYNC, also queues the changes that the client
+/// has missed.
+fn open_mailbox(
+    cx: &mut CommandContext<'_>,
+    name: &str,
+    is_examine: bool,
+    qresync: Option<Qresync>,
+) -> Completion {
     let found = cx.namespace()?.find(name, Rights::READ)?;
-    let (mailbox, is_read_only) = (found.info.mailbox, is_examine || !found.rights.has_any(WRITING));
+    let mailbox = found.info.mailbox;
+    let is_read_only = is_examine || !found.rights.has_any(WRITE_RIGHTS);
     cx.session.selected = Some(SelectedMailbox {
         mailbox,
         is_read_only,
         uids: Arc::default(),
         uid_next: 0,
         modseq: 0,
-        complete_modseq: 0,
-        known: None,
+        expunge_modseq: 0,
+        known_flags: None,
         keywords: None,
         recent: Arc::default(),
         saved: Arc::default(),
     });
-    let view = cx.view()?;
+
+    let view = cx.selected_view()?;
     cx.report_new(&view)?;
-    let (counters, selected) = (view.counters, cx.session.selected()?);
-    (selected.modseq, selected.complete_modseq) = (counters.modseq, counters.modseq);
+    let counters = view.counters;
+    let selected = cx.session.require_selected()?;
+    selected.modseq = counters.modseq;
+    selected.expunge_modseq = counters.modseq;
 
     if cx.session.enabled.rev2 {
         let name = cx.namespace()?.encode(&found.name);
@@ -123,20 +137,22 @@ fn open(cx: &mut CommandContext<'_>, name: &str, is_examine: bool, qresync: Opti
     if let Some(known) = qresync.filter(|known| known.uid_validity == counters.uid_validity) {
         cx.report_vanished(&known.uids, known.modseq)?;
         let changed: NumberSet = view.changed_since(known.modseq).map(|row| row.uid).collect();
-        let replies = cx.fetch(&view, changed.intersection(&known.uids), cx.flag_items(true))?;
+        let replies = cx.fetch_replies(&view, changed.intersection(&known.uids), cx.flag_items(true))?;
         cx.session.replies.push_back(QueuedReply::Unsolicited(replies));
     }
-    Ok(if is_read_only {
+
+    let text = if is_read_only {
         "[READ-ONLY] completed"
     } else {
         "[READ-WRITE] completed"
-    }
-    .into())
+    };
+    Ok(text.into())
 }
 
 pub(super) fn unselect(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.selected()?;
+    cx.session.require_selected()?;
     args.end()?;
+
     cx.session.selected = None;
     COMPLETED
 }

@@ -1,4 +1,4 @@
-//! SORT, also by displayed names and with the results of ESORT. RFC 5256 §3, RFC 5957, RFC 5267 §3
+//! The command SORT, including sorting by display name and the result options of ESORT. RFC 5256 §3, RFC 5957, RFC 5267 §3
 
 use super::search;
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
 };
 
 pub(super) fn sort(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.selected()?;
+    cx.session.require_selected()?;
     let options = ReturnOptions::parse(args)?;
 
     let mut keys = Vec::new();
@@ -27,7 +27,8 @@ pub(super) fn sort(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comple
             "TO" => SortKey::To,
             _ => return Err(bad("unknown sort key")),
         };
-        // A repeated key decides nothing.
+
+        // Skip a repeated sort key, because it cannot change the order.
         if keys.iter().all(|(earlier, _)| *earlier != key) {
             keys.push((key, is_reversed));
         }

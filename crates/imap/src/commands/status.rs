@@ -1,4 +1,4 @@
-//! STATUS. RFC 9051 §6.3.11
+//! The command STATUS, which reports the counters of a mailbox without selecting it. RFC 9051 §6.3.11
 
 use message::mailbox::Rights;
 
@@ -9,7 +9,7 @@ use crate::{
     numbers::NumberSet,
     parser::Parser,
     status::{StatusItem, parse_items},
-    string::{put, separate},
+    string::{put, separate_item},
 };
 
 pub(super) fn status(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
@@ -17,6 +17,7 @@ pub(super) fn status(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
     let name = args.space()?.text()?;
     let items = parse_items(args)?;
     args.end()?;
+
     let found = namespace.find(&name, Rights::READ)?;
     write(cx, &found, &items)?;
     COMPLETED
@@ -29,10 +30,11 @@ pub(super) fn write(
 ) -> Result<()> {
     let mailbox = found.info.mailbox;
     let counters = cx.backend.counters(mailbox)?;
+
     let mut line = Vec::new();
     put!(line, "* STATUS ", cx.namespace()?.encode(&found.name), " (");
     for (name, item) in items {
-        separate(&mut line);
+        separate_item(&mut line);
         put!(line, name, " ");
         match item {
             StatusItem::Messages => put!(line, counters.messages),

@@ -1,8 +1,8 @@
-//! STORE, also conditional. RFC 9051 §6.4.6, RFC 7162 §3.1.3
+//! The command STORE, which changes flags, including its conditional form with UNCHANGEDSINCE. RFC 9051 §6.4.6, RFC 7162 §3.1.3
 
 use std::sync::Arc;
 
-use message::mailbox::{FlagChange, Flags};
+use message::mailbox::{FlagChange, Flags, Rights};
 
 use crate::{
     context::{COMPLETED, CommandContext, Completion},
@@ -16,7 +16,7 @@ use crate::{
 };
 
 pub(super) async fn store(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.selected()?;
+    cx.session.require_selected()?;
 
     let set = args.space()?.sequence_set()?;
     let mut unchanged_since = None;
@@ -42,18 +42,19 @@ pub(super) async fn store(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
         cx.enable_condstore();
     }
 
-    let uids = cx.messages(&set)?;
-    let before = cx.view()?;
+    let uids = cx.resolve_to_uids(&set)?;
+    let before = cx.selected_view()?;
     let modified = commit(cx, &before, &uids, &change, unchanged_since).await?;
-    let after = cx.view()?;
+    let after = cx.selected_view()?;
 
     let mut reported = uids.without(&modified);
     let mut items = cx.flag_items(cx.by_uid);
-    let selected = cx.session.selected()?;
+    let selected = cx.session.require_selected()?;
     if is_silent {
-        // The client is still told of flags that it cannot work out, because another session has changed them, too.
+        // Even with .SILENT, the client must learn of flags that it cannot predict because another session has changed them too.
+        // So only messages with the expected flags count as known, and the others are reported at the end of the command.
         let is_expected = |old: &&MessageRow| {
-            let expected = changed(&before.flags(old), &change);
+            let expected = apply_change(&before.flags(old), &change);
             old.modseq <= selected.modseq
                 && after.row(old.uid).is_some_and(|new| after.flags(new) == expected)
         };
@@ -64,16 +65,16 @@ pub(super) async fn store(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
             .collect();
         items.retain(|item| *item != FetchItem::Flags);
     }
-    selected.known = Some((Arc::new(reported.clone()), after.counters.modseq));
+    selected.known_flags = Some((Arc::new(reported.clone()), after.counters.modseq));
 
-    // MODIFIED names messages as the command does: by UID or by sequence number.
+    // The response code MODIFIED uses UIDs or sequence numbers, whichever the command has used.
     let modified = if cx.by_uid {
         modified
     } else {
         selected.uids.positions(&modified)
     };
     if !is_silent || cx.session.enabled.condstore {
-        let replies = cx.fetch(&after, reported, items)?;
+        let replies = cx.fetch_replies(&after, reported, items)?;
         cx.session.replies.push_back(QueuedReply::Unsolicited(replies));
     }
 
@@ -84,7 +85,7 @@ pub(super) async fn store(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
     }
 }
 
-/// Changes those flags that the user may change (RFC 4314 §4). Returns the messages that failed the condition.
+/// Commits the part of a flag change that the user's rights allow (RFC 4314 §4). Returns the UIDs that failed UNCHANGEDSINCE.
 async fn commit(
     cx: &mut CommandContext<'_>,
     view: &MailboxView,
@@ -92,24 +93,18 @@ async fn commit(
     change: &FlagChange,
     unchanged_since: Option<u64>,
 ) -> Result<NumberSet> {
-    let mailbox = cx.session.selected()?.mailbox;
-    let rights = cx.rights()?;
-    // The part of the flags that the user may change. It is an error only if that leaves none of them.
-    let permitted = |flags: &Flags| {
-        let allowed = flags::allowed(flags, rights);
-        if allowed == Flags::default() && allowed != *flags {
-            return Err(no("[NOPERM] these flags are read-only"));
-        }
-        Ok(allowed)
-    };
+    let mailbox = cx.session.require_selected()?.mailbox;
+    let rights = cx.selected_rights()?;
 
     let (first, second) = match change {
-        FlagChange::Add(flags) => (FlagChange::Add(permitted(flags)?), None),
-        FlagChange::Remove(flags) => (FlagChange::Remove(permitted(flags)?), None),
-        FlagChange::Replace(_) if permitted(&flags::all(&[]))? == flags::all(&[]) => (change.clone(), None),
+        FlagChange::Add(flags) => (FlagChange::Add(permitted_flags(flags, rights)?), None),
+        FlagChange::Remove(flags) => (FlagChange::Remove(permitted_flags(flags, rights)?), None),
+        FlagChange::Replace(_) if permitted_flags(&flags::all(&[]), rights)? == flags::all(&[]) => {
+            (change.clone(), None)
+        }
         // Flags that the user may not change must stay, so this takes two steps: add, then remove the others.
         FlagChange::Replace(flags) => {
-            let others = permitted(&flags::all(view.keywords.all()))?.without(flags);
+            let others = permitted_flags(&flags::all(view.keywords.all()), rights)?.without(flags);
             let added = flags::allowed(flags, rights);
             (FlagChange::Add(added), Some(FlagChange::Remove(others)))
         }
@@ -127,8 +122,17 @@ async fn commit(
     Ok(modified)
 }
 
+/// The subset of `flags` that these rights allow to change. Fails only if `flags` is not empty and none of them may be changed.
+fn permitted_flags(flags: &Flags, rights: Rights) -> Result<Flags> {
+    let allowed = flags::allowed(flags, rights);
+    if allowed == Flags::default() && allowed != *flags {
+        return Err(no("[NOPERM] these flags are read-only"));
+    }
+    Ok(allowed)
+}
+
 /// The flags that a message has after a change.
-fn changed(old: &Flags, change: &FlagChange) -> Flags {
+fn apply_change(old: &Flags, change: &FlagChange) -> Flags {
     match change {
         FlagChange::Add(flags) => old.with(flags),
         FlagChange::Remove(flags) => old.without(flags),

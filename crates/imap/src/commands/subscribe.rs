@@ -14,7 +14,8 @@ pub(super) async fn subscribe(
     let namespace = cx.namespace()?;
     let name = args.space()?.text()?;
     args.end()?;
-    let change = ListChange::Subscribe(namespace.name(&name)?, is_subscribed);
+
+    let change = ListChange::Subscribe(namespace.parse_name(&name)?, is_subscribed);
     cx.backend.change(change).await?;
     COMPLETED
 }

@@ -1,4 +1,4 @@
-//! THREAD. RFC 5256 §3
+//! The command THREAD, which groups the results of a search into conversations. RFC 5256 §3
 
 use super::search;
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
 };
 
 pub(super) fn thread(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.selected()?;
+    cx.session.require_selected()?;
     let algorithm = match args.space()?.word()?.as_str() {
         "ORDEREDSUBJECT" => Algorithm::OrderedSubject,
         "REFERENCES" => Algorithm::References,

@@ -16,7 +16,7 @@ use crate::{
     view::MessageRow,
 };
 
-/// Octets of a header in which fields are looked for.
+/// How many bytes of a header are searched for selected fields.
 const MAX_SELECTED_HEADER: u64 = 1 << 20;
 
 /// A message that is being read.
@@ -27,12 +27,12 @@ pub struct OpenMessage {
     size: u64,
     summary: Option<Bytes>,
     pub(crate) content: Option<Arc<dyn MessageContent>>,
-    /// A measure of the work done.
+    /// The bytes that were read of the message. Callers use it to limit the work of one turn.
     pub octets_read: u64,
 }
 
 impl OpenMessage {
-    /// A message, with its stored summary if that was read already.
+    /// Prepares to read a message, without opening it yet. `summary` is its stored summary, if the caller has already read that.
     pub fn new(mailbox: MailboxRef, row: &MessageRow, summary: Option<Bytes>) -> Self {
         Self {
             mailbox,
@@ -44,7 +44,7 @@ impl OpenMessage {
         }
     }
 
-    /// Takes the next octets from a range of the message; `None` at its end.
+    /// Reads the next bytes of `range`, and advances the start of the range. Returns `None` when the range is empty.
     pub fn read(&mut self, backend: &dyn MessageSource, range: &mut Range<u64>) -> Result<Option<Bytes>> {
         if range.is_empty() {
             return Ok(None);
@@ -53,22 +53,23 @@ impl OpenMessage {
             Some(content) => content,
             closed => closed.insert(backend.content(self.mailbox, self.uid)?),
         };
-        let mut octets = content.read(range.start)?;
-        self.octets_read += octets.len() as u64;
-        octets.truncate((range.end - range.start) as usize);
-        range.start += octets.len() as u64;
-        Ok(Some(octets))
+        let mut bytes = content.read(range.start)?;
+        self.octets_read += bytes.len() as u64;
+        bytes.truncate((range.end - range.start) as usize);
+        range.start += bytes.len() as u64;
+        Ok(Some(bytes))
     }
 
-    /// Its summary, which is made from the message if none of this version is stored.
+    /// The message's summary. If the store has none in the current format, the summary is computed by scanning the message.
     pub(crate) fn summary(&mut self, backend: &dyn MessageSource) -> Result<Summary<'_>> {
         if self.summary.is_none() {
             self.summary = backend.summaries(self.mailbox, &[self.uid])?.pop().flatten();
         }
         if !self.summary.as_deref().is_some_and(Summary::is_current) {
-            let (mut scanner, mut rest) = (SummaryScanner::default(), 0..self.size);
-            while let Some(octets) = self.read(backend, &mut rest)? {
-                scanner.feed(&octets);
+            let mut scanner = SummaryScanner::default();
+            let mut rest = 0..self.size;
+            while let Some(bytes) = self.read(backend, &mut rest)? {
+                scanner.feed(&bytes);
             }
             self.summary = Some(scanner.finish().summary.into());
         }
@@ -78,12 +79,12 @@ impl OpenMessage {
             .ok_or(ImapError::Crashed)
     }
 
-    /// See [`Summary::parts`].
+    /// The MIME parts of the message, as [`Summary::parts`] gives them.
     pub fn parts(&mut self, backend: &dyn MessageSource) -> Result<Vec<MimePart>> {
         self.summary(backend)?.parts().ok_or(ImapError::Crashed)
     }
 
-    /// Where a section is; empty if there is none.
+    /// The byte range of a section in the message, or an empty range if the message has no such section.
     pub(crate) fn range(
         &mut self,
         backend: &dyn MessageSource,
@@ -96,7 +97,8 @@ impl OpenMessage {
         Ok(self.summary(backend)?.section(part, text).unwrap_or_default())
     }
 
-    /// Selected fields of its header, or of the header of the message in a part.
+    /// The selected fields of the message's header. With a `part` number, they come from the header of the message attached in
+    /// that part.
     pub fn fields(
         &mut self,
         backend: &dyn MessageSource,
@@ -120,13 +122,13 @@ impl OpenMessage {
         self.beginning(backend, range, MAX_SELECTED_HEADER)
     }
 
-    /// RFC 8970
+    /// The preview of the message: a short excerpt of its text. RFC 8970
     pub(super) fn preview(&mut self, backend: &dyn MessageSource) -> Result<String> {
         let beginning = self.beginning(backend, 0..self.size, search::PREVIEW_SOURCE_OCTETS)?;
         Ok(search::preview(&beginning))
     }
 
-    /// At most `limit` octets of a range.
+    /// Reads the first bytes of `range`, up to `limit`.
     pub fn beginning(
         &mut self,
         backend: &dyn MessageSource,
@@ -135,8 +137,8 @@ impl OpenMessage {
     ) -> Result<Vec<u8>> {
         let mut beginning = Vec::new();
         range.end = range.end.min(range.start + limit);
-        while let Some(octets) = self.read(backend, &mut range)? {
-            beginning.extend_from_slice(&octets);
+        while let Some(bytes) = self.read(backend, &mut range)? {
+            beginning.extend_from_slice(&bytes);
         }
         Ok(beginning)
     }
@@ -145,11 +147,11 @@ impl OpenMessage {
 /// Reads a section chunk by chunk.
 #[derive(Clone, Debug)]
 pub(super) struct SectionReader {
-    /// What is left of it in the message.
+    /// The byte range of the section that has not been read yet.
     rest: Range<u64>,
-    /// Without one, only NUL is replaced.
+    /// The decoder for the transfer encoding. Without a decoder, bytes are sent as stored, except that NUL is replaced.
     decoder: Option<TransferDecoder>,
-    /// What is wanted of the octets that are still to be decoded.
+    /// The range that the client has asked for, relative to the decoded bytes that are still to come.
     wanted: Range<u64>,
 }
 
@@ -183,7 +185,7 @@ impl SectionReader {
         })
     }
 
-    /// Appends the next octets, and returns whether there may be more.
+    /// Appends the next bytes, and returns whether there may be more.
     pub(super) fn read(
         &mut self,
         message: &mut OpenMessage,
@@ -191,13 +193,15 @@ impl SectionReader {
         out: &mut Vec<u8>,
     ) -> Result<bool> {
         let start = out.len();
-        let octets = message.read(backend, &mut self.rest)?.unwrap_or_default();
+        let bytes = message.read(backend, &mut self.rest)?.unwrap_or_default();
         if let Some(decoder) = &mut self.decoder {
-            decoder.decode(&octets, self.rest.is_empty(), out);
+            decoder.decode(&bytes, self.rest.is_empty(), out);
         } else {
-            out.extend_from_slice(&octets);
+            out.extend_from_slice(&bytes);
             replace_nul(out.split_at_mut(start).1);
         }
+
+        // Cut the new bytes to the wanted range, and shift that range past them.
         let decoded = (out.len() - start) as u64;
         out.truncate(start + self.wanted.end.min(decoded) as usize);
         out.drain(start..start + self.wanted.start.min(decoded) as usize);
@@ -205,18 +209,20 @@ impl SectionReader {
         Ok(!self.rest.is_empty() && !self.wanted.is_empty())
     }
 
-    /// How many octets it will give, and whether NUL is among them.
+    /// Reads a copy of this reader to its end, and returns the size of the output and whether it contains NUL.
     pub(super) fn measure(
         &self,
         message: &mut OpenMessage,
         backend: &dyn MessageSource,
     ) -> Result<(usize, bool)> {
-        let (mut reader, mut size, mut has_nul) = (self.clone(), 0, false);
+        let mut reader = self.clone();
+        let mut size = 0;
+        let mut has_nul = false;
         loop {
-            let mut octets = Vec::new();
-            let has_more = reader.read(message, backend, &mut octets)?;
-            size += octets.len();
-            has_nul |= octets.contains(&0);
+            let mut bytes = Vec::new();
+            let has_more = reader.read(message, backend, &mut bytes)?;
+            size += bytes.len();
+            has_nul |= bytes.contains(&0);
             if !has_more {
                 return Ok((size, has_nul));
             }
@@ -224,12 +230,12 @@ impl SectionReader {
     }
 }
 
-/// An ordinary literal must not contain NUL. Like Dovecot we send 0x80, so that all sizes hold.
-pub(super) fn replace_nul(octets: &mut [u8]) {
-    if memchr::memchr(0, octets).is_some() {
-        octets
+/// Replaces NUL, which an ordinary literal must not contain, with 0x80 as Dovecot does. All sizes stay the same.
+pub(super) fn replace_nul(bytes: &mut [u8]) {
+    if memchr::memchr(0, bytes).is_some() {
+        bytes
             .iter_mut()
-            .filter(|octet| **octet == 0)
-            .for_each(|octet| *octet = 0x80);
+            .filter(|byte| **byte == 0)
+            .for_each(|byte| *byte = 0x80);
     }
 }

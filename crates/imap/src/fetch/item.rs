@@ -5,11 +5,11 @@ use std::ops::Range;
 use crate::{
     failure::{Result, bad, no},
     parser::Parser,
-    string::{astring, put, separate},
+    string::{astring, put, separate_item},
     summary::{FieldSelection, SectionText},
 };
 
-/// Items of one command, and names of one `HEADER.FIELDS`.
+/// The most items in one FETCH command, and the most field names in one `HEADER.FIELDS`.
 const MAX_ITEMS: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(crate) enum FetchItem {
 /// `BODY[…]`, `BINARY[…]`, or one of the RFC822 items.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BodySection {
-    /// Its name in the reply.
+    /// The name of the item in the reply, such as `BODY[1.TEXT]`.
     pub(super) name: Vec<u8>,
     pub(super) part: Vec<u32>,
     pub(super) text: SectionText,
@@ -64,7 +64,7 @@ impl FetchItem {
                 return Ok(full.into_iter().take(length).collect());
             }
         }
-        bounded(parser.one_or_list(Self::parse)?)
+        check_item_count(parser.one_or_list(Self::parse)?)
     }
 
     fn parse(parser: &mut Parser<'_>) -> Result<Self> {
@@ -98,7 +98,7 @@ impl FetchItem {
         })
     }
 
-    /// Puts UID first, as Thunderbird needs it, and sections last; removes repetitions.
+    /// Removes duplicate items, puts UID first because Thunderbird needs that, and puts body sections last.
     pub(crate) fn ordered(mut items: Vec<Self>) -> Vec<Self> {
         items.sort_by_key(|item| (*item != Self::Uid, matches!(item, Self::Section(_))));
         let mut unique = Vec::new();
@@ -145,6 +145,7 @@ impl BodySection {
     pub(super) fn parse(parser: &mut Parser<'_>, name: &str, form: SectionForm) -> Result<Box<Self>> {
         let mut section = Self::whole(name, SectionText::All);
         section.form = form;
+
         let mut has_more = !parser.require("[")?.is_at("]");
         put!(section.name, "[");
         while has_more && parser.is_at_digit() {
@@ -158,10 +159,12 @@ impl BodySection {
         }
         parser.require("]")?;
         put!(section.name, "]");
+
         if section.form != SectionForm::DecodedSize && parser.accept("<") {
             let start: u64 = parser.number()?;
             section.partial.start = start;
-            // Without a length, the rest is meant.
+
+            // A partial range without a length extends to the end of the section.
             if parser.accept(".") {
                 section.partial.end = start + parser.number::<u64>()?;
             }
@@ -181,26 +184,29 @@ impl BodySection {
             "MIME" if !self.part.is_empty() => SectionText::Mime,
             _ => return Err(bad("unknown section")),
         };
+
         if word.starts_with("HEADER.FIELDS") {
-            let names = bounded(parser.require(" (")?.separated(" ", Parser::text)?)?;
+            let names = check_item_count(parser.require(" (")?.separated(" ", Parser::text)?)?;
             parser.require(")")?;
             put!(self.name, " (");
             for name in &names {
-                separate(&mut self.name);
+                separate_item(&mut self.name);
                 put!(self.name, astring(&name.to_ascii_uppercase()));
             }
             put!(self.name, ")");
-            self.form = SectionForm::Fields(match word.ends_with(".NOT") {
-                true => FieldSelection::all_but(names),
-                false => FieldSelection::only(names),
+            self.form = SectionForm::Fields(if word.ends_with(".NOT") {
+                FieldSelection::all_but(names)
+            } else {
+                FieldSelection::only(names)
             });
         }
         Ok(())
     }
 }
 
-fn bounded<T>(items: Vec<T>) -> Result<Vec<T>> {
-    (items.len() <= MAX_ITEMS)
-        .then_some(items)
-        .ok_or(no("[LIMIT] too many items"))
+fn check_item_count<T>(items: Vec<T>) -> Result<Vec<T>> {
+    if items.len() > MAX_ITEMS {
+        return Err(no("[LIMIT] too many items"));
+    }
+    Ok(items)
 }

@@ -11,22 +11,21 @@ use super::{
     item::{BodySection, SectionForm},
 };
 use crate::{
-    backend::MessageSource,
-    context::CommandContext,
+    backend::{MailboxRef, MessageSource},
     failure::{ImapError, Result, bad, no},
-    namespace::{Namespace, require},
+    namespace::{Namespace, require_rights},
     parser::Parser,
 };
 
-/// What must not stand in a response code.
+/// The characters that are percent-encoded when a URL is echoed in the response code BADURL.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b']');
-/// Bytes of a URL that a refusal repeats.
-const MAX_REPEATED: usize = 2048;
+/// The most bytes of a URL that are echoed in the response code BADURL.
+const MAX_ECHOED_URL: usize = 2048;
 
-/// A message of this server, or a part of one.
+/// A parsed IMAP URL, which names a message on this server or a section of that message.
 #[derive(Debug)]
 struct MessageUrl {
-    /// Without one, the selected mailbox.
+    /// The mailbox in the URL, or `None` for the selected mailbox.
     mailbox: Option<String>,
     uid_validity: Option<u32>,
     uid: u32,
@@ -34,31 +33,32 @@ struct MessageUrl {
     partial: Range<u64>,
 }
 
-/// The bytes that a URL names.
+/// Reads the bytes that a CATENATE URL names.
 pub(crate) struct UrlReader {
     message: OpenMessage,
-    /// What is left of them in the message.
+    /// The byte range of the message that has not been read yet.
     rest: Range<u64>,
-    /// Or they are these header fields.
+    /// For a URL with `HEADER.FIELDS`: the selected fields, which are returned instead of a range.
     fields: Option<Bytes>,
 }
 
 impl UrlReader {
-    /// Opens a message that the user may read. Unlike FETCH, it does not set `\Seen`.
-    pub(crate) fn open(cx: &CommandContext<'_>, url: &[u8]) -> Result<Self> {
-        let refusal = |why: &str| {
-            let repeated = percent_encode(url.get(..MAX_REPEATED).unwrap_or(url), ESCAPED).to_string();
+    /// Opens the message that a URL names, if the user may read it. `selected` is the mailbox for a URL that names none. Unlike
+    /// FETCH, this does not set `\Seen`.
+    pub(crate) fn open(namespace: Namespace<'_>, selected: Option<MailboxRef>, url: &[u8]) -> Result<Self> {
+        let refusal = |reason: &str| {
+            let repeated = percent_encode(url.get(..MAX_ECHOED_URL).unwrap_or(url), ESCAPED).to_string();
             let repeated = if url.is_empty() { "\"\"" } else { &repeated };
-            no(format!("[BADURL {repeated}] {why}"))
+            no(format!("[BADURL {repeated}] {reason}"))
         };
         let parsed = MessageUrl::parse(url).map_err(|_| refusal("expected a URL such as /INBOX/;UID=1"))?;
 
-        match parsed.open(cx) {
+        match parsed.open(namespace, selected) {
             Ok(Some(reader)) => Ok(reader),
             Ok(None) => Err(refusal("the message has no such section")),
             Err(ImapError::NoSuchMailbox) => Err(refusal("no such mailbox, or no right to read it")),
             Err(ImapError::Expunged) => Err(refusal("no such message")),
-            Err(why) => Err(why),
+            Err(error) => Err(error),
         }
     }
 
@@ -68,7 +68,7 @@ impl UrlReader {
         fields as u64 + (self.rest.end - self.rest.start)
     }
 
-    /// The next bytes; `None` at the end.
+    /// Reads the next bytes that the URL names, or returns `None` at their end.
     pub(crate) fn read(&mut self, backend: &dyn MessageSource) -> Result<Option<Bytes>> {
         match self.fields.take() {
             Some(fields) => Ok(Some(fields)),
@@ -78,7 +78,8 @@ impl UrlReader {
 }
 
 impl MessageUrl {
-    /// Only URLs without a scheme and a host: nothing is fetched from another server, or as another user.
+    /// Parses a URL without a scheme and a host. Other URLs are refused, so that nothing is fetched from another server or as
+    /// another user.
     fn parse(url: &[u8]) -> Result<Self> {
         let url = str::from_utf8(url).map_err(|_| bad("expected UTF-8"))?;
         let (path, _) = url.split_once(';').ok_or(bad("expected a UID"))?;
@@ -122,37 +123,40 @@ impl MessageUrl {
         })
     }
 
-    /// `None` if the message has no such section.
-    fn open(&self, cx: &CommandContext<'_>) -> Result<Option<UrlReader>> {
-        // The name in a URL is UTF-8, whatever the session uses.
+    /// Opens the section that the URL names, or returns `None` if the message has no such section.
+    fn open(&self, namespace: Namespace<'_>, selected: Option<MailboxRef>) -> Result<Option<UrlReader>> {
+        // A mailbox name in a URL is always UTF-8, even if the session uses modified UTF-7.
         let namespace = Namespace {
             is_utf8: true,
-            ..cx.namespace()?
+            ..namespace
         };
         let mailbox = match &self.mailbox {
             Some(name) => {
                 let (owner, name) = namespace.locate(name).map_err(|_| ImapError::NoSuchMailbox)?;
-                cx.backend.find(owner, &name)?.mailbox
+                namespace.backend.find(owner, &name)?.mailbox
             }
-            None => cx.session.mailbox().ok_or(ImapError::NoSuchMailbox)?,
+            None => selected.ok_or(ImapError::NoSuchMailbox)?,
         };
-        require(namespace.rights(mailbox)?, Rights::READ).map_err(|_| ImapError::NoSuchMailbox)?;
+        require_rights(namespace.rights(mailbox)?, Rights::READ).map_err(|_| ImapError::NoSuchMailbox)?;
 
-        let view = cx.backend.view(mailbox)?;
+        let view = namespace.backend.view(mailbox)?;
         let is_current = self
             .uid_validity
-            .is_none_or(|it| it == view.counters.uid_validity);
+            .is_none_or(|uid_validity| uid_validity == view.counters.uid_validity);
         let row = view.row(self.uid).filter(|_| is_current);
         let mut message = OpenMessage::new(mailbox, row.ok_or(ImapError::Expunged)?, None);
 
         let section = &self.section;
-        let Some(range) = message.summary(cx.backend)?.section(&section.part, section.text) else {
+        let Some(range) = message
+            .summary(namespace.backend)?
+            .section(&section.part, section.text)
+        else {
             return Ok(None);
         };
         let wanted = |size: u64| self.partial.start.min(size)..self.partial.end.min(size);
 
         if let SectionForm::Fields(selection) = &section.form {
-            let fields = Bytes::from(message.fields(cx.backend, &section.part, selection)?);
+            let fields = Bytes::from(message.fields(namespace.backend, &section.part, selection)?);
             let wanted = wanted(fields.len() as u64);
             return Ok(Some(UrlReader {
                 message,
@@ -178,7 +182,7 @@ fn section_length(text: &[u8]) -> usize {
     memchr::memmem::find(text, b"/;").unwrap_or(text.len())
 }
 
-/// What FETCH has between the brackets of `BODY[…]`.
+/// Parses a section, in the syntax that FETCH has between the brackets of `BODY[…]`.
 fn parse_section(text: &[u8]) -> Result<Box<BodySection>> {
     let bracketed = [b"[", text, b"]"].concat();
     let mut args = Parser::new(&bracketed);

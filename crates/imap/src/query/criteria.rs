@@ -1,4 +1,5 @@
-//! Search keys. They are parsed into postfix order, so that nothing recurses, however they are nested. RFC 9051 §6.4.4
+//! Parses search keys into postfix order, so that neither parsing nor matching recurses, however deeply the keys are nested.
+//! RFC 9051 §6.4.4
 
 use std::{ops::RangeInclusive, sync::Arc};
 
@@ -14,16 +15,16 @@ use crate::{
     view::MailboxView,
 };
 
-/// Keys, operators and open parentheses of one command.
+/// The most keys, operators and open parentheses in one search command.
 const MAX_TERMS: usize = 2048;
-/// Keys of one command that search for text.
+/// The most keys that search for text in one command.
 const MAX_TEXT_KEYS: usize = 256;
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 /// The search keys of a command.
 #[derive(Debug, Default)]
 pub(crate) struct Criteria {
-    /// Each operator follows its operands.
+    /// The keys and operators in postfix order: each operator follows its operands.
     pub(super) terms: Vec<Term>,
     pub(super) texts: Vec<TextKey>,
     /// The lowest and the highest UID that can match.
@@ -40,7 +41,7 @@ pub(super) enum Term {
     Or,
     Uids(Arc<NumberSet>),
     Flags(SystemFlags),
-    /// Its number, if the mailbox has this keyword.
+    /// The index of the keyword in the mailbox's keywords, or `None` if the mailbox has no such keyword.
     Keyword(Option<u8>),
     Larger(u64),
     Smaller(u64),
@@ -50,12 +51,12 @@ pub(super) enum Term {
     Saved(RangeInclusive<i64>),
     EmailId(Option<MessageId>),
     ThreadId(Option<u64>),
-    /// A position in [`Criteria::texts`].
+    /// A search for text, given as an index into [`Criteria::texts`].
     Text(usize),
 }
 
-/// What the key that is being parsed belongs to.
-enum Open {
+/// An operator or list that still waits for an operand. The parser keeps a stack of these.
+enum PendingOperator {
     Not,
     FirstOfOr,
     SecondOfOr,
@@ -77,21 +78,24 @@ impl Criteria {
             bounds: (1, u32::MAX),
             ..Self::default()
         };
-        // The outermost list has no parentheses.
-        let mut open = vec![Open::FirstOfList];
+
+        // The keys of the command form an implicit list without parentheses, which is the bottom of the stack.
+        let mut open = vec![PendingOperator::FirstOfList];
         while !open.is_empty() {
             if args.accept("(") {
-                open.push(Open::FirstOfList);
+                open.push(PendingOperator::FirstOfList);
             } else if args.accept("NOT ") {
-                open.push(Open::Not);
+                open.push(PendingOperator::Not);
             } else if args.accept("OR ") {
-                open.push(Open::FirstOfOr);
+                open.push(PendingOperator::FirstOfOr);
             } else {
-                criteria.key(args, charset, selected, view, now)?;
+                criteria.parse_key(args, charset, selected, view, now)?;
+
+                // A set of UIDs at the top level must match, so it bounds the range of messages to examine.
                 if let (Some(Term::Uids(uids)), [_]) = (criteria.terms.last(), &*open) {
                     criteria.bounds = uids.at(1).zip(uids.last()).unwrap_or_default();
                 }
-                criteria.close(args, &mut open)?;
+                criteria.close_operators(args, &mut open)?;
             }
             if criteria.terms.len() + open.len() > MAX_TERMS || criteria.texts.len() > MAX_TEXT_KEYS {
                 return Err(bad("[LIMIT] too many search keys"));
@@ -101,22 +105,30 @@ impl Criteria {
     }
 
     /// Adds the operators that are complete after a key, and reads up to the next key.
-    fn close(&mut self, args: &mut Parser<'_>, open: &mut Vec<Open>) -> Result<()> {
+    fn close_operators(&mut self, args: &mut Parser<'_>, open: &mut Vec<PendingOperator>) -> Result<()> {
         while let Some(innermost) = open.pop() {
             match innermost {
-                Open::Not => self.terms.push(Term::Not),
-                Open::SecondOfOr => self.terms.push(Term::Or),
-                Open::FirstOfOr => return args.space().map(|_| open.push(Open::SecondOfOr)),
-                Open::FirstOfList | Open::RestOfList => {
-                    self.terms
-                        .extend(matches!(innermost, Open::RestOfList).then_some(Term::And));
+                PendingOperator::Not => self.terms.push(Term::Not),
+                PendingOperator::SecondOfOr => self.terms.push(Term::Or),
+                PendingOperator::FirstOfOr => {
+                    args.space()?;
+                    open.push(PendingOperator::SecondOfOr);
+                    return Ok(());
+                }
+                PendingOperator::FirstOfList | PendingOperator::RestOfList => {
+                    if matches!(innermost, PendingOperator::RestOfList) {
+                        self.terms.push(Term::And);
+                    }
+
                     let has_ended = if open.is_empty() {
                         args.end().is_ok()
                     } else {
                         args.accept(")")
                     };
                     if !has_ended {
-                        return args.space().map(|_| open.push(Open::RestOfList));
+                        args.space()?;
+                        open.push(PendingOperator::RestOfList);
+                        return Ok(());
                     }
                 }
             }
@@ -124,7 +136,7 @@ impl Criteria {
         Ok(())
     }
 
-    fn key(
+    fn parse_key(
         &mut self,
         args: &mut Parser<'_>,
         charset: &[u8],
@@ -136,9 +148,10 @@ impl Criteria {
         if by_uid || args.is_at_digit() || args.is_at("*") || args.is_at("$") {
             let set = args.sequence_set()?;
             self.has_sequence_numbers |= !by_uid && set != SequenceSet::Saved;
-            self.terms.push(Term::Uids(uids(&set, by_uid, selected)));
+            self.terms.push(Term::Uids(covering_uids(&set, by_uid, selected)));
             return Ok(());
         }
+
         let name = args.word()?;
         let mut text = |scope, args: &mut Parser<'_>| -> Result<Term> {
             let string = decode::charset(charset, &args.space()?.astring()?).unwrap_or_default();
@@ -154,29 +167,33 @@ impl Criteria {
             "FLAGGED" | "UNFLAGGED" => Term::Flags(SystemFlags::FLAGGED),
             "SEEN" | "UNSEEN" => Term::Flags(SystemFlags::SEEN),
             "KEYWORD" | "UNKEYWORD" => {
-                let (wanted, mut all) = (args.space()?.text()?, view.keywords.all().iter());
+                let wanted = args.space()?.text()?;
+                let mut all = view.keywords.all().iter();
                 let number = all.position(|keyword| keyword.as_str().eq_ignore_ascii_case(&wanted));
                 Term::Keyword(number.map(|number| number as u8))
             }
             "RECENT" | "OLD" | "NEW" => Term::Uids(Arc::clone(&selected.recent)),
             "LARGER" => Term::Larger(args.space()?.number()?),
             "SMALLER" => Term::Smaller(args.space()?.number()?),
-            "BEFORE" | "ON" | "SINCE" => Term::Arrived(period(&name, args)?),
-            "SENTBEFORE" | "SENTON" | "SENTSINCE" => Term::Sent(period(&name, args)?),
-            "SAVEDBEFORE" | "SAVEDON" | "SAVEDSINCE" => Term::Saved(period(&name, args)?),
+            "BEFORE" | "ON" | "SINCE" => Term::Arrived(parse_period(&name, args)?),
+            "SENTBEFORE" | "SENTON" | "SENTSINCE" => Term::Sent(parse_period(&name, args)?),
+            "SAVEDBEFORE" | "SAVEDON" | "SAVEDSINCE" => Term::Saved(parse_period(&name, args)?),
             "OLDER" => Term::Arrived(i64::MIN..=ago(args.space()?.positive()?)),
             "YOUNGER" => Term::Arrived(ago(args.space()?.positive()?)..=i64::MAX),
-            "MODSEQ" => Term::ModSeq(modseq(args)?),
-            "EMAILID" => Term::EmailId(object_id(args, 'M')?),
-            "THREADID" => Term::ThreadId(object_id(args, 'T')?),
+            "MODSEQ" => Term::ModSeq(parse_modseq(args)?),
+            "EMAILID" => Term::EmailId(parse_object_id(args, 'M')?),
+            "THREADID" => Term::ThreadId(parse_object_id(args, 'T')?),
             "BCC" | "CC" | "FROM" | "SUBJECT" | "TO" => text(Scope::Field(name.clone().into()), args)?,
             "HEADER" => text(Scope::Field(args.space()?.astring()?.into()), args)?,
             "BODY" => text(Scope::Body, args)?,
             "TEXT" => text(Scope::Everywhere, args)?,
             _ => return Err(bad("unknown search key")),
         };
+
         self.has_modseq |= name == "MODSEQ";
         self.terms.push(term);
+
+        // Negated keys and NEW are composed from simpler terms. NEW means RECENT and not SEEN.
         if name.starts_with("UN") || name == "OLD" {
             self.terms.push(Term::Not);
         } else if name == "NEW" {
@@ -187,8 +204,9 @@ impl Criteria {
     }
 }
 
-/// Ranges of UIDs that cover a set. Unlike the UIDs themselves, they need no more memory than the command.
-fn uids(set: &SequenceSet, by_uid: bool, selected: &SelectedMailbox) -> Arc<NumberSet> {
+/// Ranges of UIDs that cover a set of messages, gaps included. Unlike the exact UIDs, they take no more memory than the command
+/// itself.
+fn covering_uids(set: &SequenceSet, by_uid: bool, selected: &SelectedMailbox) -> Arc<NumberSet> {
     match set {
         SequenceSet::Saved => Arc::clone(&selected.saved),
         _ if by_uid => Arc::new(set.numbers(selected.uids.last().unwrap_or(0))),
@@ -196,8 +214,8 @@ fn uids(set: &SequenceSet, by_uid: bool, selected: &SelectedMailbox) -> Arc<Numb
     }
 }
 
-/// The time before, on or since a date.
-fn period(key: &str, args: &mut Parser<'_>) -> Result<RangeInclusive<i64>> {
+/// Parses the date of a key that ends in BEFORE, ON or SINCE, and returns the matching period in seconds since 1970.
+fn parse_period(key: &str, args: &mut Parser<'_>) -> Result<RangeInclusive<i64>> {
     let midnight = parse_date(&args.space()?.text()?).ok_or(bad("malformed date"))?;
     Ok(match key {
         _ if key.ends_with("BEFORE") => i64::MIN..=midnight - 1,
@@ -206,8 +224,9 @@ fn period(key: &str, args: &mut Parser<'_>) -> Result<RangeInclusive<i64>> {
     })
 }
 
-/// A flag may be named, but all flags of a message have one MODSEQ. RFC 7162 §3.1.5
-fn modseq(args: &mut Parser<'_>) -> Result<u64> {
+/// Parses the arguments of the key MODSEQ. The optional name of a flag is ignored, because all flags of a message share one
+/// MODSEQ. RFC 7162 §3.1.5
+fn parse_modseq(args: &mut Parser<'_>) -> Result<u64> {
     if args.is_at(" \"/flags/") {
         args.space()?.string()?;
         if !matches!(args.space()?.word()?.as_str(), "ALL" | "PRIV" | "SHARED") {
@@ -217,8 +236,8 @@ fn modseq(args: &mut Parser<'_>) -> Result<u64> {
     args.space()?.number()
 }
 
-/// `None` if no message can have it.
-fn object_id<T: std::str::FromStr>(args: &mut Parser<'_>, prefix: char) -> Result<Option<T>> {
+/// Parses an EMAILID or THREADID. Returns `None` for an id that this server cannot have issued, and which so matches nothing.
+fn parse_object_id<T: std::str::FromStr>(args: &mut Parser<'_>, prefix: char) -> Result<Option<T>> {
     let id = args.space()?.atom()?.strip_prefix(prefix);
     Ok(id.and_then(|id| id.parse().ok()))
 }

@@ -4,26 +4,27 @@
 
 use std::{collections::HashMap, fmt::Write};
 
-/// Steps that may be taken to detect loops: at first, and for each link. Links that would need more are not made. Only
-/// malicious mail comes near this.
+/// The budget of steps for detecting loops of references: this initial amount, plus [`LOOP_STEPS_PER_LINK`] for each link. A link
+/// whose check would exceed the budget is not made. Only malicious mail comes near the limit.
 const LOOP_STEPS: usize = 1 << 24;
 const LOOP_STEPS_PER_LINK: usize = 16;
 
-/// What is known of a message. Subjects and ids are hashes.
+/// The properties of a message that threading needs. Subjects and Message-IDs are stored as hashes.
 #[derive(Debug, Clone)]
 pub(crate) struct Member {
-    /// Its sequence number or UID.
+    /// The message's sequence number or UID, as it is sent in the reply.
     pub(super) number: u32,
     pub(super) date: i64,
-    /// `None` if the base subject is empty.
+    /// The hash of the base subject, or `None` if the base subject is empty.
     pub(super) subject: Option<u64>,
-    /// Also true if it is forwarded.
+    /// Whether the subject marks the message as a reply or a forward.
     pub(super) is_reply: bool,
     pub(super) id: Option<u64>,
     pub(super) references: Vec<u64>,
 }
 
-/// Threads. A node is a position in `messages`; higher numbers are dummies, which stand for missing messages.
+/// The threads of a set of messages. A node is an index into `messages`. Higher numbers are dummy nodes, which stand for missing
+/// messages.
 pub(super) struct Forest<'a> {
     messages: &'a [Member],
     roots: Vec<usize>,
@@ -31,7 +32,7 @@ pub(super) struct Forest<'a> {
 }
 
 impl<'a> Forest<'a> {
-    /// ORDEREDSUBJECT
+    /// Threads messages with the algorithm ORDEREDSUBJECT: the oldest message of each subject is the parent of the others.
     pub(super) fn by_subject(messages: &'a [Member]) -> Self {
         let mut forest = Self::new(messages, (0..messages.len()).collect());
         forest.sort();
@@ -43,13 +44,16 @@ impl<'a> Forest<'a> {
         forest
     }
 
-    /// REFERENCES
+    /// Threads messages with the algorithm REFERENCES: links them by their references, removes dummies, and merges threads with
+    /// the same subject.
     pub(super) fn by_references(messages: &'a [Member]) -> Self {
-        let mut links = Links::of(messages);
+        let mut links = Links::from_references(messages);
         let mut forest = Self::new(messages, Vec::new());
         for node in 0..messages.len() {
             forest.add(node, links.parent_without_dummies(node, messages.len()));
         }
+
+        // The remaining dummies become roots, except that a dummy with a single child is replaced by that child.
         let dummies = forest
             .children
             .iter()
@@ -60,6 +64,7 @@ impl<'a> Forest<'a> {
                 [only] => only,
                 _ => *dummy,
             }));
+
         forest.sort();
         forest.merge_subjects(links.nodes.len());
         forest.sort();
@@ -81,7 +86,8 @@ impl<'a> Forest<'a> {
         }
     }
 
-    /// Steps 4 and 6. Only roots are dummies.
+    /// Sorts the roots and all siblings by date, and a dummy root by its first child. Only roots can be dummies here. Steps 4 and
+    /// 6 of REFERENCES in RFC 5256 §3.
     fn sort(&mut self) {
         let order = |message: Option<&Member>| message.map(|message| (message.date, message.number));
         for children in self.children.values_mut() {
@@ -92,9 +98,10 @@ impl<'a> Forest<'a> {
         self.roots = roots;
     }
 
-    /// Step 5. New dummies get the numbers after `last`.
+    /// Merges threads whose roots have the same base subject. New dummy nodes get the numbers after `last`. Step 5 of REFERENCES
+    /// in RFC 5256 §3.
     fn merge_subjects(&mut self, mut last: usize) {
-        // `None` for a dummy.
+        // `is_reply` gives `None` for a dummy. So `min_by_key` prefers a dummy as the top, and then a message that is no reply.
         let is_reply = |node: usize| self.messages.get(node).map(|message| message.is_reply);
         let mut subjects: HashMap<u64, Vec<usize>> = HashMap::new();
         for root in std::mem::take(&mut self.roots) {
@@ -103,6 +110,7 @@ impl<'a> Forest<'a> {
                 None => self.roots.push(root),
             }
         }
+
         for roots in subjects.values() {
             let Some(chosen) = roots.iter().copied().min_by_key(|root| is_reply(*root)) else {
                 continue;
@@ -135,7 +143,9 @@ impl<'a> Forest<'a> {
     /// The threads as they are sent, such as `(2)(3 6 (4 23)(44 7 96))`.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
-        // Lists that are still to be opened, the next one last; `None` closes one.
+
+        // The stack holds the subtrees that are still to be written, with the next on top. `None` stands for a closing
+        // parenthesis.
         let mut stack: Vec<_> = self.roots.iter().rev().map(Some).collect();
         while let Some(next) = stack.pop() {
             text.push(if next.is_some() { '(' } else { ')' });
@@ -159,7 +169,7 @@ impl<'a> Forest<'a> {
     }
 }
 
-/// The parents of messages and dummies.
+/// The parent links between messages and dummy nodes (which stand for missing messages), as built from References.
 struct Links {
     nodes: Vec<Link>,
     steps_left: usize,
@@ -172,17 +182,20 @@ struct Link {
 }
 
 impl Links {
-    /// Step 1.
-    fn of(messages: &[Member]) -> Self {
+    /// Links each message to its parent by its references, and adds dummies for missing messages. Step 1 of REFERENCES in
+    /// RFC 5256 §3.
+    fn from_references(messages: &[Member]) -> Self {
         let mut links = Self {
             nodes: vec![Link::default(); messages.len()],
             steps_left: LOOP_STEPS,
         };
-        // Of messages with the same id, the first keeps it.
+
+        // If several messages have the same Message-ID, the first owns it. Collecting in reverse lets it overwrite the others.
         let ids = messages.iter().enumerate().rev();
         let mut ids: HashMap<_, _> = ids
             .filter_map(|(node, message)| Some((message.id?, node)))
             .collect();
+
         for (node, message) in messages.iter().enumerate() {
             let mut parent = None;
             for id in &message.references {
@@ -206,7 +219,7 @@ impl Links {
         self.nodes.get(node)?.parent
     }
 
-    /// Replaces the parent of a node. It has none if that would make a loop.
+    /// Replaces the parent of `child`. If the new link would create a loop, `child` is left without a parent.
     fn link(&mut self, child: usize, parent: Option<usize>) {
         self.steps_left += LOOP_STEPS_PER_LINK;
         let was_parent = self.nodes.get(child).is_some_and(|child| child.was_parent);
@@ -227,12 +240,15 @@ impl Links {
         }
     }
 
-    /// Step 3: the nearest message above a node, or else the dummy at the top. No dummy is passed twice.
+    /// The nearest ancestor of a node that is a real message, or else the dummy at the top of its thread. Path compression
+    /// ensures that no chain of dummies is walked twice. Step 3 of REFERENCES in RFC 5256 §3.
     fn parent_without_dummies(&mut self, node: usize, first_dummy: usize) -> Option<usize> {
         let next = |node: &usize| self.parent(*node).filter(|_| *node >= first_dummy);
         let mut path: Vec<_> = std::iter::successors(self.parent(node), next).collect();
         let parent = path.pop();
-        path.into_iter().for_each(|dummy| self.set_parent(dummy, parent));
+        for dummy in path {
+            self.set_parent(dummy, parent);
+        }
         parent
     }
 }

@@ -1,5 +1,5 @@
-//! Tests messages against search keys. It reads as little as it can: the keys are tested with what is known of a message, and
-//! while that does not decide, the cheapest thing that is missing is read.
+//! Tests messages against search keys, reading as little as possible. The keys are evaluated with the data that is already
+//! loaded. While the result is undecided, the cheapest missing data is read, and the keys are evaluated again.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,37 +18,38 @@ use crate::{
     view::MessageRow,
 };
 
-/// Messages outside of the index after which a search asks for an update of it.
+/// A search requests an update of the full-text index after it has had to read this many unindexed messages.
 const MAX_UNINDEXED: usize = 16;
 
-/// So many bytes of text or documents count like a further one of these messages.
+/// Each this many bytes of an unindexed message's text or attached documents count as one further unindexed message.
 const UNINDEXED_BYTES: usize = 64 << 10;
-/// Blocks whose answers are kept; they take 5 to 23 KiB each.
+/// The most blocks of the full-text index whose results are cached during a search. Each takes 5 to 23 KiB.
 const MAX_BLOCKS: usize = 2048;
-/// The work of looking for a key in a block.
+/// The cost of looking up one key in a block of the full-text index, in the units of [`Matcher::work`].
 const BLOCK_WORK: usize = 20_000;
 
 /// Tests the messages of one mailbox.
 #[derive(Debug)]
 pub struct Matcher {
-    /// It may be replaced by another one of the same owner if the keys are only [texts](Self::of_texts).
+    /// The mailbox whose messages are tested. If the keys are only [texts](Self::of_texts), the caller may switch to another
+    /// mailbox of the same owner.
     pub mailbox: MailboxRef,
     pub(super) criteria: Criteria,
-    /// The header fields that the keys are about.
+    /// The header fields that the search keys need.
     fields: FieldSelection,
     blocks: BTreeMap<u32, BlockMatches>,
     unindexed: usize,
-    /// How many of the last messages had to be opened.
+    /// For how many consecutive messages, up to the latest, the whole text had to be read.
     opened_in_a_row: usize,
     operands: Vec<Verdict>,
-    /// The work so far, in keys that were tested and octets that were decoded: about 10 ns each.
+    /// The work so far, in keys that were tested and bytes that were decoded: about 10 ns each.
     pub work: usize,
 }
 
-/// Whether a message matches, or what must be read next to tell.
+/// Whether a message matches, or else which data must be read next to decide that.
 type Verdict = std::result::Result<bool, Missing>;
 
-/// In the order of their cost.
+/// The data that must be read before a key can be decided, ordered from cheapest to most expensive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Missing {
     Block,
@@ -57,9 +58,9 @@ enum Missing {
     Text,
 }
 
-/// What was read of a message.
+/// The data of a message that has been read so far.
 #[derive(Default)]
-struct Known {
+struct LoadedData {
     content: Option<Arc<dyn MessageContent>>,
     details: Option<MessageDetails>,
     header: Option<Text>,
@@ -84,16 +85,16 @@ impl Matcher {
         }
     }
 
-    /// One for the messages that contain all of these texts.
+    /// A matcher for the messages that contain all of these texts.
     pub fn of_texts(mailbox: MailboxRef, texts: Vec<TextKey>) -> Self {
         Self::of_alternatives(mailbox, texts.into_iter().map(|text| vec![text]).collect())
     }
 
-    /// One for the messages that contain one text of each of these lists.
+    /// A matcher for the messages that contain at least one text from each of these lists.
     pub fn of_alternatives(mailbox: MailboxRef, lists: Vec<Vec<TextKey>>) -> Self {
         const ALWAYS: Term = Term::Flags(SystemFlags::NONE);
 
-        // Each term is tested for each message, so one text is one term.
+        // Keep the list of terms short, with one key for each text, because every term is evaluated for every message.
         let mut terms = Vec::new();
         let mut texts = Vec::new();
         for (position, list) in lists.into_iter().enumerate() {
@@ -137,32 +138,34 @@ impl Matcher {
         content: Option<&Arc<dyn MessageContent>>,
         backend: &dyn MessageSource,
     ) -> Result<bool> {
-        let mut known = Known {
+        let mut loaded = LoadedData {
             content: content.cloned(),
-            ..Known::default()
+            ..LoadedData::default()
         };
         let document = Document::new(row.document, row.id_check, row.size);
         loop {
-            match self.test(row, document, &known) {
+            match self.evaluate_terms(row, document, &loaded) {
                 Ok(is_match) => {
-                    self.opened_in_a_row = known.text.map_or(0, |_| self.opened_in_a_row + 1);
+                    self.opened_in_a_row = loaded.text.map_or(0, |_| self.opened_in_a_row + 1);
                     return Ok(is_match);
                 }
-                Err(missing) => self.read(missing, row, document, &mut known, backend)?,
+                Err(missing) => self.read_missing(missing, row, document, &mut loaded, backend)?,
             }
         }
     }
 
-    /// Whether the next messages will probably be opened too.
+    /// Whether the text of the last few messages had to be read, so that reading the next messages ahead will probably pay.
     pub(super) const fn is_opening_all(&self) -> bool {
         self.opened_in_a_row >= 3
     }
 
-    fn test(&mut self, row: &MessageRow, document: Document, known: &Known) -> Verdict {
+    /// Evaluates the postfix terms on a stack, in three-valued logic: true, false, or undecided until more data is read.
+    fn evaluate_terms(&mut self, row: &MessageRow, document: Document, loaded: &LoadedData) -> Verdict {
         let block = self.blocks.get(&document.block());
-        let details = known.details.as_ref().ok_or(Missing::Details);
-        let text = known.text.as_ref().ok_or(Missing::Text);
-        let header = known.header.as_ref().ok_or(Missing::Header);
+        let details = loaded.details.as_ref().ok_or(Missing::Details);
+        let text = loaded.text.as_ref().ok_or(Missing::Text);
+        let header = loaded.header.as_ref().ok_or(Missing::Header);
+
         for term in &self.criteria.terms {
             let mut operand = || self.operands.pop().unwrap_or(Ok(false));
             let verdict = match term {
@@ -179,11 +182,13 @@ impl Matcher {
                 Term::ModSeq(modseq) => Ok(row.modseq >= *modseq),
                 Term::Arrived(period) => Ok(period.contains(&(row.internal_date.as_secs() as i64))),
                 Term::Sent(period) => header.map(|header| {
-                    // Like SORT, for a message without a valid date.
+                    // A message without a valid Date field counts as sent on arrival, as in SORT.
                     let arrived = row.internal_date.as_secs() as i64;
                     period.contains(&header.date().map_or(arrived, |date| date.local))
                 }),
-                Term::Saved(period) => details.map(|it| period.contains(&(it.saved.as_secs() as i64))),
+                Term::Saved(period) => {
+                    details.map(|details| period.contains(&(details.saved.as_secs() as i64)))
+                }
                 Term::EmailId(id) => details.map(|details| Some(details.id) == *id),
                 Term::ThreadId(id) => details.map(|details| Some(details.thread.get()) == *id),
                 Term::Text(position) => block.ok_or(Missing::Block).and_then(|block| {
@@ -202,21 +207,22 @@ impl Matcher {
         self.operands.pop().unwrap_or(Ok(false))
     }
 
-    fn read(
+    fn read_missing(
         &mut self,
         missing: Missing,
         row: &MessageRow,
         document: Document,
-        known: &mut Known,
+        loaded: &mut LoadedData,
         backend: &dyn MessageSource,
     ) -> Result<()> {
         let mut message = OpenMessage::new(self.mailbox, row, None);
-        message.content.clone_from(&known.content);
+        message.content.clone_from(&loaded.content);
         let keys = &self.criteria.texts;
         let block = self.blocks.get(&document.block());
         let is_unindexed = block.is_some_and(|block| !block.contents.has(document));
         let mut bytes = 0;
         self.work += READ_WORK;
+
         match missing {
             Missing::Block => {
                 if self.blocks.len() == MAX_BLOCKS {
@@ -226,27 +232,29 @@ impl Matcher {
                 self.blocks.insert(document.block(), matches);
                 self.work += BLOCK_WORK * keys.len();
             }
-            Missing::Details => known.details = Some(backend.details(self.mailbox, row.uid)?),
+            Missing::Details => loaded.details = Some(backend.details(self.mailbox, row.uid)?),
             Missing::Header => {
                 let mut header = Vec::new();
                 if !message.summary(backend)?.header_fields(&self.fields, &mut header) {
                     header = message.header(backend, &[], SectionText::Header)?;
                 }
-                known.header = Some(Text::of_header(&header));
+                loaded.header = Some(Text::of_header(&header));
                 self.work += message.octets_read as usize + header.len() * keys.len();
             }
             Missing::Text => {
-                known.text = Some(Text::read(|| {
-                    let (mut message, mut rest) = (message.clone(), 0..row.size.into());
+                loaded.text = Some(Text::read(|| {
+                    let mut message = message.clone();
+                    let mut rest = 0..row.size.into();
                     std::iter::from_fn(move || message.read(backend, &mut rest).transpose())
                 })?);
-                let of_documents = known.text.as_ref().map_or(0, Text::document_work);
+                let of_documents = loaded.text.as_ref().map_or(0, Text::document_work);
                 self.work += row.size as usize * keys.len() + of_documents;
                 bytes = row.size as usize + of_documents;
             }
         }
 
-        // By work, so that a search has asked long before a few costly messages use up its time.
+        // Large messages count several times, so that a search requests indexing long before a few costly messages use up its
+        // time.
         if is_unindexed && self.unindexed < MAX_UNINDEXED {
             self.unindexed += 1 + bytes / UNINDEXED_BYTES;
             if self.unindexed >= MAX_UNINDEXED {
@@ -257,7 +265,8 @@ impl Matcher {
     }
 }
 
-/// OR if one true operand is `decisive`, AND if one false operand is.
+/// Combines two verdicts with OR if `decisive` is true, and with AND if it is false. If the result is undecided, it names the
+/// cheaper missing data.
 fn combine(one: Verdict, other: Verdict, decisive: bool) -> Verdict {
     match (one, other) {
         _ if one == Ok(decisive) || other == Ok(decisive) => Ok(decisive),

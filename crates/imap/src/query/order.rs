@@ -15,9 +15,9 @@ use crate::{
     view::MessageRow,
 };
 
-/// Octets of a subject or address by which it is sorted.
-const MAX_SORTED_OCTETS: usize = 256;
-/// References of a message that are used: the first and the last ones.
+/// Only this many bytes of a subject or an address are compared when sorting.
+const MAX_SORTED_BYTES: usize = 256;
+/// The most references of a message that threading uses. Of a longer list, the first id and the last ids are kept.
 const MAX_REFERENCES: usize = 64;
 
 /// The header fields that messages are sorted by.
@@ -40,78 +40,100 @@ pub enum SortKey {
     DisplayTo,
 }
 
-/// Octets that sort as the message does.
+/// Builds a byte string whose lexicographic order is the order of the messages under these sort keys. `header` is called only if
+/// a key needs it.
 pub fn sort_value(
     keys: &[(SortKey, bool)],
     row: &MessageRow,
     header: impl FnOnce() -> Result<Vec<u8>>,
 ) -> Result<Vec<u8>> {
-    let envelope = match keys
+    let needs_header = keys
         .iter()
-        .all(|(key, _)| matches!(key, SortKey::Arrival | SortKey::Size))
-    {
-        true => ImapEnvelope::default(),
-        false => Structure::of(&header()?).envelope,
+        .any(|(key, _)| !matches!(key, SortKey::Arrival | SortKey::Size));
+    let envelope = if needs_header {
+        Structure::of(&header()?).envelope
+    } else {
+        ImapEnvelope::default()
     };
-    let number = |number: i64| (number ^ i64::MIN).to_be_bytes().to_vec();
-    let text = |text: &str| text.bytes().take(MAX_SORTED_OCTETS).chain([0]).collect();
-    let address = |addresses: &[ImapAddress]| match addresses.first() {
-        Some(ImapAddress::Mailbox { mailbox, .. } | ImapAddress::GroupStart(mailbox)) => {
-            text(&fold(&mailbox.to_string()))
-        }
-        _ => text(""),
-    };
-    let displayed = |addresses: &[ImapAddress]| match addresses.first() {
-        Some(ImapAddress::Mailbox { name: Some(name), .. }) if !name.as_bytes().is_empty() => {
-            text(&fold(&decode::header_value(name.as_bytes())))
-        }
-        Some(ImapAddress::Mailbox { mailbox, host, .. }) => text(&fold(&format!("{mailbox}@{host}"))),
-        _ => address(addresses),
-    };
+
     let mut value = Vec::new();
     for &(key, is_reversed) in keys {
-        let octets = match key {
-            SortKey::Arrival => number(row.internal_date.as_secs() as i64),
-            SortKey::Date => number(sent(&envelope, row)),
-            SortKey::Size => number(row.size.into()),
-            SortKey::Subject => text(base_subject(&subject(&envelope)).0),
-            SortKey::Cc => address(&envelope.cc),
-            SortKey::From => address(&envelope.from),
-            SortKey::To => address(&envelope.to),
-            SortKey::DisplayFrom => displayed(&envelope.from),
-            SortKey::DisplayTo => displayed(&envelope.to),
+        let bytes = match key {
+            SortKey::Arrival => encode_number(row.internal_date.as_secs() as i64),
+            SortKey::Date => encode_number(sent_time(&envelope, row)),
+            SortKey::Size => encode_number(row.size.into()),
+            SortKey::Subject => encode_text(base_subject(&folded_subject(&envelope)).0),
+            SortKey::Cc => encode_address(&envelope.cc),
+            SortKey::From => encode_address(&envelope.from),
+            SortKey::To => encode_address(&envelope.to),
+            SortKey::DisplayFrom => encode_display_name(&envelope.from),
+            SortKey::DisplayTo => encode_display_name(&envelope.to),
         };
         value.extend(
-            octets
+            bytes
                 .into_iter()
-                .map(|octet| if is_reversed { !octet } else { octet }),
+                .map(|byte| if is_reversed { !byte } else { byte }),
         );
     }
     Ok(value)
 }
 
-pub(super) fn member(number: u32, row: &MessageRow, header: &[u8]) -> Member {
+/// Flips the sign bit, so that the big-endia bytes of negative numbers sort first.
+fn encode_number(number: i64) -> Vec<u8> {
+    (number ^ i64::MIN).to_be_bytes().to_vec()
+}
+
+/// Ends the text with NUL, so that it sorts before any longer text that begins with it.
+fn encode_text(text: &str) -> Vec<u8> {
+    text.bytes().take(MAX_SORTED_BYTES).chain([0]).collect()
+}
+
+/// The sort value of an address field: the local part of its first address. RFC 5256 §3
+fn encode_address(addresses: &[ImapAddress]) -> Vec<u8> {
+    match addresses.first() {
+        Some(ImapAddress::Mailbox { mailbox, .. } | ImapAddress::GroupStart(mailbox)) => {
+            encode_text(&fold(&mailbox.to_string()))
+        }
+        _ => encode_text(""),
+    }
+}
+
+/// The sort value for DISPLAYFROM and DISPLAYTO: the display name of the first address, or else that whole address. RFC 5957
+fn encode_display_name(addresses: &[ImapAddress]) -> Vec<u8> {
+    match addresses.first() {
+        Some(ImapAddress::Mailbox { name: Some(name), .. }) if !name.as_bytes().is_empty() => {
+            encode_text(&fold(&decode::header_value(name.as_bytes())))
+        }
+        Some(ImapAddress::Mailbox { mailbox, host, .. }) => encode_text(&fold(&format!("{mailbox}@{host}"))),
+        _ => encode_address(addresses),
+    }
+}
+
+/// Extracts the date, base subject and Message-IDs by which THREAD places a message.
+pub(super) fn thread_member(number: u32, row: &MessageRow, header: &[u8]) -> Member {
     let envelope = Structure::of(header).envelope;
     let ids = |wanted: &[u8]| {
         let field = fields(header).find(|(name, _)| name.eq_ignore_ascii_case(wanted));
         field
             .unwrap_or_default()
             .1
-            .split(|octet| *octet == b'<')
+            .split(|byte| *byte == b'<')
             .skip(1)
-            .filter_map(message_id)
+            .filter_map(hash_message_id)
     };
+
     let mut references: Vec<u64> = ids(b"references").collect();
     match references.len() {
         0 => references.extend(ids(b"in-reply-to").next()),
         count => drop(references.drain(1..1 + count.saturating_sub(MAX_REFERENCES))),
     }
     references.shrink_to_fit();
-    let subject = subject(&envelope);
+
+    let subject = folded_subject(&envelope);
     let (subject, is_reply) = base_subject(&subject);
     Member {
         number,
-        date: sent(&envelope, row),
+        date: sent_time(&envelope, row),
         subject: (!subject.is_empty()).then(|| hash(subject)),
         is_reply,
         id: ids(b"message-id").next(),
@@ -119,10 +141,10 @@ pub(super) fn member(number: u32, row: &MessageRow, header: &[u8]) -> Member {
     }
 }
 
-/// The hash of the id after a `<`, without quotes and folds.
-fn message_id(text: &[u8]) -> Option<u64> {
+/// Hashes the Message-ID in the text that follows a `<`, ignoring quotes and white space. Returns `None` for an invalid id.
+fn hash_message_id(text: &[u8]) -> Option<u64> {
     let mut id = text.get(..memchr::memchr(b'>', text)?)?.to_vec();
-    id.retain(|octet| !octet.is_ascii_whitespace() && !matches!(octet, b'"' | b'\\'));
+    id.retain(|byte| !byte.is_ascii_whitespace() && !matches!(byte, b'"' | b'\\'));
     id.contains(&b'@').then(|| hash(id))
 }
 
@@ -132,7 +154,7 @@ fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-fn sent(envelope: &ImapEnvelope, row: &MessageRow) -> i64 {
+fn sent_time(envelope: &ImapEnvelope, row: &MessageRow) -> i64 {
     let date = envelope
         .date
         .as_ref()
@@ -140,14 +162,15 @@ fn sent(envelope: &ImapEnvelope, row: &MessageRow) -> i64 {
     date.map_or(row.internal_date.as_secs() as i64, |date| date.utc)
 }
 
-fn subject(envelope: &ImapEnvelope) -> String {
+fn folded_subject(envelope: &ImapEnvelope) -> String {
     let subject = envelope.subject.as_ref();
     subject.map_or_else(String::new, |subject| {
         fold(&decode::header_value(subject.as_bytes()))
     })
 }
 
-/// A folded subject without `Re:`, `[list]` and the like, and whether it is that of a reply or a forwarded message. §2.1
+/// Strips `Re:`, `[list]` and the like from a case-folded subject. Also returns whether the subject marks a reply or a forward.
+/// RFC 5256 §2.1
 fn base_subject(mut subject: &str) -> (&str, bool) {
     let mut is_reply = false;
     loop {
@@ -156,21 +179,23 @@ fn base_subject(mut subject: &str) -> (&str, bool) {
             .strip_suffix("(FWD)")
             .or_else(|| after_reply_mark(subject))
         {
-            (subject, is_reply) = (rest, true);
+            subject = rest;
+            is_reply = true;
         } else if let Some(rest) = after_brackets(subject).filter(|rest| !rest.is_empty()) {
             subject = rest;
         } else if let Some(inside) = subject
             .strip_prefix("[FWD:")
             .and_then(|rest| rest.strip_suffix(']'))
         {
-            (subject, is_reply) = (inside, true);
+            subject = inside;
+            is_reply = true;
         } else {
             return (subject, is_reply);
         }
     }
 }
 
-/// `subj-refwd`
+/// The subject after a leading `RE:`, `FW:` or `FWD:`, which RFC 5256 calls `subj-refwd`.
 fn after_reply_mark(subject: &str) -> Option<&str> {
     let rest = ["RE", "FWD", "FW"]
         .iter()
@@ -179,7 +204,7 @@ fn after_reply_mark(subject: &str) -> Option<&str> {
     after_brackets(rest).unwrap_or(rest).strip_prefix(':')
 }
 
-/// `subj-blob`
+/// The subject after a leading tag in square brackets, which RFC 5256 calls `subj-blob`.
 fn after_brackets(subject: &str) -> Option<&str> {
     let rest = subject
         .strip_prefix('[')?

@@ -18,7 +18,7 @@ pub(crate) struct ReturnOptions {
 }
 
 impl ReturnOptions {
-    /// Those of a command that names none.
+    /// The default options, for a command that names none: only ALL.
     pub(crate) fn all() -> Self {
         Self {
             all: true,
@@ -51,12 +51,13 @@ impl ReturnOptions {
         Ok(Some(options))
     }
 
-    /// Whether there is a reply: SAVE alone has none.
+    /// Whether the options ask for an ESEARCH reply. SAVE alone does not.
     pub(super) const fn has_reply(self) -> bool {
         self.all || self.count || self.min || self.max || self.partial.is_some()
     }
 
-    /// The results that the reply is about, if they are not all. `$` and MODSEQ are about the same.
+    /// The subset of the results that MIN, MAX and PARTIAL return, or `None` if the options concern all results. The saved result
+    /// `$` and the reply's MODSEQ cover this subset too.
     pub(super) fn selection(self, results: &[u32]) -> Option<NumberSet> {
         if self.all || self.count || !self.has_reply() {
             return None;
@@ -69,7 +70,8 @@ impl ReturnOptions {
         Some(NumberSet::of_ranges(numbers.map(|number| *number..=*number)))
     }
 
-    /// Appends the items of the reply. MIN and MAX are the first and the last result, also if they are sorted.
+    /// Appends the items of the ESEARCH reply. MIN and MAX are the first and the last result, even if SORT has ordered the
+    /// results.
     pub(super) fn write(self, results: &[u32], out: &mut Vec<u8>) {
         if let Some(first) = results.first().filter(|_| self.min) {
             put!(*out, " MIN ", first);
@@ -105,7 +107,8 @@ fn page(range: PartialRange, results: &[u32]) -> &[u32] {
     results.get(first as usize - 1..last as usize).unwrap_or_default()
 }
 
-/// As in `7,2:4,1`. Only ascending numbers make a range, because `4:2` means the same as `2:4`.
+/// Appends numbers in their given order, as in `7,2:4,1`. Only ascending numbers form a range, because `4:2` means the same as
+/// `2:4`.
 fn write_in_order(numbers: &[u32], out: &mut Vec<u8>) {
     let runs = numbers.chunk_by(|number, next| number.checked_add(1) == Some(*next));
     for (index, run) in runs.enumerate() {

@@ -1,4 +1,4 @@
-//! ENVELOPE. RFC 9051 §7.5.2
+//! Encodes the main header fields of a message as IMAP's ENVELOPE. RFC 9051 §7.5.2
 
 use message::structure::{ImapAddress, ImapEnvelope};
 
@@ -20,7 +20,7 @@ pub(super) fn write(envelope: &ImapEnvelope, out: &mut Vec<u8>) {
         &envelope.cc,
         &envelope.bcc,
     ] {
-        addresses(list, out);
+        write_addresses(list, out);
         out.push(b' ');
     }
     nstring(envelope.in_reply_to.as_ref(), out);
@@ -29,7 +29,7 @@ pub(super) fn write(envelope: &ImapEnvelope, out: &mut Vec<u8>) {
     out.push(b')');
 }
 
-fn addresses(list: &[ImapAddress], out: &mut Vec<u8>) {
+fn write_addresses(list: &[ImapAddress], out: &mut Vec<u8>) {
     if list.is_empty() {
         return out.extend_from_slice(b"NIL");
     }

@@ -1,9 +1,10 @@
-//! Header fields: which are in a summary, and the selection of `HEADER.FIELDS`. RFC 9051 §6.4.5.1
+//! Decides which header fields a summary stores, and selects fields for `HEADER.FIELDS`. RFC 9051 §6.4.5.1
 
 pub(crate) use message::field::named_fields as fields;
 
-/// Names, in lower case, of the fields that clients list messages by: a summary has them as they are in the message. Apple Mail
-/// also asks for Authentication-Results and DKIM-Signature, which would double most summaries; it reads each message anyway.
+/// The header fields that clients fetch for their message lists, in lower case. A summary stores these fields verbatim. Apple
+/// Mail also asks for Authentication-Results and DKIM-Signature, but they would double most summaries, and it downloads each
+/// message anyway.
 const LISTED: [&[u8]; 18] = [
     b"date",
     b"subject",
@@ -25,23 +26,23 @@ const LISTED: [&[u8]; 18] = [
     b"x-universally-unique-identifier",
 ];
 
-/// What the names of fields of mailing lists begin with. They are listed, too.
+/// Header fields whose names have this prefix, such as List-Id, are stored in the summary too.
 const LISTED_PREFIX: &[u8] = b"list-";
 
-/// Stands for all names if the header is too large to be kept.
+/// A hash that matches every field name. It is stored when the header is too large to be kept in the summary.
 const ANY_NAME: u16 = 0;
 
-/// The fields that a client wants to see.
+/// A selection of header fields by name, as in `HEADER.FIELDS` and `HEADER.FIELDS.NOT`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldSelection {
     names: Vec<Vec<u8>>,
     is_inverted: bool,
-    /// The hashes of names that are not listed.
+    /// The hashes of the selected names whose fields a summary does not store.
     others: Vec<u16>,
 }
 
 impl FieldSelection {
-    /// `HEADER.FIELDS` with these names.
+    /// Selects only the fields with these names, as `HEADER.FIELDS` does.
     pub fn only<N: AsRef<[u8]>>(names: impl IntoIterator<Item = N>) -> Self {
         let names: Vec<_> = names
             .into_iter()
@@ -55,7 +56,7 @@ impl FieldSelection {
         }
     }
 
-    /// `HEADER.FIELDS.NOT` with these names.
+    /// Selects all fields except those with these names, as `HEADER.FIELDS.NOT` does.
     pub fn all_but<N: AsRef<[u8]>>(names: impl IntoIterator<Item = N>) -> Self {
         Self {
             is_inverted: true,
@@ -77,7 +78,8 @@ impl FieldSelection {
         out.extend_from_slice(b"\r\n");
     }
 
-    /// Whether fields may be selected whose names have these hashes.
+    /// Whether the selection may include a field that the summary does not store. `others` holds the hashes of those fields'
+    /// names.
     pub(super) fn may_select_from(&self, others: &[u8]) -> bool {
         let (others, _) = others.as_chunks();
         let mut others = others.iter().copied().map(u16::from_be_bytes);
@@ -85,12 +87,14 @@ impl FieldSelection {
     }
 }
 
-/// Divides a header into the listed fields and the hashes of the names of all others, which tell what it does not have.
+/// Splits a header into the fields that a summary stores, and the hashes of the names of all other fields. The hashes show which
+/// fields the message certainly lacks.
 pub(super) fn divide(header: &[u8], is_whole: bool) -> (Vec<u8>, Vec<u8>) {
     if !is_whole {
         return (Vec::new(), ANY_NAME.to_be_bytes().to_vec());
     }
-    let (mut listed, mut others) = (Vec::with_capacity(header.len()), Vec::new());
+    let mut listed = Vec::with_capacity(header.len());
+    let mut others = Vec::new();
     for (name, field) in fields(header) {
         if is_listed(name) {
             listed.extend_from_slice(field);
@@ -109,8 +113,8 @@ fn is_listed(name: &[u8]) -> bool {
         || LISTED.iter().any(|listed| listed.eq_ignore_ascii_case(name))
 }
 
-/// The hash of a name without regard to case, never [`ANY_NAME`]. Two names rarely have the same; then a message is read that
-/// does not have the field.
+/// A case-insensitive hash of a field name, which is never [`ANY_NAME`]. A collision is rare, and only causes a needless read of
+/// the message.
 fn hash(name: &[u8]) -> u16 {
     let letters = name.iter().map(u8::to_ascii_lowercase);
     let hash = letters.fold(0_u16, |hash, letter| {

@@ -4,29 +4,31 @@ use message::structure::{Disposition, Encoding, MediaType, MimePart, Parameter, 
 
 use super::{body::EXTENSION, sections};
 
-/// A value in BODYSTRUCTURE. `NIL` is an empty list, and so is a number.
+/// A parsed value of BODYSTRUCTURE. `NIL` and numbers, which are not needed here, are both represented as an empty list.
 enum StructureItem {
     Text(RawText),
     List(Vec<Self>),
 }
 
 pub(super) fn read(mut body: &[u8], table: &[u8]) -> Option<Vec<MimePart>> {
-    let top = item(&mut body)?;
-    let (mut waiting, mut parts) = (vec![(&top, 0)], Vec::new());
+    let top = parse_item(&mut body)?;
+    let mut waiting = vec![(&top, 0)];
+    let mut parts = Vec::new();
     let mut places = sections::read(table)?.into_iter();
     while let Some((next, depth)) = waiting.pop() {
-        // Deeper ones are inside of the attached message before.
+        // Skip deeper entries of the table: they belong to a preceding attached message, whose parts are not returned.
         let place = places.find(|place| place.depth == depth)?;
         let mut part = MimePart::beginning(depth, place.header.start);
-        (part.body_start, part.body_end) = (place.header.end, place.body_end);
-        let children = describe(next.list(), &mut part)?;
+        part.body_start = place.header.end;
+        part.body_end = place.body_end;
+        let children = fill_part(next.list(), &mut part)?;
         waiting.extend(children.iter().rev().map(|child| (child, depth + 1)));
         parts.push(part);
     }
     Some(parts)
 }
 
-/// Sets what the items say about a part, and returns its children.
+/// Fills `part` from its BODYSTRUCTURE fields in `items`, and returns the items of its children.
 fn describe<'i>(items: &'i [StructureItem], part: &mut MimePart) -> Option<&'i [StructureItem]> {
     let (items, [disposition, language, location]) = items.split_last_chunk()?;
     part.disposition = disposition
@@ -40,6 +42,7 @@ fn describe<'i>(items: &'i [StructureItem], part: &mut MimePart) -> Option<&'i [
         });
     part.language = language.list().iter().filter_map(StructureItem::text).collect();
     part.location = location.text();
+
     if let [StructureItem::Text(main), sub, list, id, _, encoding, ..] = items {
         part.media = MediaType::from_tokens(main.as_bytes(), sub.text()?.as_bytes())?;
         if part.media.as_str() == "message/rfc822" {
@@ -47,17 +50,21 @@ fn describe<'i>(items: &'i [StructureItem], part: &mut MimePart) -> Option<&'i [
         }
         let encoding = encoding.text()?;
         part.encoding = Encoding::known(encoding.as_bytes()).unwrap_or(Encoding::Other(encoding));
-        (part.parameters, part.id) = (list.parameters(), id.text());
+        part.parameters = list.parameters();
+        part.id = id.text();
         return Some(&[]);
     }
+
     let (children, [sub, list]) = items.split_last_chunk()?;
     part.media = MediaType::from_tokens(b"multipart", sub.text()?.as_bytes())?;
-    (part.kind, part.parameters) = (PartKind::Multipart, list.parameters());
+    part.kind = PartKind::Multipart;
+    part.parameters = list.parameters();
     Some(children)
 }
 
-/// Takes the next item. We have written it, so lists are nested only as deeply as parts.
-fn item(rest: &mut &[u8]) -> Option<StructureItem> {
+/// Parses the next value of a stored BODYSTRUCTURE. The recursion is bounded, because this server wrote the text, and its lists
+/// nest only as deeply as MIME parts may.
+fn parse_item(rest: &mut &[u8]) -> Option<StructureItem> {
     let mut text = Vec::new();
     match *rest.split_off_first()? {
         b'(' => {
@@ -66,7 +73,7 @@ fn item(rest: &mut &[u8]) -> Option<StructureItem> {
                 match *rest.first()? {
                     b' ' | EXTENSION => drop(rest.split_off_first()),
                     b')' => return rest.split_off_first().map(|_| StructureItem::List(list)),
-                    _ => list.push(item(rest)?),
+                    _ => list.push(parse_item(rest)?),
                 }
             }
         }
@@ -74,7 +81,7 @@ fn item(rest: &mut &[u8]) -> Option<StructureItem> {
             match *rest.split_off_first()? {
                 b'"' => break,
                 b'\\' => text.push(*rest.split_off_first()?),
-                octet => text.push(octet),
+                byte => text.push(byte),
             }
         },
         b'{' => {
@@ -83,7 +90,7 @@ fn item(rest: &mut &[u8]) -> Option<StructureItem> {
             text.extend(rest.split_off(..str::from_utf8(digits).ok()?.parse::<usize>().ok()?)?);
         }
         _ => {
-            rest.split_off(..rest.iter().position(|octet| !octet.is_ascii_alphanumeric())?)?;
+            rest.split_off(..rest.iter().position(|byte| !byte.is_ascii_alphanumeric())?)?;
             return Some(StructureItem::List(Vec::new()));
         }
     }

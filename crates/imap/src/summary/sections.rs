@@ -1,7 +1,7 @@
 //! Where the sections of a message are. RFC 9051 §6.4.5.1
 //!
-//! Each part has an octet with its depth and kind, and three numbers: the octets between the beginning of the part before it and
-//! its own, those of its header, and those of its body.
+//! In the stored table, each MIME part has one byte with its depth and kind, followed by three varints: the offset of its start
+//! from the start of the previous part, the length of its header, and the length of its body.
 
 use std::ops::Range;
 
@@ -9,10 +9,10 @@ use message::structure::{MimePart, PartKind};
 
 use super::{put_number, take_number};
 
-/// What a section means besides the numbers of its part.
+/// The specifier that follows the part number in a section, such as `HEADER` in `BODY[1.HEADER]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SectionText {
-    /// Nothing, as in `BODY[]` and `BODY[1.2]`: the message, or the body of the part.
+    /// No specifier, as in `BODY[]` and `BODY[1.2]`: the whole message, or the body of the part.
     All,
     /// `HEADER`, also for `HEADER.FIELDS`: the header of the message, or of the message in the part.
     Header,
@@ -22,7 +22,7 @@ pub enum SectionText {
     Mime,
 }
 
-/// A part of the message, as the table has it.
+/// An entry in the table of sections: the depth, kind and byte ranges of one MIME part.
 pub(super) struct Part {
     pub(super) depth: u8,
     kind: u8,
@@ -30,14 +30,15 @@ pub(super) struct Part {
     pub(super) body_end: u64,
 }
 
-/// Kinds of parts.
+/// The stored kind of a MIME part that has no children. The two other kinds follow.
 const LEAF: u8 = 0;
 const MULTIPART: u8 = 1;
 const MESSAGE: u8 = 2;
-/// Bits of a kind; the others are the depth.
+/// The number of low bits that hold a part's kind in its first byte. The remaining bits hold its depth.
 const KIND_BITS: u8 = 2;
 
-/// Appends the table of these parts, which are in the order in which they begin, for a header that has `added` octets more.
+/// Appends the table of sections for these parts, which are ordered by their start. `added` is the number of bytes that were put
+/// before the message's header.
 pub(super) fn write(parts: &[MimePart], added: u64, out: &mut Vec<u8>) {
     let mut before = 0;
     for (index, part) in parts.iter().enumerate() {
@@ -77,13 +78,13 @@ pub(super) fn find(table: &[u8], path: &[u32], text: SectionText) -> Option<Rang
 pub(super) fn read(mut table: &[u8]) -> Option<Vec<Part>> {
     let mut parts = Vec::new();
     let mut start = 0;
-    while let Some((octet, rest)) = table.split_first() {
+    while let Some((byte, rest)) = table.split_first() {
         table = rest;
         start += take_number(&mut table)?;
         let header = start..start + take_number(&mut table)?;
         parts.push(Part {
-            depth: octet >> KIND_BITS,
-            kind: octet & ((1 << KIND_BITS) - 1),
+            depth: byte >> KIND_BITS,
+            kind: byte & ((1 << KIND_BITS) - 1),
             body_end: header.end + take_number(&mut table)?,
             header,
         });
@@ -91,15 +92,16 @@ pub(super) fn read(mut table: &[u8]) -> Option<Vec<Part>> {
     Some(parts)
 }
 
-/// The part with these numbers; the message itself without any.
+/// The index of the MIME part with the part numbers in `path`. An empty path gives the message itself.
 fn find_part(parts: &[Part], path: &[u32]) -> Option<usize> {
-    let (mut found, mut container) = (0, Some(0));
+    let mut found = 0;
+    let mut container = Some(0);
     for number in path {
         let nth = usize::try_from(*number).ok()?.checked_sub(1)?;
         let index = container?;
         found = match parts.get(index)?.kind {
             MULTIPART => nth_child(parts, index, nth)?,
-            // A message without a multipart has one part.
+            // A message that is not multipart has a single part, with the number 1.
             _ if nth == 0 => index,
             _ => return None,
         };

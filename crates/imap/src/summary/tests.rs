@@ -207,7 +207,8 @@ fn a_header_beyond_the_limit_is_not_selected_from() {
 fn replies_belong_to_the_conversation_of_the_first_message() {
     let thread = |header: &str| scan(header.as_bytes()).thread;
     let first = thread("Message-ID: <1@x>\r\n\r\n");
-    // It is stored and must not change.
+
+    // Thread ids are stored, so this hash must never change.
     assert_eq!(first, Some(ThreadId::new(7_487_534_424_139_702_366)));
     for same in [
         "Message-ID:1@x\r\n\r\n",
@@ -231,7 +232,8 @@ fn replies_belong_to_the_conversation_of_the_first_message() {
 #[test]
 fn a_summary_of_another_version_is_not_read() {
     let mut summary = scan(EXAMPLE.as_bytes()).summary;
-    // One is written for each message.
+
+    // A summary is stored for every message, so it must stay small.
     assert!(summary.len() < 850, "{} octets", summary.len());
     for length in 0..summary.len() {
         assert!(Summary::read(&summary[..length]).is_none(), "cut at {length}");
