@@ -1,11 +1,13 @@
-//! A restricted login can neither set nor remove the keyword by which the app names an assistant as the author of a draft.
+//! Protects the keyword `$assistant`, with which the web app marks a draft as written by an assistant. A restricted login can
+//! neither set nor remove it.
 
 use imap::{ImapError, NumberSet, Result, view::MailboxView};
 use mailbox::restricted::{has_assistant_keyword, without_assistant_keyword};
 use message::mailbox::FlagChange;
 
-/// The changes, each with its UIDs, that have the effect of `change` but leave the keyword where it is.
-pub(crate) fn keeping(
+/// Splits a flag change into steps, each with its UIDs, that have the same effect but leave `$assistant` unchanged on every
+/// message.
+pub(crate) fn split_change_preserving_keyword(
     view: &MailboxView,
     uids: &NumberSet,
     change: FlagChange,

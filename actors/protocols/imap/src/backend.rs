@@ -1,4 +1,5 @@
-//! Answers a session from the directory and the store. Every key is made with the tenant of the user who has logged in.
+//! The IMAP [`Backend`] that reads the directory and the store. Every store key is built with the logged-in user's tenant, so a
+//! session cannot reach another tenant's data.
 
 use std::{sync::Arc, task::Waker};
 
@@ -56,31 +57,31 @@ use crate::{
 
 /// What every IMAP session of a listener needs.
 pub struct Parts {
-    /// Limits and mechanisms.
+    /// The listener's limits, timeouts and SASL mechanisms.
     pub settings: SessionSettings<ImapSettings>,
-    /// Store, clock, ids and threads.
+    /// This node's store, clock, id generator and thread pools.
     pub node: Node,
-    /// The accounts, log-ins and rate limits.
+    /// The directory of accounts, the check of credentials, and the rate limits.
     pub logins: Logins,
-    /// The views of mailboxes.
+    /// The cache of in-memory mailbox views, which all sessions share.
     pub views: Arc<ViewCache>,
-    /// The search index.
+    /// The full-text index, for SEARCH.
     pub index: SearchIndex,
-    /// The sessions that wait for changes of accounts.
+    /// The registry through which sessions are woken when an account changes.
     pub watchers: Watchers,
 }
 
 pub(crate) struct StoreBackend {
     pub(crate) parts: Arc<Parts>,
     pub(crate) user: Option<(TenantId, AccountId)>,
-    /// What the credential of the login permits; nothing before the login.
+    /// The access that the login's credential grants. Before the login it grants nothing.
     pub(crate) access: Access,
     pub(crate) connection: Arc<ConnectionState>,
     pub(crate) sasl: Sasl,
     pub(crate) waker: Waker,
     /// The accounts that NOTIFY reports on.
     pub(crate) watch: SessionWatch,
-    /// The selected mailbox, during IDLE or after NOTIFY.
+    /// The subscription to changes of the selected mailbox, held during IDLE or after NOTIFY.
     pub(crate) subscription: Option<Subscription>,
     pub(crate) own_view: Mutex<OwnView>,
     pub(crate) own_seen: Mutex<OwnSeenView>,
@@ -88,7 +89,7 @@ pub(crate) struct StoreBackend {
 }
 
 impl StoreBackend {
-    /// The user, if each reader has their own `\Seen` in this mailbox.
+    /// Returns the user if they have a personal `\Seen` flag in this shared mailbox, and `None` if they use the common flag.
     fn own_seen_reader(&self, mailbox: MailboxRef) -> Option<AccountId> {
         let (tenant, user) = self.user.filter(|(_, user)| *user != mailbox.owner)?;
         let directory = self.parts.logins.directory.snapshot();
@@ -99,9 +100,10 @@ impl StoreBackend {
             return Some(user);
         }
 
-        // If the store cannot be read, so fails what the caller does next.
+        // A read error is treated as "no personal flags", since the caller's next read of the store fails too.
         let marks = store::key::people::own_seen(tenant, mailbox.owner, user);
-        self.snapshot().has(&marks).ok()?.then_some(user)
+        let has_marks = self.snapshot().has(&marks).ok()?;
+        if has_marks { Some(user) } else { None }
     }
 
     pub(crate) fn set_user(&mut self, account: AccountId) {
@@ -140,7 +142,7 @@ impl StoreBackend {
         self.parts.node.store.snapshot()
     }
 
-    fn command(&self, change: ListChange) -> Result<Command> {
+    fn store_command(&self, change: ListChange) -> Result<Command> {
         let (tenant, user) = self.user()?;
         Ok(match change {
             ListChange::Create {
@@ -167,7 +169,7 @@ impl StoreBackend {
                 name: info.name,
             }),
             ListChange::Rename { owner, from, to } => {
-                let rename = self.rename(owner, from, to)?;
+                let rename = self.rename_command(owner, from, to)?;
                 let commands = rename_with_rules(&self.snapshot(), rename).map_err(unavailable)?;
                 Command::Batch(Batch(commands))
             }
@@ -203,15 +205,23 @@ impl StoreBackend {
         })
     }
 
-    fn rename(&self, account: AccountId, from: MailboxName, to: MailboxName) -> Result<RenameMailbox> {
-        let (snapshot, (tenant, _)) = (self.snapshot(), self.user()?);
-        let list_modseq = found(account_state(&snapshot, tenant, account))?.list_modseq;
+    fn rename_command(
+        &self,
+        account: AccountId,
+        from: MailboxName,
+        to: MailboxName,
+    ) -> Result<RenameMailbox> {
+        let snapshot = self.snapshot();
+        let (tenant, _) = self.user()?;
+        let list_modseq = or_no_such_mailbox(account_state(&snapshot, tenant, account))?.list_modseq;
+
         let mut names = mailbox::names(&snapshot, tenant, account).map_err(unavailable)?;
         names.retain(|(name, _)| *name == from || name.is_below(&from));
         let mailboxes = names
             .into_iter()
             .map(|(name, id)| RenamedMailbox { id, name })
             .collect();
+
         Ok(RenameMailbox {
             tenant,
             account,
@@ -223,12 +233,12 @@ impl StoreBackend {
     }
 }
 
-/// A record without which there is no such mailbox.
-fn found<T>(read: std::result::Result<Option<T>, impl std::fmt::Display>) -> Result<T> {
+/// Unwraps a record that was read from the store. A missing record means that the mailbox does not exist.
+fn or_no_such_mailbox<T>(read: std::result::Result<Option<T>, impl std::fmt::Display>) -> Result<T> {
     read.map_err(unavailable)?.ok_or(ImapError::NoSuchMailbox)
 }
 
-fn info(MailboxEntry { id, mailbox, .. }: MailboxEntry) -> MailboxInfo {
+fn mailbox_info(MailboxEntry { id, mailbox, .. }: MailboxEntry) -> MailboxInfo {
     MailboxInfo {
         mailbox: MailboxRef {
             owner: mailbox.owner,
@@ -295,11 +305,11 @@ impl Backend for StoreBackend {
     }
 
     fn account(&self, address: &str) -> Option<AccountId> {
-        let (logins, (tenant, _)) = (&self.parts.logins, self.user?);
-        let (directory, name) = (
-            logins.directory.snapshot(),
-            LoginName::new(address, logins.default_domain.as_ref()),
-        );
+        let logins = &self.parts.logins;
+        let (tenant, _) = self.user?;
+        let directory = logins.directory.snapshot();
+        let name = LoginName::new(address, logins.default_domain.as_ref());
+
         directory
             .account(name.address()?)
             .filter(|account| directory.tenant(*account) == Some(tenant))
@@ -316,7 +326,7 @@ impl Backend for StoreBackend {
 
     fn quota(&self) -> Result<[(u64, Option<u64>); 2]> {
         let (tenant, user) = self.user()?;
-        let state = found(account_state(&self.snapshot(), tenant, user))?;
+        let state = or_no_such_mailbox(account_state(&self.snapshot(), tenant, user))?;
         Ok([
             (state.usage.octets, state.limits.octets),
             (state.usage.messages, state.limits.messages),
@@ -324,20 +334,24 @@ impl Backend for StoreBackend {
     }
 
     fn mailboxes(&self) -> Result<Vec<MailboxInfo>> {
-        let (snapshot, (tenant, user)) = (self.snapshot(), self.user()?);
+        let snapshot = self.snapshot();
+        let (tenant, user) = self.user()?;
+
         let own = mailbox::mailboxes(&snapshot, tenant, user).map_err(unavailable)?;
         let shared = mailbox::shared_with(&snapshot, tenant, user).map_err(unavailable)?;
         Ok(own
             .into_iter()
             .chain(shared.into_iter().map(|(entry, _)| entry))
-            .map(info)
+            .map(mailbox_info)
             .collect())
     }
 
     fn find(&self, owner: AccountId, name: &MailboxName) -> Result<MailboxInfo> {
-        let (snapshot, (tenant, user)) = (self.snapshot(), self.user()?);
-        let id = found(mailbox::by_name(&snapshot, tenant, owner, name))?;
+        let snapshot = self.snapshot();
+        let (tenant, user) = self.user()?;
+        let id = or_no_such_mailbox(mailbox::by_name(&snapshot, tenant, owner, name))?;
 
+        // A restricted login that may not see the real INBOX gets an empty stand-in.
         let is_own_inbox = owner == user && name.as_str() == "INBOX";
         if is_own_inbox && !self.access.rights(id, Rights::ALL).has(Rights::LOOKUP) {
             return Ok(MailboxInfo {
@@ -349,7 +363,7 @@ impl Backend for StoreBackend {
                 special_use: None,
             });
         }
-        found(mailbox::entry(&snapshot, MailboxKey::new(tenant, owner, id))).map(info)
+        or_no_such_mailbox(mailbox::entry(&snapshot, MailboxKey::new(tenant, owner, id))).map(mailbox_info)
     }
 
     fn subscriptions(&self) -> Result<Vec<MailboxName>> {
@@ -379,7 +393,8 @@ impl Backend for StoreBackend {
     }
 
     fn grantee(&self, identifier: &str) -> Option<AccountId> {
-        // Dovecot also has the second name. The nodes of version 1.0 know neither.
+        // `authenticated` is Dovecot's alias for `anyone`. Both need an upgraded cluster, because nodes of version 1.0 know
+        // neither.
         let is_anyone = ["anyone", "authenticated"]
             .iter()
             .any(|name| identifier.eq_ignore_ascii_case(name));
@@ -428,7 +443,7 @@ impl Backend for StoreBackend {
 
     fn change(&mut self, change: ListChange) -> Pending<'_, Result<()>> {
         Box::pin(async move {
-            let command = self.command(change)?;
+            let command = self.store_command(change)?;
             let _reserved = match &command {
                 Command::SetMetadata(set) => Some(metadata::reserve(&self.parts.node, set).await?),
                 _ => None,
@@ -444,7 +459,7 @@ impl Backend for StoreBackend {
         if self.own_seen_reader(mailbox).is_some() {
             return Ok(self.view(mailbox)?.counters);
         }
-        Ok(views::counters(&found(mailbox::state(
+        Ok(views::counters(&or_no_such_mailbox(mailbox::state(
             &self.snapshot(),
             self.key(mailbox)?,
         ))?))
@@ -454,9 +469,10 @@ impl Backend for StoreBackend {
         if is_empty_inbox(mailbox) {
             return Ok(Arc::new(empty_inbox::view()));
         }
+
         let Parts { views, node, .. } = &*self.parts;
         let key = self.key(mailbox)?;
-        let view = found(views.view_with(&node.store, key, &mut self.own_view.lock()))?;
+        let view = or_no_such_mailbox(views.view_with(&node.store, key, &mut self.own_view.lock()))?;
         match self.own_seen_reader(mailbox) {
             Some(reader) => self.own_seen.lock().view(&node.store, key, reader, view),
             None => Ok(view),
@@ -474,11 +490,14 @@ impl Backend for StoreBackend {
         if is_empty_inbox(mailbox) {
             return Ok(0);
         }
-        let (node, mailbox) = (&self.parts.node, self.key(mailbox)?);
+
+        let node = &self.parts.node;
+        let mailbox = self.key(mailbox)?;
         let stored = mailbox::recent_mark(&self.snapshot(), mailbox).map_err(unavailable)?;
         let mark = self.parts.views.claim_recent(mailbox, claimed).max(stored.get());
         if claimed > mark {
-            // The client does not wait for this. If it is lost, the messages are recent again, which RFC 3501 §2.3.2 allows.
+            // Store the new mark in the background. If that write is lost, the messages are `\Recent` again, which
+            // RFC 3501 §2.3.2 allows.
             let command = Command::MarkRecent(MarkRecent {
                 mailbox,
                 up_to: Uid::new(claimed),
@@ -517,7 +536,9 @@ impl Backend for StoreBackend {
 
     fn begin_upload(&mut self, size: u64, flags: Flags, date: Option<Timestamp>) -> Result<()> {
         let date = date.unwrap_or_else(|| self.parts.node.clock.timestamp());
-        // A mail client that saves an assistant's draft again may repeat the keyword, and must not fail for that.
+
+        // For a restricted login, drop `$assistant` instead of failing: a mail client that saves an assistant's draft again may
+        // repeat that keyword.
         let flags = if self.access.is_unrestricted() {
             flags
         } else {
@@ -527,8 +548,8 @@ impl Backend for StoreBackend {
             .begin_upload(self.user()?.0, size, flags, date, &self.access)
     }
 
-    fn upload<'b>(&'b mut self, octets: &'b [u8]) -> Pending<'b, Result<()>> {
-        Box::pin(self.commits.upload(octets))
+    fn upload<'b>(&'b mut self, bytes: &'b [u8]) -> Pending<'b, Result<()>> {
+        Box::pin(self.commits.upload(bytes))
     }
 
     fn discard_uploads(&mut self) {
@@ -544,7 +565,9 @@ impl Backend for StoreBackend {
         let replaced = replaced.map(|(mailbox, uid)| Ok((self.key(mailbox)?, Uid::new(uid))));
         Box::pin(async move {
             let key = self.key(to)?;
-            // The search covers mailboxes that others, and a restricted login, may not read.
+
+            // Look for the message's thread only if this login may read the whole account, because that search covers all its
+            // mailboxes.
             if key.account == self.user()?.1 && self.access.reads_all_folders() {
                 self.commits.join_thread(key).await;
             }
@@ -572,7 +595,8 @@ impl Backend for StoreBackend {
                 remove: request.is_move,
                 rights: request.rights,
             };
-            let (from, to) = (copy.from, copy.to);
+            let from = copy.from;
+            let to = copy.to;
             let copied = self.commits.copy(copy, uids).await?;
             if to.account == self.user()?.1 {
                 spam::observe(
@@ -604,7 +628,7 @@ impl Backend for StoreBackend {
             let steps = if self.access.is_unrestricted() {
                 vec![(uids.clone(), change)]
             } else {
-                assistant_keyword::keeping(&*self.view(mailbox)?, uids, change)?
+                assistant_keyword::split_change_preserving_keyword(&*self.view(mailbox)?, uids, change)?
             };
 
             let reader = self.own_seen_reader(mailbox);
@@ -622,7 +646,7 @@ impl Backend for StoreBackend {
             all_modified.sort_unstable();
             let modified = NumberSet::from_iter(all_modified);
 
-            // What others do in a shared mailbox does not train the filter of its owner.
+            // Only the owner's changes train the owner's spam filter, not changes by other users of a shared mailbox.
             if let Some(action) = action
                 && key.account == self.user()?.1
             {

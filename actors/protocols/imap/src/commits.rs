@@ -1,4 +1,4 @@
-//! The changes of messages that a session makes, in commands of bounded size, and their results after a crash.
+//! Commits a session's changes of messages as store commands of bounded size, and recovers their results after a crash.
 
 mod bulk;
 mod quota;
@@ -26,23 +26,27 @@ use store::{
     space::Space,
 };
 
-use crate::errors::{not_committed, not_written};
+use crate::errors::{blob_error, commit_error};
 
-/// Commands for more messages read them ahead, so that the committer does not wait for the disk.
+/// A command that touches more messages than this reads them ahead, so that the store's committer thread does not wait for the
+/// disk.
 const READ_AHEAD_ABOVE: usize = 4;
 
-/// The commands of the current turn. It belongs to the connection and outlives the session actor.
+/// The ids of the store commands that the current turn has proposed. The journal belongs to the connection, so it survives a
+/// crash of the session actor.
 #[derive(Clone, Default)]
 pub(crate) struct TurnJournal(Arc<Mutex<ProposedCommands>>);
 
 #[derive(Default)]
 struct ProposedCommands {
-    /// Counts the starts of the actor. The turn of a killed one may still be running on the thread pool; it proposes nothing more.
+    /// The number of times that the session actor has started. A killed actor's turn may still be running on the thread pool; its
+    /// outdated generation stops it from proposing further commands.
     generation: u32,
     ids: VecDeque<CommandId>,
-    /// The messages of a COPY or MOVE. A repeated turn would not find all that were moved.
+    /// The UIDs of the current COPY or MOVE. A turn that is repeated after a crash needs them, because moved messages are no
+    /// longer in the mailbox.
     copying: Option<NumberSet>,
-    /// Its job, if it needs several commands.
+    /// The bulk job of the current COPY or MOVE, if that needs several store commands.
     job: Option<Arc<BulkJob>>,
 }
 
@@ -52,12 +56,12 @@ impl TurnJournal {
     }
 }
 
-/// Proposes the commands of a session.
+/// Proposes a session's changes to the store, and records them in the turn's journal.
 pub(crate) struct Commits {
     node: Node,
     journal: TurnJournal,
     generation: u32,
-    /// In a turn that repeats a crashed one: the commands whose results were lost.
+    /// Set only in a turn that is repeated after a crash: the ids of the commands that the crashed turn had proposed.
     lost: Option<VecDeque<CommandId>>,
     upload: Option<Box<(Upload, Flags, Timestamp)>>,
     uploaded: Vec<NewMessage>,
@@ -67,7 +71,8 @@ impl Commits {
     pub(crate) fn new(node: Node, journal: TurnJournal, has_crashed: bool) -> Self {
         let mut proposed = journal.lock();
         proposed.generation += 1;
-        let (generation, lost) = (proposed.generation, has_crashed.then(|| proposed.ids.clone()));
+        let generation = proposed.generation;
+        let lost = has_crashed.then(|| proposed.ids.clone());
         drop(proposed);
         Self {
             node,
@@ -87,38 +92,46 @@ impl Commits {
         proposed.job = None;
     }
 
-    /// The journal, unless the actor of this turn was killed.
-    fn proposed(&self) -> Result<MutexGuard<'_, ProposedCommands>> {
-        let proposed = Some(self.journal.lock()).filter(|proposed| proposed.generation == self.generation);
-        proposed.ok_or(ImapError::Crashed)
+    /// Locks the journal. Fails if this turn's actor was killed and a new actor has taken over.
+    fn lock_journal(&self) -> Result<MutexGuard<'_, ProposedCommands>> {
+        let proposed = self.journal.lock();
+        if proposed.generation != self.generation {
+            return Err(ImapError::Crashed);
+        }
+        Ok(proposed)
     }
 
-    /// Commits a command that reads this many messages. In a repeated turn, looks up what became of it instead.
+    /// Commits a command that reads `messages` messages. A turn that is repeated after a crash proposes nothing, and instead
+    /// looks up the outcome of the crashed turn's next command.
     pub(crate) async fn commit(&mut self, command: Command, messages: usize) -> Result<Outcome> {
         let store = &self.node.store;
         if let Some(lost) = &mut self.lost {
             let outcome = store.outcome(lost.pop_front().ok_or(ImapError::Crashed)?).await;
             return outcome
-                .map_err(|why| self.unconfirmed(not_committed(why)))?
+                .map_err(|error| self.unconfirmed_in_cluster(commit_error(error)))?
                 .ok_or(ImapError::Crashed);
         }
+
         let proposal = self.node.proposal(self.node.ids.id(), command);
         if messages > READ_AHEAD_ABOVE {
             store.read_ahead(&proposal);
         }
+
+        // Record the id and propose under one lock, so that a restarted actor knows every command that may have been committed.
         let answer = {
-            let mut proposed = self.proposed()?;
+            let mut proposed = self.lock_journal()?;
             proposed.ids.push_back(proposal.id);
             store.propose(proposal)
         };
-        answer.await.map_err(not_committed)
+        answer.await.map_err(commit_error)
     }
 
-    /// Without a leader, a node can neither look up nor undo what it has proposed.
-    fn unconfirmed(&self, why: ImapError) -> ImapError {
+    /// Turns an error into `Unconfirmed` in a cluster, because a node without a leader can neither look up nor undo what it has
+    /// proposed.
+    fn unconfirmed_in_cluster(&self, error: ImapError) -> ImapError {
         match self.node.cluster {
             Some(_) => ImapError::Unconfirmed,
-            None => why,
+            None => error,
         }
     }
 
@@ -133,6 +146,7 @@ impl Commits {
         if let Some(lost) = &self.lost {
             return lost.front().map(drop).ok_or(ImapError::Crashed);
         }
+
         self.finish_upload();
         if self.uploaded.len() >= MAX_IMPORTED
             || self.uploaded.iter().map(NewMessage::octets).sum::<usize>() > MAX_IMPORTED_OCTETS
@@ -140,36 +154,37 @@ impl Commits {
             return Err(ImapError::No("[LIMIT] too many messages for one command".into()));
         }
         if self.node.space(0) == Space::Low {
-            return Err(not_written(BlobError::Full));
+            return Err(blob_error(BlobError::Full));
         }
-        // A command has at most one direct upload.
+
+        // Only the first message is uploaded directly, because a store command can carry at most one direct upload.
         let mut upload = if self.uploaded.is_empty() {
             Upload::direct(&self.node, tenant)
         } else {
             Upload::new(&self.node, tenant)
         };
-        upload.expect(size).map_err(not_written)?;
+        upload.expect(size).map_err(blob_error)?;
         self.upload = Some(Box::new((upload.with_access(access), flags, date)));
         Ok(())
     }
 
     pub(crate) async fn upload(&mut self, octets: &[u8]) -> Result<()> {
         match &mut self.upload {
-            Some(upload) => upload.0.push(octets).await.map_err(not_written),
+            Some(upload) => upload.0.push(octets).await.map_err(blob_error),
             None if self.lost.is_some() => Ok(()),
             None => Err(ImapError::Crashed),
         }
     }
 
     fn finish_upload(&mut self) {
-        self.uploaded.extend(
-            self.upload
-                .take()
-                .map(|upload| upload.0.finish(upload.1, upload.2)),
-        );
+        if let Some(current) = self.upload.take() {
+            let (upload, flags, date) = *current;
+            self.uploaded.push(upload.finish(flags, date));
+        }
     }
 
-    /// Corrects the thread of a single uploaded message. Several at once are a migration, which must not be slowed.
+    /// Joins a single uploaded message to its thread in the account. This is skipped for several messages at once, which indicate
+    /// a migration that must not be slowed.
     pub(crate) async fn join_thread(&mut self, key: MailboxKey) {
         self.finish_upload();
         if let [message] = &mut *self.uploaded {
@@ -177,14 +192,15 @@ impl Commits {
         }
     }
 
-    /// Notes that the uploaded messages come from a restricted login. That can be repeated, so it stays out of the journal.
+    /// Records that the uploaded messages come from a restricted login. This write is idempotent, so it is not entered in the
+    /// journal.
     pub(crate) async fn record_restricted(&mut self, key: MailboxKey) -> Result<()> {
         self.finish_upload();
         let recorded = restricted::record(&self.node, key, &self.uploaded).await;
-        recorded.map_err(not_committed)
+        recorded.map_err(commit_error)
     }
 
-    /// Notes that a restricted login deletes these messages. Like [`Self::record_restricted`], it stays out of the journal.
+    /// Records that a restricted login deletes these messages. This write is idempotent, so it is not entered in the journal.
     pub(crate) async fn record_deletions(&mut self, mailbox: MailboxKey, uids: Vec<Uid>) -> Result<()> {
         let expunge = Expunge {
             mailbox,
@@ -192,11 +208,12 @@ impl Commits {
             only_deleted: false,
         };
         let recorded = restricted::record_deletions(&self.node, &expunge).await;
-        recorded.map_err(not_committed)
+        recorded.map_err(commit_error)
     }
 
     pub(crate) fn discard_uploads(&mut self) {
-        (self.upload, self.uploaded) = (None, Vec::new());
+        self.upload = None;
+        self.uploaded = Vec::new();
     }
 
     pub(crate) async fn append(
@@ -208,23 +225,26 @@ impl Commits {
     ) -> Result<(u32, u32)> {
         self.finish_upload();
         let messages = std::mem::take(&mut self.uploaded);
-        // A restart between two turns has lost the first messages.
+
+        // Messages are missing if the session was restarted between two turns of the upload.
         if self.lost.is_none() && messages.len() != count as usize {
             return Err(ImapError::Crashed);
         }
+
         let first_blob = messages.first().map(|message| Arc::clone(&message.blob));
         let import = ImportMessages {
             mailbox,
             messages,
             replace,
         };
+
         let mut import = self.import_command(import, access)?;
         if let Some(blob) = first_blob {
             let node = &self.node;
             node.store
                 .store_direct_blob(&blob, &mut import, &|| node.ids.id())
                 .await
-                .map_err(not_written)?;
+                .map_err(blob_error)?;
         }
 
         let Outcome::Appended(first) = self.commit(import, 0).await? else {
@@ -234,9 +254,10 @@ impl Commits {
         Ok((first.uid_validity.get(), first.uid.get()))
     }
 
-    /// The command for APPEND or REPLACE. What a restricted login replaces can always be undeleted.
+    /// Builds the store command for APPEND or REPLACE. A message that a restricted login replaces can always be undeleted.
     fn import_command(&self, import: ImportMessages, access: &Access) -> Result<Command> {
-        // A turn that is repeated after a crash proposes nothing, and may have removed the message already.
+        // Skip these checks in a turn that is repeated after a crash: it proposes nothing, and the replaced message may already
+        // be gone.
         let Some((from, uid)) = import.replace.filter(|_| self.lost.is_none()) else {
             return Ok(Command::ImportMessages(import));
         };
@@ -248,34 +269,37 @@ impl Commits {
         {
             return Err(ImapError::Expunged);
         }
-        if access.is_unrestricted() && replacing::is_final(&view, &import, from, uid).map_err(unavailable)? {
+        if access.is_unrestricted()
+            && replacing::is_removal_permanent(&view, &import, from, uid).map_err(unavailable)?
+        {
             return Ok(Command::ImportMessages(import));
         }
-        Ok(replacing::undoable(import, from, uid))
+        Ok(replacing::build_undoable_replace(import, from, uid))
     }
 
-    /// Copies or moves all messages or none.
+    /// Copies or moves messages, either all of them or none.
     pub(crate) async fn copy(&mut self, copy: CopyMessages, uids: &NumberSet) -> Result<CopiedUids> {
         let uids = self
-            .proposed()?
+            .lock_journal()?
             .copying
             .get_or_insert_with(|| uids.clone())
             .clone();
         if uids.iter().nth(MAX_COPIED).is_some()
-            && let Some(job) = self.job()?
+            && let Some(job) = self.bulk_job()?
         {
             let uids = uids.iter().map(Uid::new).collect();
             return Box::pin(self.copy_many(&job, CopyMessages { uids, ..copy })).await;
         }
 
-        // One batch, except in a cluster whose nodes are not all upgraded.
+        // Normally the messages fit into one batch here. Several batches occur only in a cluster whose nodes are not all
+        // upgraded, and so has no bulk jobs.
         let mut copied = CopiedUids::default();
         let result = self.copy_batches(&copy, &uids, &mut copied).await;
         if result.is_err() && !copy.remove {
             self.lost = None;
             self.expunge(copy.to, &copied.copies, false)
                 .await
-                .map_err(|why| self.unconfirmed(why))?;
+                .map_err(|error| self.unconfirmed_in_cluster(error))?;
         }
         result.map(|()| copied)
     }
@@ -287,7 +311,7 @@ impl Commits {
         copied: &mut CopiedUids,
     ) -> Result<()> {
         for (count, uids) in batches(uids, MAX_COPIED) {
-            // A move stays possible, because that is how clients delete mail.
+            // A move is allowed even without free space or quota, because clients delete mail by moving it to Trash.
             if !copy.remove {
                 self.require_space()?;
                 self.require_quota(copy, &uids)?;
@@ -299,19 +323,19 @@ impl Commits {
     }
 
     fn require_quota(&self, copy: &CopyMessages, uids: &[Uid]) -> Result<()> {
-        // A turn that is repeated after a crash may have made its copies already.
+        // Skip the check in a turn that is repeated after a crash, because its copies may already count towards the quota.
         if self.lost.is_none()
             && let Some(refusal) =
-                quota::exceeded(&self.node.store.snapshot(), copy, uids).map_err(unavailable)?
+                quota::find_exceeded_quota(&self.node.store.snapshot(), copy, uids).map_err(unavailable)?
         {
-            return Err(not_committed(refusal.into()));
+            return Err(commit_error(refusal.into()));
         }
         Ok(())
     }
 
     fn require_space(&self) -> Result<()> {
         if self.lost.is_none() && self.node.space(0) == Space::Low {
-            return Err(not_written(BlobError::Full));
+            return Err(blob_error(BlobError::Full));
         }
         Ok(())
     }
@@ -324,17 +348,12 @@ impl Commits {
     ) -> Result<NumberSet> {
         let mut modified = Vec::new();
         for (count, uids) in batches(uids, MAX_FLAGGED) {
-            if let Outcome::FlagsChanged(batch) = self
-                .commit(
-                    ChangeFlags {
-                        uids,
-                        ..change.clone()
-                    }
-                    .by(reader),
-                    count,
-                )
-                .await?
-            {
+            let command = ChangeFlags {
+                uids,
+                ..change.clone()
+            }
+            .by(reader);
+            if let Outcome::FlagsChanged(batch) = self.commit(command, count).await? {
                 modified.extend(batch.modified);
             }
         }
@@ -348,15 +367,12 @@ impl Commits {
         only_deleted: bool,
     ) -> Result<()> {
         for (count, uids) in batches(uids, MAX_EXPUNGED) {
-            self.commit(
-                Command::Expunge(Expunge {
-                    mailbox,
-                    uids,
-                    only_deleted,
-                }),
-                count,
-            )
-            .await?;
+            let expunge = Expunge {
+                mailbox,
+                uids,
+                only_deleted,
+            };
+            self.commit(Command::Expunge(expunge), count).await?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
-//! The empty INBOX that a restricted login finds in place of the real one, if its restriction hides that.
+//! The empty INBOX that a restricted login sees if its restriction hides the real INBOX.
 //!
-//! Many clients select INBOX right after the login, and give up if that fails. This mailbox is in no store, is the same for every
-//! account, and takes no message. So it neither shows nor changes anything of the real INBOX.
+//! Many clients select INBOX right after the login, and give up if that fails. This stand-in is not stored, is the same for every
+//! account, and accepts no messages. So it neither shows nor changes anything in the real INBOX.
 
 use imap::{
     backend::MailboxRef,
@@ -9,19 +9,20 @@ use imap::{
 };
 use message::{MailboxId, mailbox::Rights};
 
-/// Generated ids begin with the time of their making, so no real mailbox has this one.
+/// The id of the empty INBOX. No real mailbox has this id, because generated ids begin with their creation time.
 pub(crate) const ID: MailboxId = MailboxId::from_bytes([0; 16]);
 
-/// `rswte`. Without `l` the mailbox is in no list, and without `i` it stays empty. The rights to change its messages make SELECT
-/// answer READ-WRITE (RFC 4314 §5.2), because Python's imaplib raises an error on READ-ONLY.
+/// The rights `rswte` in the empty INBOX. Without `l` it is not listed, and without `i` it stays empty. The rights to change
+/// messages make SELECT answer READ-WRITE (RFC 4314 §5.2), because Python's imaplib raises an error on READ-ONLY.
 pub(crate) const RIGHTS: Rights = Rights::READ
     .with(Rights::SEEN)
     .with(Rights::WRITE)
     .with(Rights::DELETE_MESSAGES)
     .with(Rights::EXPUNGE);
 
-/// A client that knows the real INBOX must not conclude that its messages were expunged. Real mailboxes have a time here, or
-/// often 1 if they came from another server.
+/// The empty INBOX needs a UIDVALIDITY that the real INBOX is unlikely to have, or a client that has cached the real INBOX would
+/// conclude that its messages were expunged. Real mailboxes use a timestamp, or often 1 if they were migrated from another
+/// server.
 const UID_VALIDITY: u32 = 404;
 
 pub(crate) fn is_empty_inbox(mailbox: MailboxRef) -> bool {

@@ -1,4 +1,4 @@
-//! What clients are told of errors of the store. The details go to the log.
+//! Converts errors of the store into IMAP errors for the client. The details go to the log.
 
 use imap::ImapError;
 use mailbox::content::unavailable;
@@ -8,15 +8,15 @@ use store::{
     propose::ProposeError,
 };
 
-pub(crate) fn not_written(error: BlobError) -> ImapError {
+pub(crate) fn blob_error(error: BlobError) -> ImapError {
     match error {
         BlobError::Full => ImapError::No("[UNAVAILABLE] the server is out of space, try again later".into()),
-        BlobError::Overloaded => not_committed(ProposeError::Overloaded),
+        BlobError::Overloaded => commit_error(ProposeError::Overloaded),
         other => unavailable(other),
     }
 }
 
-pub(crate) fn not_committed(error: ProposeError) -> ImapError {
+pub(crate) fn commit_error(error: ProposeError) -> ImapError {
     let rejected = match error {
         ProposeError::Rejected(rejected) => rejected,
         ProposeError::Overloaded => return ImapError::No("[UNAVAILABLE] too busy, try again later".into()),
@@ -37,8 +37,8 @@ pub(crate) fn not_committed(error: ProposeError) -> ImapError {
             limit,
         } => format!("[METADATA MAXSIZE {limit}] the entries are too large"),
         Rejected::TooLarge { what, limit } => format!("[LIMIT] {what}: at most {limit}"),
-        Rejected::NotPermitted(why) => format!("[CANNOT] {why}"),
-        Rejected::Stale(why) => format!("[INUSE] {why}, try again"),
+        Rejected::NotPermitted(reason) => format!("[CANNOT] {reason}"),
+        Rejected::Stale(reason) => format!("[INUSE] {reason}, try again"),
         other => return unavailable(other),
     };
     ImapError::No(text.into())

@@ -2,7 +2,7 @@
 //! `commits.rs` changes messages, and the crate [`mailbox`] has their content, the views that sessions share, and the watchers.
 //!
 //! If a session crashes, the current command gets `NO [SERVERBUG]`, except an APPEND, COPY or MOVE that was committed. A message
-//! that is being sent continues at the same octet, and IDLE goes on.
+//! that is being sent continues at the same byte, and IDLE goes on.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -81,12 +81,12 @@ impl connection::Checkpoint for Checkpoint {
     }
 }
 
-/// An IMAP session.
+/// The actor state of one IMAP connection.
 pub struct ImapSession {
     parts: Arc<Parts>,
     connection: Arc<ConnectionState>,
     state: Checkpoint,
-    /// On the thread pool during a turn.
+    /// The session's backend. It is `None` during a turn, which takes it along to the thread pool.
     backend: Option<Box<StoreBackend>>,
 }
 
@@ -118,10 +118,12 @@ impl Session for ImapSession {
                 journal: TurnJournal::default(),
             }
         });
+
         let has_crashed = connection.is_interrupted();
         if has_crashed {
             Arc::make_mut(&mut state.server).recover();
         }
+
         let mut backend = Box::new(StoreBackend {
             parts: Arc::clone(&parts),
             user: None,
@@ -137,9 +139,11 @@ impl Session for ImapSession {
         });
         if let Some(account) = state.server.user() {
             backend.set_user(account);
+
             // The session was restarted, and must watch its mailbox again.
             connection.wake_by_ref();
         }
+
         Self {
             parts,
             connection,
@@ -150,26 +154,34 @@ impl Session for ImapSession {
 
     async fn turn(&mut self, _: &SessionContext, input: Input) -> Result<Turn, ActorError> {
         let now = self.parts.node.clock.tick();
-        // One FETCH can send a whole mailbox. BYE cannot be said in the middle of a message.
+
+        // Hang up in the middle of a long reply if the login has become invalid, because one FETCH can send a whole mailbox. BYE
+        // cannot be sent inside a message.
         if matches!(input, Input::Continue) && !self.state.server.is_searching() && self.has_lost_login() {
             return Ok(Turn::hang_up(now));
         }
 
         let is_command = matches!(input, Input::Bytes(_));
-        let output = self.run(input, now).await?;
-        let (parts, connection, server) = (&self.parts, &self.connection, &self.state.server);
+        let output = self.run_turn(input, now).await?;
+        let parts = &self.parts;
+        let connection = &self.connection;
+        let server = &self.state.server;
         if is_command {
             telemetry::IMAP_COMMANDS_TIME.took(parts.node.clock.tick().since(now));
         }
-        // A user's faulty client must not get the address of a whole office banned.
+
+        // Count malformed commands only before the login, so that one user's faulty client cannot get a whole office's IP address
+        // banned.
         if output.is_malformed && server.user().is_none() {
             let limits = &parts.logins.limits;
             limits.offence(connection.peer.ip(), Offence::ErrorReply);
         }
-        // The request to drain may have come during an APPEND.
+
+        // A shutdown that began during an APPEND was postponed. Wake the session, so that it ends now.
         if output.then == AfterTurn::Read && connection.is_draining() && !server.is_appending() {
             connection.wake_by_ref();
         }
+
         Ok(Turn {
             consumed: output.consumed,
             output: output.octets,
@@ -197,7 +209,10 @@ impl Session for ImapSession {
             Some(_) if server.is_appending() => "receives a message",
             Some(_) => "waits for a command",
         };
-        let client = self.backend.as_ref().map(|it| it.sasl.inspect(server.user()));
+        let client = self
+            .backend
+            .as_ref()
+            .map(|backend| backend.sasl.inspect(server.user()));
         client
             .unwrap_or_default()
             .with("mailbox", server.mailbox().map(|mailbox| mailbox.id.to_string()))
@@ -206,14 +221,16 @@ impl Session for ImapSession {
 }
 
 impl ImapSession {
-    /// Runs a turn of the protocol. After the log-in that reads the store, so it runs on the thread pool.
-    async fn run(&mut self, input: Input, now: Tick) -> Result<ImapOutput, ActorError> {
+    /// Runs one turn of the protocol. After the login, a turn may block on store reads, so it runs on the thread pool.
+    async fn run_turn(&mut self, input: Input, now: Tick) -> Result<ImapOutput, ActorError> {
         let mut server = ImapServer::clone(&self.state.server);
         let backend = self.backend.take();
         let mut backend = backend.ok_or_else(|| ActorError::because("two turns at once"))?;
-        let (security, ending) = (self.connection.security(), self.ending());
+        let security = self.connection.security();
+        let end_reason = self.reason_to_end();
+
         let turn = Box::pin(async move {
-            let input = match (&input, ending) {
+            let input = match (&input, end_reason) {
                 (_, Some(reason)) if !matches!(input, Input::Continue) || server.is_searching() => {
                     ImapInput::End(reason)
                 }
@@ -227,12 +244,14 @@ impl ImapSession {
             let output = server.turn(input, now, &mut *backend).await;
             (output, Arc::new(server), backend)
         });
+
         let (output, server, mut backend) = match self.state.server.user() {
             Some(account) => self.parts.node.drive_for(account, turn).await?,
             None => turn.await,
         };
         backend.end_turn();
-        (self.state.server, self.backend) = (server, Some(backend));
+        self.state.server = server;
+        self.backend = Some(backend);
         Ok(output)
     }
 
@@ -240,12 +259,15 @@ impl ImapSession {
         self.state.server.user().is_some() && self.parts.logins.has_ended(&self.connection)
     }
 
-    /// Why the session must end now. A shutdown waits for a message that is being received.
-    fn ending(&self) -> Option<&'static str> {
+    /// The reason for which the session must end now, if any. A shutdown waits while a message is being appended.
+    fn reason_to_end(&self) -> Option<&'static str> {
         let server = &self.state.server;
         if self.has_lost_login() {
             return Some("your log-in has ended");
         }
-        (self.connection.is_draining() && !server.is_appending()).then_some("[UNAVAILABLE] shutting down")
+        if self.connection.is_draining() && !server.is_appending() {
+            return Some("[UNAVAILABLE] shutting down");
+        }
+        None
     }
 }

@@ -1,5 +1,5 @@
-//! The quota for the metadata of an account. It is apart from that for mail, because mail clients do not show metadata, and
-//! must be able to save their settings in a full account.
+//! The quota for the METADATA entries of an account. It is separate from the quota for mail, because mail clients do not show
+//! metadata, and must be able to save their settings in a full account.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,11 @@ use store::{
     read::mailbox::{metadata, metadata_bytes},
 };
 
-/// Enough for 8 KiB in each of the most mailboxes that an account can have.
+/// The metadata quota of an account. It allows 8 KiB in each mailbox, even with the highest allowed number of mailboxes.
 const QUOTA_MIB: usize = 8;
 
-/// Checks that there is room for a change. It stays free until the lock is dropped. Blocks.
+/// Checks that a change fits into the account's metadata quota. The returned lock keeps other changes from taking that room until
+/// it is dropped. Blocks on store reads.
 pub(crate) async fn reserve(node: &Node, set: &SetMetadata) -> Result<NamedLock> {
     let name = format!("metadata {}", set.account);
     let lock = node.lock(&name).await.map_err(unavailable)?;
@@ -30,7 +31,7 @@ pub(crate) async fn reserve(node: &Node, set: &SetMetadata) -> Result<NamedLock>
         };
     }
 
-    // An account that has too much can still change and remove entries.
+    // A change that adds no bytes is always allowed, so that an account over its quota can still change and remove entries.
     let growth = bytes_of(&entries).saturating_sub(before);
     if growth == 0 {
         return Ok(lock);
@@ -38,8 +39,8 @@ pub(crate) async fn reserve(node: &Node, set: &SetMetadata) -> Result<NamedLock>
 
     let used = metadata_bytes(&view, set.tenant, set.account).map_err(unavailable)?;
     if used + growth > QUOTA_MIB << 20 {
-        let why = format!("[OVERQUOTA] an account has at most {QUOTA_MIB} MiB of metadata");
-        return Err(ImapError::No(why.into()));
+        let text = format!("[OVERQUOTA] an account has at most {QUOTA_MIB} MiB of metadata");
+        return Err(ImapError::No(text.into()));
     }
     Ok(lock)
 }

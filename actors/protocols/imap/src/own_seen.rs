@@ -1,4 +1,4 @@
-//! The view of a group's mailbox for a reader who has their own `\Seen` there.
+//! The view of a shared mailbox for a reader who has a personal `\Seen` flag there.
 
 use std::sync::Arc;
 
@@ -7,12 +7,13 @@ use mailbox::content::unavailable;
 use message::{AccountId, mailbox::DocumentId};
 use store::{key::mailbox::MailboxKey, read::people::own_seen, store::Store};
 
-/// The view that was made last, which stays right until the mailbox changes.
+/// Caches the last view with the reader's personal `\Seen` flags. The cached view is valid until the mailbox's MODSEQ changes.
 #[derive(Default)]
 pub(crate) struct OwnSeenView(Option<(MailboxKey, Arc<MailboxView>)>);
 
 impl OwnSeenView {
-    /// The reader's marks are read after the shared view, so they are never older. Blocks.
+    /// Applies the reader's personal `\Seen` flags to the shared view. The flags are read after that view, so they are never
+    /// older than it. Blocks on store reads.
     pub(crate) fn view(
         &mut self,
         store: &Store,

@@ -1,5 +1,5 @@
-//! COPY and MOVE of more messages than one command takes. If the session ends halfway, the server undoes the copy or completes the
-//! move.
+//! COPY and MOVE of more messages than fit into one store command. If the session ends halfway, the server undoes the copy or
+//! completes the move.
 
 use std::sync::Arc;
 
@@ -13,18 +13,18 @@ use store::{
 };
 
 use super::{Commits, add_copies};
-use crate::errors::not_committed;
+use crate::errors::commit_error;
 
 const MAX_MESSAGES: usize = MAX_BULK_STEPS * MAX_COPIED;
 
 impl Commits {
-    /// The job of this turn. A repeated turn has that of the crashed one.
-    pub(super) fn job(&self) -> Result<Option<Arc<BulkJob>>> {
+    /// Begins the bulk job of this turn. A turn that is repeated after a crash gets the job of the crashed turn.
+    pub(super) fn bulk_job(&self) -> Result<Option<Arc<BulkJob>>> {
         if self.lost.is_none() {
             let job = BulkJob::begin(&self.node).map_err(unavailable)?;
-            self.proposed()?.job = job.map(Arc::new);
+            self.lock_journal()?.job = job.map(Arc::new);
         }
-        Ok(self.proposed()?.job.clone())
+        Ok(self.lock_journal()?.job.clone())
     }
 
     pub(super) async fn copy_many(&mut self, job: &BulkJob, all: CopyMessages) -> Result<CopiedUids> {
@@ -39,15 +39,17 @@ impl Commits {
 
         let mut begun = Vec::new();
         let result = self.copy_in_steps(job, &all, &mut begun).await;
-        // The turn of a killed actor leaves this to its successor.
-        if result.is_err() && self.proposed().is_ok() {
+
+        // Undo a failed copy, unless this turn's actor was killed: the restarted actor then takes care of it.
+        if result.is_err() && self.lock_journal().is_ok() {
             let undone = job.run(&self.node, begun).await;
-            undone.map_err(|why| self.unconfirmed(not_committed(why)))?;
+            undone.map_err(|error| self.unconfirmed_in_cluster(commit_error(error)))?;
         }
         result
     }
 
-    /// `begun` gets the numbers of the steps that may be stored.
+    /// Copies the messages in batches. The number of each batch is added to `begun` before it is proposed, so that the caller can
+    /// undo it.
     async fn copy_in_steps(
         &mut self,
         job: &BulkJob,
@@ -75,8 +77,8 @@ impl Commits {
     async fn move_in_steps(&mut self, job: &BulkJob, all: &CopyMessages) -> Result<CopiedUids> {
         if self.lost.is_none() {
             let obstacle = obstacle_to_move(&self.node.store.snapshot(), all).map_err(unavailable)?;
-            if let Some(why) = obstacle {
-                return Err(not_committed(why.into()));
+            if let Some(error) = obstacle {
+                return Err(commit_error(error.into()));
             }
         }
 
@@ -95,7 +97,8 @@ impl Commits {
         for number in 0..count {
             let step = || job.command(BulkAction::Run(number));
             let mut outcome = self.commit(step(), MAX_COPIED).await;
-            // A repeated turn goes on where the crashed one has ended.
+
+            // A turn that is repeated after a crash resumes proposing at the first step that the crashed turn has not committed.
             if matches!(outcome, Err(ImapError::Crashed)) && self.lost.take().is_some() {
                 outcome = self.commit(step(), MAX_COPIED).await;
             }

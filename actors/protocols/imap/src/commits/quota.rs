@@ -1,4 +1,5 @@
-//! The store lets copies within an account exceed its quota. IMAP grants that only to a COPY that deletes mail. RFC 9208 §4.3.1
+//! Enforces the quota for COPY. The store lets copies within an account exceed the quota, but IMAP allows that only for a COPY to
+//! Trash, with which clients delete mail. RFC 9208 §4.3.1
 
 use ::mailbox::trash::has_trash_name;
 use message::mailbox::{SpecialUse, Uid};
@@ -18,8 +19,9 @@ use store::{
     view::View,
 };
 
-/// The quota that copies of these messages would exceed for good. Blocks.
-pub(super) fn exceeded(
+/// The refusal if copies of these messages would exceed the quota of the account or tenant. Copies to Trash are exempt. Blocks on
+/// store reads.
+pub(super) fn find_exceeded_quota(
     view: &View,
     copy: &CopyMessages,
     uids: &[Uid],
@@ -52,13 +54,15 @@ pub(super) fn exceeded(
     Ok(None)
 }
 
-/// Whether the quotas of a mailbox's account and tenant allow a further message of this size. Blocks.
+/// Whether the quotas of a mailbox's account and tenant allow a further message of this size. Blocks on store reads.
 pub(super) fn has_room(view: &View, to: MailboxKey, bytes: u64) -> Result<bool, ReadError> {
     let added = Usage::of_message(bytes);
     let account = account_state(view, to.tenant, to.account)?;
     let tenant = tenant_state(view, to.tenant)?;
-    Ok(account.is_none_or(|it| it.limits.allow(it.usage.plus(added)))
-        && tenant.is_none_or(|it| it.limits.allow(it.usage.plus(added))))
+    Ok(
+        account.is_none_or(|state| state.limits.allow(state.usage.plus(added)))
+            && tenant.is_none_or(|state| state.limits.allow(state.usage.plus(added))),
+    )
 }
 
 fn is_trash(mailbox: &Mailbox) -> bool {

@@ -1,6 +1,7 @@
 //! Decides whether the message that REPLACE removes can be undeleted. RFC 8508
 //!
-//! The store's own replacement is final. Other mail is therefore added and expunged in one batch, which is just as atomic.
+//! The store's own replacement removes the old message permanently. To keep it recoverable, the new message is instead added and
+//! the old one expunged in one batch, which is just as atomic.
 
 use message::mailbox::{SpecialUse, Uid};
 use store::{
@@ -12,9 +13,10 @@ use store::{
 
 use super::quota;
 
-/// Whether a login without a restriction removes the message for good: an earlier version of a draft, which is not deleted
-/// mail, or a message in a full account, where only the store's own replacement can make room. Blocks.
-pub(super) fn is_final(
+/// Whether REPLACE by an unrestricted login removes the old message permanently. It does for an earlier version of a draft, which
+/// is not deleted mail, and in a full account, where only a permanent removal makes room. It never does while the account is on
+/// hold. Blocks on store reads.
+pub(super) fn is_removal_permanent(
     view: &View,
     import: &ImportMessages,
     from: MailboxKey,
@@ -24,20 +26,24 @@ pub(super) fn is_final(
         return Ok(false);
     }
 
-    let is_in_drafts =
-        mailbox::entry(view, from)?.is_some_and(|it| it.mailbox.special_use == Some(SpecialUse::Drafts));
-    // Only a delivery gives a message a prefix.
-    if is_in_drafts && mailbox::content(view, from, uid)?.is_some_and(|it| it.prefix.is_empty()) {
+    let is_in_drafts = mailbox::entry(view, from)?
+        .is_some_and(|entry| entry.mailbox.special_use == Some(SpecialUse::Drafts));
+    // A delivered message is no draft, even in Drafts. Only delivery gives a message a prefix of header fields.
+    if is_in_drafts && mailbox::content(view, from, uid)?.is_some_and(|content| content.prefix.is_empty()) {
         return Ok(true);
     }
 
-    let bytes = import.messages.iter().map(|it| it.blob.sealed.blob.octets).sum();
+    let bytes = import
+        .messages
+        .iter()
+        .map(|message| message.blob.sealed.blob.octets)
+        .sum();
     Ok(!quota::has_room(view, import.mailbox, bytes)?)
 }
 
 /// The command that keeps the replaced message as deleted mail. The import comes first, because a batch has the outcome of its
 /// first command.
-pub(super) fn undoable(mut import: ImportMessages, from: MailboxKey, uid: Uid) -> Command {
+pub(super) fn build_undoable_replace(mut import: ImportMessages, from: MailboxKey, uid: Uid) -> Command {
     import.replace = None;
     let expunge = Expunge {
         mailbox: from,
