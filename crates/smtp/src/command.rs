@@ -78,7 +78,7 @@ pub struct RecipientPath {
 /// The arguments of BDAT. RFC 3030 §2
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Chunk {
-    pub(crate) size_in_bytes: u64,
+    pub(crate) octets: u64,
     pub(crate) is_last: bool,
 }
 
@@ -138,7 +138,8 @@ impl<'a> SmtpCommand<'a> {
             b"XFORWARD" | b"EXPN" | b"ETRN" | b"ATRN" | b"TURN" | b"SEND" | b"SOML" | b"SAML" => {
                 Err(table::NOT_IMPLEMENTED)
             }
-            // ALPACA and similar attacks make a browser or a proxy connect to a mail server.
+            // Recognise HTTP and PROXY, because cross-protocol attacks such as ALPACA make a browser or a proxy connect to a mail
+            // server.
             b"GET" | b"POST" | b"PUT" | b"HEAD" | b"DELETE" | b"PATCH" | b"OPTIONS" | b"TRACE"
             | b"CONNECT" | b"PRI" | b"PROXY" => Ok(Self::OtherProtocol),
             _ => Err(table::UNKNOWN_COMMAND),
@@ -280,12 +281,9 @@ pub(crate) fn parse_chunk(argument: &[u8]) -> Result<Chunk, SmtpReply> {
     if size.is_empty() || !size.iter().all(u8::is_ascii_digit) || !(is_last || last.is_empty()) {
         return Err(table::BAD_ARGUMENT);
     }
-    let size_in_bytes = std::str::from_utf8(size).ok().and_then(|size| size.parse().ok());
-    let size_in_bytes = size_in_bytes.ok_or(table::TOO_LARGE)?;
-    Ok(Chunk {
-        size_in_bytes,
-        is_last,
-    })
+    let octets = std::str::from_utf8(size).ok().and_then(|size| size.parse().ok());
+    let octets = octets.ok_or(table::TOO_LARGE)?;
+    Ok(Chunk { octets, is_last })
 }
 
 /// Parses VRFY. A name that is not ASCII needs the parameter SMTPUTF8. RFC 6531 §3.7.4.2

@@ -88,18 +88,18 @@ enum Expected {
 enum Stage {
     /// The server has greeted, and requires EHLO or LHLO before any transaction.
     Greeted,
-    /// Between transactions.
+    /// No transaction is in progress, and the client may send MAIL.
     Ready,
-    /// After MAIL.
+    /// MAIL was accepted, and the client is sending recipients.
     Envelope,
-    /// After the first chunk of a message.
+    /// The first BDAT chunk has arrived, and the message is not complete yet.
     Chunks,
 }
 
 /// The name that a client has sent with EHLO, HELO or LHLO. It is not verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
-    /// Letters, digits and `-._:[]`, and `?` for any other byte. It can be empty.
+    /// The client's host name, which may be empty. Bytes other than letters, digits and `-._:[]` are replaced by `?`.
     pub name: Arc<str>,
     /// Whether the client has used EHLO, HELO or LHLO.
     pub greeting: Greeting,
@@ -247,7 +247,7 @@ impl<R> SmtpServer<R> {
     pub fn poll(&mut self) -> Option<SmtpEvent> {
         let event = self.events.pop_front();
         if self.events.is_empty() {
-            // An idle session keeps no memory for events.
+            // Free the queue's buffer, so that an idle session holds no memory for events.
             self.events = VecDeque::new();
         }
         event

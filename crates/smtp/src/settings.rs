@@ -15,7 +15,7 @@ pub enum Mode {
     Relay,
     /// Mail from users who have logged in. RFC 6409
     Submission,
-    /// Mail from a server that keeps the queue: one reply for each recipient. RFC 2033
+    /// LMTP: mail from a server that keeps the queue itself, and gets one reply for each recipient. RFC 2033
     Lmtp,
 }
 

@@ -55,7 +55,8 @@ impl LinePosition {
             }
             let Some(byte) = input.get(at) else { break };
 
-            // A dot alone before a bare line end is text. It was held back, because it could have ended the message.
+            // A lone dot before a bare CR or LF is ordinary text. The dot was held back because it might have ended the message,
+            // so add it now.
             match (*self, byte) {
                 (Self::AfterDot, b'\n') => pieces.push(b"."),
                 (Self::AfterDotCr, _) if *byte != b'\n' => pieces.push(b".\r"),
@@ -106,7 +107,7 @@ impl LinePosition {
 
         pieces.extend(input.get(start..at).filter(|last| !last.is_empty()));
         let octets = match *pieces {
-            // Most texts have no dot to remove but the final one, and are not copied.
+            // Avoid a copy in the usual case, in which no dot but the final one was removed.
             [only] if !has_bare_line_end => input.slice_ref(only),
             _ => pieces.concat().into(),
         };

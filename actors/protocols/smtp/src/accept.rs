@@ -340,7 +340,8 @@ impl SmtpSession {
         Ok(keys.sign(signer, parts.node.clock.timestamp())?.into())
     }
 
-    /// The reply to a message during whose text the session has crashed: 250 if it had been accepted.
+    /// The final reply for a message whose text was arriving when the session crashed: 250 if the store had already accepted the
+    /// message.
     pub(super) async fn reply_after_crash(&self) -> SmtpReply {
         let Some(id) = self.message_id() else {
             return table::LOCAL_ERROR;

@@ -101,9 +101,10 @@ impl IncomingMessage {
         bytes: &Bytes,
         hostname: &str,
     ) -> Result<Option<Claims>, WriteFailure> {
-        let (mut stored, claims) = self.text.feed(bytes).map_err(WriteFailure::TextFilter)?;
+        let (mut stored, claims) = self.text.feed(bytes).map_err(WriteFailure::Text)?;
 
-        // The sender has signed the text as it arrives, not as it is stored.
+        // Verify DKIM on the bytes as they arrive, because the sender has signed those and not the filtered bytes that are
+        // stored.
         if let Some(verifier) = &mut self.verifier {
             verifier.feed(bytes);
         }
@@ -118,7 +119,7 @@ impl IncomingMessage {
     }
 
     async fn end(&mut self, hostname: &str) -> Result<Option<Claims>, WriteFailure> {
-        let (mut rest, claims, verdict) = self.text.end().map_err(WriteFailure::TextFilter)?;
+        let (mut rest, claims, verdict) = self.text.end().map_err(WriteFailure::Text)?;
         self.verdict = verdict;
         if let Some(cleaner) = &mut self.cleaner {
             rest = cleaner.feed(rest, true, hostname);
@@ -318,7 +319,7 @@ impl SmtpSession {
         self.check_written(written);
     }
 
-    /// Writes what the repair of the header and the other filters still hold back.
+    /// Flushes the header repair and the other filters at the end of the text, and stores the bytes that they held back.
     pub(super) async fn end_text(&mut self) {
         if let Some(Body::Writing(writing)) = &mut self.body
             && let Some(mut header_end) = writing.header_end.take()

@@ -46,7 +46,7 @@ pub struct DirectMail {
     pub login: Option<Login>,
     /// The address of the client, unless it is on this machine.
     pub peer: Option<IpAddr>,
-    /// The name of the client, as after EHLO.
+    /// The name that the session gets in EHLO.
     pub client: &'static str,
     /// The envelope sender, as in MAIL FROM.
     pub from: ReversePath,
@@ -256,7 +256,8 @@ impl DirectMail {
     /// Fails if the sender is refused, or if a recipient is refused temporarily.
     pub async fn begin(self, parts: Parts, settings: &Settings) -> Result<Transaction, Refused> {
         let session = self.start(parts);
-        // An 8-bit header alone must not keep the message from servers without SMTPUTF8.
+        // Do not ask for SMTPUTF8 just for a non-ASCII header, because servers without that extension could then not get the
+        // message.
         let extensions = self.mail_parameters(false);
         self.begin_in(session, extensions, settings).await
     }
@@ -271,7 +272,8 @@ impl DirectMail {
         parts: Parts,
         settings: &Settings,
     ) -> Result<Transaction, Refused> {
-        // Refused recipients must not end the session. The rate limit for recipients still counts each of them.
+        // Lift the error limits, so that many refused recipients do not end the session. The rate limit for recipients still
+        // counts each.
         let mut session = self.start_with(parts, |limits| {
             let limits = Arc::make_mut(limits);
             limits.max_errors = u32::MAX;
@@ -352,7 +354,7 @@ impl DirectMail {
         session
     }
 
-    /// Gives the session the envelope and the text. The end of the text is not answered yet.
+    /// Feeds the envelope and the text to the session. The message is not checked or committed yet.
     async fn transfer(&mut self, session: &mut SmtpSession, settings: &Settings) -> Result<(), Refused> {
         let extensions = self.convert_header();
         let (opening, recipients) = self.envelope_commands(extensions);

@@ -144,7 +144,7 @@ pub struct Parts {
     pub local_user: Option<Login>,
     /// The setting `smtp.strict`, which applies to the addresses that a local Unix user gives.
     pub is_strict: bool,
-    /// The networks that send without a login.
+    /// The configured relays by name: networks whose clients may send without logging in.
     pub relays: BTreeMap<String, RelayConfig>,
     /// Where refusals are recorded for `angarium find`. `None` in a dry run, which neither records nor logs refusals.
     pub refusals: Option<Refusals>,

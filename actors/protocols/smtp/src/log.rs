@@ -35,7 +35,7 @@ struct Incoming {
 
 /// The kind of client input that the next reply answers. It decides how a refusal is logged.
 pub(super) enum InputKind {
-    /// EHLO, MAIL or RCPT, at the beginning of this input.
+    /// An EHLO, MAIL or RCPT command, with the input that begins with that command.
     Envelope(Stage, Bytes),
     /// DATA, BDAT, or the text of a message.
     Text,
@@ -160,7 +160,8 @@ impl SmtpSession {
             Stage::Sender => refused.from = Some(written_address(line)),
             Stage::Recipient => {
                 refused.from = self.mail().map(|mail| format_sender(&mail.reverse_path));
-                // The reply is "MAIL first", but whoever looks for this recipient needs to know why the sender was refused.
+                // After a refused MAIL, RCPT only gets "MAIL first". Log the sender's refusal instead, so that a search for this
+                // recipient shows the real reason.
                 if let Some(earlier) = &self.attempt.refused
                     && earlier.stage == Stage::Sender
                     && refused.from.is_none()
@@ -253,7 +254,10 @@ impl SmtpSession {
 fn parse_verb(input: &[u8]) -> Option<[u8; 4]> {
     let (verb, rest) = first_line(input).trim_ascii_start().split_first_chunk::<4>()?;
     let has_ended = rest.first().is_none_or(|next| !next.is_ascii_alphanumeric());
-    has_ended.then(|| verb.map(|letter| letter.to_ascii_uppercase()))
+    if !has_ended {
+        return None;
+    }
+    Some(verb.map(|letter| letter.to_ascii_uppercase()))
 }
 
 fn first_line(input: &[u8]) -> &[u8] {

@@ -41,7 +41,7 @@ pub(super) struct Authorship {
     may_be_answer: bool,
 }
 
-/// The mask from which a message is to be sent.
+/// The masked address from which a message will be sent, with its owner.
 struct ChosenMask {
     address: EmailAddress,
     /// The account that owns the masked address. It differs from the sending account if a delegate replies.
@@ -50,7 +50,7 @@ struct ChosenMask {
     originals: Vec<MessageId>,
 }
 
-/// A message that was rewritten for a mask.
+/// The details of a message that was rewritten to come from a masked address.
 pub(super) struct MaskedMail {
     pub(super) mask: EmailAddress,
     owner: AccountId,

@@ -26,7 +26,8 @@ use super::SmtpSession;
 pub(super) const MAX_HELD: usize = MAX_BATCH - 16;
 
 impl SmtpSession {
-    /// Counts the new recipients of a submitted message. Returns the commands that hold those above the limit.
+    /// Counts the recipients that the account has never written to. Returns the commands that hold the recipients above the daily
+    /// limit.
     pub(super) async fn hold_new_recipients(
         &self,
         spooled: &mut Spooled,

@@ -45,12 +45,12 @@ enum QuotaState {
     AccountsFull,
     /// The tenant's storage has been full since this time.
     TenantFull(Timestamp),
-    /// The tenant is full, which is not recorded yet.
+    /// The tenant's storage is full, and the store has no record yet of when it became full.
     TenantNewlyFull(StorageFull),
 }
 
 impl SmtpSession {
-    /// Refuses a recipient that leads only to accounts without room for the message.
+    /// Refuses a recipient if none of the accounts behind its address has room for the message.
     pub(super) async fn check_quota(&mut self, tenant: TenantId, routes: &Routes) -> Result<(), SmtpReply> {
         // Do not refuse a logged-in mail client, which would give up the whole message if one recipient were refused. The copy
         // for the full mailbox waits in the queue instead. `sendmail` is refused, because it keeps the mail in its own spool.
@@ -121,7 +121,7 @@ impl SmtpSession {
         Err(reply)
     }
 
-    /// Refuses a sender whose tenant is restricted or has used up its messages of the day.
+    /// Refuses a sender whose tenant may not send, or has reached its daily limit of messages.
     pub(super) async fn check_sending(&self) -> Result<(), SmtpReply> {
         let parts = &self.parts;
         let Some(tenant) = self.state.tenant else {

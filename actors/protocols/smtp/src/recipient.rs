@@ -38,7 +38,9 @@ impl SmtpSession {
         self.state.server.answer_recipient(named, route);
     }
 
-    /// Where the mail for a recipient goes, or the reply that refuses it.
+    /// Decides where the mail for a recipient goes, or returns the reply that refuses the recipient. The address is first
+    /// rewritten for SRS bounces and for root, and then resolved in the directory. The routes must then pass the checks for
+    /// relaying and untrusted senders, and the limits.
     async fn route_recipient(&mut self, named: &RecipientPath) -> Result<Routes, SmtpReply> {
         self.count_recipient()?;
         let mut address = self.address(named).ok_or(table::BAD_RECIPIENT)?;
@@ -85,12 +87,12 @@ impl SmtpSession {
             Resolution::Local(recipient_tenant, mut routes) => {
                 self.refuse_denied_sender(recipient_tenant, &address, &mut routes)?;
 
-                // A message without a tenant gets that of its first local recipient.
+                // If the message has no tenant yet, it belongs to the tenant of this first local recipient.
                 let message_tenant = *tenant.get_or_insert(recipient_tenant);
                 let is_same_tenant = message_tenant == recipient_tenant;
                 if !is_same_tenant && self.login().is_none() {
-                    // A message from another server belongs to one tenant. The client sends it again to the recipients that
-                    // get this reply. RFC 5321 §4.5.3.1.10
+                    // A message from another server can belong to only one tenant. Defer this recipient with 452, so that the
+                    // client sends the message again in a separate transaction. RFC 5321 §4.5.3.1.10
                     return Err(table::OTHER_TENANT);
                 }
 
@@ -249,9 +251,9 @@ impl SmtpSession {
             .is_some_and(|mail| mail.reverse_path == ReversePath::Null)
     }
 
-    /// Answers RCPT for a valid SRS return path when the sender is not `<>`. No such message is accepted, or everybody who has seen
-    /// the address could relay through it. But Postfix verifies the sender of a forward with such an RCPT, and refuses the forward
-    /// if that fails. So a probe, which has a single recipient, is refused only at DATA.
+    /// Answers RCPT for a valid SRS return path when the sender is not `<>`. Such a message is never accepted, because anybody
+    /// who has seen the address could relay through it. But Postfix verifies the sender of forwarded mail with just such a RCPT,
+    /// and refuses that mail if the probe fails. So a single such recipient is accepted here, and refused at DATA.
     fn route_sender_probe(&mut self, address: EmailAddress) -> Result<Routes, SmtpReply> {
         if self.login().is_some() || self.state.addressees > 0 {
             return Err(table::ONLY_BOUNCES);

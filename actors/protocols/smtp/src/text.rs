@@ -52,7 +52,8 @@ impl TextFilter {
         }
     }
 
-    /// Adds the header fields that a submitted message lacks, and refuses [the outline of a draft](draft_outline).
+    /// Makes the filter add the header fields that a submitted message lacks, and refuse [a draft without its
+    /// attachments](draft_outline).
     pub(super) fn with_missing_fields(self, supplement: Supplement) -> Self {
         Self {
             completion: Some(SubmissionCompleter::new(supplement)),
@@ -70,7 +71,9 @@ impl TextFilter {
         };
 
         let mut lines = Vec::with_capacity(bytes.len() + bytes.len() / 2);
-        converter.feed(bytes, &mut lines).map_err(not_convertible)?;
+        converter
+            .feed(bytes, &mut lines)
+            .map_err(conversion_failure_reply)?;
         self.complete_submission(lines.into())
     }
 
@@ -83,7 +86,7 @@ impl TextFilter {
 
         if let Some(converter) = self.converter.take() {
             let mut lines = Vec::new();
-            let encoded = converter.finish(&mut lines).map_err(not_convertible)?;
+            let encoded = converter.finish(&mut lines).map_err(conversion_failure_reply)?;
             if encoded > 0 {
                 verdict = Some(CONVERTED);
             }
@@ -98,7 +101,7 @@ impl TextFilter {
             let mut header = Vec::new();
             claims = completion
                 .finish(&mut header)
-                .map_err(not_submittable)?
+                .map_err(submission_failure_reply)?
                 .or(claims);
             if draft_outline::has_field(&header) {
                 return Err(outline_refused());
@@ -121,7 +124,9 @@ impl TextFilter {
             return Ok((bytes, None));
         };
         let mut completed = Vec::with_capacity(bytes.len());
-        let claims = completion.feed(&bytes, &mut completed).map_err(not_submittable)?;
+        let claims = completion
+            .feed(&bytes, &mut completed)
+            .map_err(submission_failure_reply)?;
 
         // The completer releases the whole header at once, in the same call that returns the claims.
         if claims.is_some() && draft_outline::has_field(&completed) {
@@ -151,7 +156,7 @@ fn header_limit_reply(excess: HeaderExcess) -> SmtpReply {
 }
 
 /// The reply for a binary message that cannot be converted. X.6.1 means "media not supported". RFC 3463 §3.7
-fn not_convertible(fault: ConversionFault) -> SmtpReply {
+fn conversion_failure_reply(fault: ConversionFault) -> SmtpReply {
     let text = format!("Message cannot be converted from binary: it has {fault}");
     SmtpReply::new("554 5.6.1", &text)
 }
@@ -169,7 +174,7 @@ pub(super) fn unlisted_author() -> SmtpReply {
 }
 
 /// The reply for a submitted message with an unacceptable header. X.6.0 means "other or undefined media error". RFC 3463 §3.7
-fn not_submittable(fault: SubmissionFault) -> SmtpReply {
+fn submission_failure_reply(fault: SubmissionFault) -> SmtpReply {
     let text = format!("Message cannot be submitted: {fault}");
     SmtpReply::new("554 5.6.0", &text)
 }

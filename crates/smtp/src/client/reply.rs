@@ -50,7 +50,8 @@ impl ServerReply {
         }
     }
 
-    /// The enhanced code at the beginning of a line, if it agrees with the reply code.
+    /// The enhanced status code, such as 5.1.1, at the beginning of a line. It is ignored unless its class matches the reply
+    /// code.
     pub fn enhanced_code(&self) -> Option<EnhancedCode> {
         let mut codes = self
             .lines()

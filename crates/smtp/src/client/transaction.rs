@@ -254,7 +254,7 @@ impl Default for TextEncoder {
 }
 
 impl TextEncoder {
-    /// Adds text to the output, up to its last line end.
+    /// Encodes a piece of the message text into `output`. An incomplete last line is held back until its line end arrives.
     pub(super) fn add(&mut self, text: &[u8], output: &mut Vec<u8>) {
         let mut lines = Vec::with_capacity(text.len());
         self.breaker.feed(text, &mut lines);

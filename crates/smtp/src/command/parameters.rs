@@ -56,7 +56,7 @@ pub(super) fn parse_mail_parameters(
 
     Ok(Mail {
         reverse_path,
-        // Clients that do not know the size send 0.
+        // SIZE=0 is treated as no declared size, because clients that do not know the size send 0.
         declared_size: size.filter(|size| *size > 0),
         body: body.unwrap_or_default(),
         options,

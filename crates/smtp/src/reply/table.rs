@@ -16,7 +16,7 @@ macro_rules! replies {
 }
 
 replies! {
-    // Success.
+    // Replies that report success.
 
     OK "250 2.0.0 Ok";
     SENDER_OK "250 2.1.0 Sender ok";
@@ -31,7 +31,7 @@ replies! {
     TLS_READY "220 2.0.0 Ready to start TLS";
     START_INPUT "354 End data with <CR><LF>.<CR><LF>";
 
-    // Syntax and order of commands.
+    // Replies to commands with bad syntax, or in the wrong order.
 
     UNKNOWN_COMMAND "500 5.5.2 Command not recognized";
     // The enhanced code X.5.6, "line too long", is not used here, because it is reserved for AUTH. RFC 4954 §6
@@ -60,7 +60,7 @@ replies! {
     BDAT_NEEDED "503 5.5.1 BINARYMIME needs BDAT";
     TLS_ALREADY "503 5.5.1 TLS is established already";
 
-    // AUTH and XCLIENT. RFC 4954 §4, §6
+    // Replies to AUTH and XCLIENT. RFC 4954 §4, §6
 
     AUTHENTICATED "235 2.7.0 Authentication succeeded";
     // Does not tell whether the name or the password is wrong.
@@ -78,7 +78,7 @@ replies! {
     XCLIENT_DENIED "550 5.7.0 XCLIENT is not allowed";
     XCLIENT_IN_TRANSACTION "503 5.5.1 No XCLIENT during a mail transaction";
 
-    // Senders and recipients.
+    // Replies that refuse a sender or a recipient.
 
     NO_SUCH_MAILBOX "550 5.1.1 No such mailbox here";
     MAILBOX_DISABLED "550 5.2.1 Mailbox is disabled, and takes no mail";
@@ -93,15 +93,15 @@ replies! {
     OTHER_TENANT "452 4.5.3 Send to this recipient in another transaction";
     MAILBOX_FULL "452 4.2.2 Mailbox is full";
 
-    // Messages.
+    // Replies that refuse the text of a message.
 
     TOO_LARGE "552 5.3.4 Message is too large";
     EMPTY_MESSAGE "550 5.6.0 Message is empty";
-    // X.6.0, "other or undefined media error": RFC 3463 §3.7 has no code for line ends.
+    // The code is X.6.0, "other or undefined media error", because RFC 3463 §3.7 has no code for bad line ends.
     BARE_LINE_END "550 5.6.0 Message has a bare CR or LF: lines end in CR LF";
     TOO_MANY_HOPS "554 5.4.6 Too many hops: the message is in a loop";
 
-    // Temporary errors.
+    // Replies to temporary failures of this server.
 
     LOCAL_ERROR "451 4.3.0 Local error, try again later";
     STORE_FULL "452 4.3.1 Not enough space, try again later";

@@ -102,7 +102,7 @@ impl<R> MailTransaction<R> {
 }
 
 impl<R> SmtpServer<R> {
-    /// Accepts [`SmtpEvent::Mail`].
+    /// Answers [`SmtpEvent::Mail`] by accepting the sender, which begins a transaction.
     pub fn begin_transaction(&mut self, mail: Mail) {
         self.transactions += 1;
         self.transaction = Some(MailTransaction {
@@ -243,7 +243,8 @@ impl<R> SmtpServer<R> {
 
         if has_transaction {
             let total = octets + self.body().map_or(0, |body| body.octets);
-            // A CR at the end of a chunk is held back, and not counted yet.
+            // A CR at the end of the previous chunk is held back and not counted yet, so the message is not empty even if `total`
+            // is 0.
             let has_held_text = self
                 .body()
                 .is_some_and(|body| body.position == LinePosition::AfterCr);
@@ -372,7 +373,7 @@ impl<R> SmtpServer<R> {
         }
     }
 
-    /// Refuses the message of the transaction, if there is one, before or between its chunks.
+    /// Refuses the current transaction's message before or between its BDAT chunks, so that all further chunks are discarded.
     pub(super) fn refuse_chunks(&mut self, reply: SmtpReply) {
         if self.body().is_some() {
             self.abort_body(reply);

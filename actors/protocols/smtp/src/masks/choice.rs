@@ -21,7 +21,7 @@ use super::{
 use crate::{SmtpSession, text::forged_author};
 
 impl SmtpSession {
-    /// Whether an address is a mask that the user may not send from.
+    /// Whether `address` is a masked address that the logged-in user may not send from.
     pub(crate) async fn is_foreign_mask(&self, address: &EmailAddress) -> Result<bool, SmtpReply> {
         let Some(login) = self.login() else {
             return Ok(false);
@@ -55,7 +55,7 @@ impl SmtpSession {
         read.await.map_err(lookup_failed)
     }
 
-    /// Whether a delegate answers a message in the owner's mailbox, and may write as the owner.
+    /// Whether `delegate` is replying to a message in the mailbox of `owner`, and may send as that owner.
     fn replies_as_delegate(&self, delegate: AccountId, owner: AccountId) -> bool {
         let directory = self.directory();
         matches!(self.answered.as_deref(), Some(AnsweredMail::Stored(mailbox, _)) if mailbox.account == owner)

@@ -1,4 +1,4 @@
-//! Finds the stored messages that a submitted message may answer, with the recipient that their delivery has recorded.
+//! Finds the stored messages that a submitted message may be a reply to, each with the address to which it was delivered.
 
 use directory::masks::conversations::Conversation;
 use imap::{FieldSelection, Summary};
@@ -20,7 +20,7 @@ const NEWEST_BY_ID: u32 = 50_000;
 /// How many of the newest messages in each mailbox are searched for a subject. The limit is low, because each summary must be
 /// read.
 const NEWEST_BY_SUBJECT: u32 = 1000;
-/// The header fields of an original that are compared with its answer.
+/// The header fields of an original message that are compared with a reply.
 const COMPARED_FIELDS: [&str; 4] = ["message-id", "subject", "to", "cc"];
 
 /// A stored message that may be the original of a reply.
@@ -115,7 +115,7 @@ pub(super) fn find_by_subject(
 /// A search through the newest messages in each mailbox of an account.
 struct Search<'a> {
     newest: u32,
-    /// Decides whether the summary of a message is read.
+    /// A cheap first filter on a message's row. Only the summaries of messages that pass it are read.
     is_candidate: &'a dyn Fn(&MailboxMessage) -> bool,
     is_match: &'a dyn Fn(Summary<'_>) -> bool,
 }
