@@ -1,9 +1,9 @@
 //! Keys, and the tables of records that they belong to.
 //!
-//! Every key begins with the tenant (4 octets), the partition (2) and a letter for the kind of record;
-//! numbers are big-endian, so that keys sort by them. An account and its mailboxes have the partition of the
-//! account; a message in the spool has that of the node that accepted it. What belongs to a tenant as a whole
-//! is in partition 0, and what must be unique over all tenants in tenant 0.
+//! Every key begins with the tenant (4 bytes), the partition (2 bytes) and a letter for the kind of record. Numbers are
+//! big-endian, so that keys sort by them. An account and its mailboxes are in the partition of the account; a message in the
+//! spool is in the partition of the node that accepted it. Records of a tenant as a whole are in partition 0, and records that
+//! must be unique over all tenants belong to tenant 0.
 
 pub mod access;
 pub mod acme;
@@ -71,7 +71,7 @@ use crate::record::{
     spool::RecipientNumber,
 };
 
-/// All tables of records. Salvage drops records of any other, except for message data.
+/// Returns all tables of records. Salvage drops the records of any other table, except for message data.
 pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
     let modules = [
         access::TABLES,
@@ -119,10 +119,10 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
     modules.into_iter().flatten().copied()
 }
 
-/// The keyspaces of the store. The engine fixes their options when it creates them.
+/// The keyspaces of the store. The engine fixes a keyspace's options when it creates the keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Keyspace {
-    /// The number of the newest command.
+    /// The sequence number of the newest command.
     Meta,
     /// Tenants, domains, accounts, aliases, bans.
     Directory,
@@ -134,14 +134,14 @@ pub enum Keyspace {
     Blob,
     /// The history of messages, and the audit log.
     Trail,
-    /// What makes commands idempotent.
+    /// The stored outcomes that make commands idempotent.
     Once,
-    /// What is written once of each message in a mailbox.
+    /// The immutable summary of each message in a mailbox, and other records such as the items of collections.
     Summary,
 }
 
 impl Keyspace {
-    /// All keyspaces, in the order in which they are created. New ones come last, also in old stores.
+    /// All keyspaces, in the order in which they are created. A new keyspace must come last, because old stores create it last.
     pub const ALL: [Self; 8] = [
         Self::Meta,
         Self::Directory,
@@ -158,7 +158,7 @@ impl Keyspace {
         Self::ALL.into_iter().filter(|space| *space != Self::Meta)
     }
 
-    /// The name on disk.
+    /// Returns the keyspace's name on disk.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -177,14 +177,14 @@ impl Keyspace {
 /// The key of a record.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Key {
-    /// The keyspace.
+    /// The keyspace that the key belongs to.
     pub space: Keyspace,
-    /// The octets.
+    /// The bytes of the key within its keyspace.
     #[serde(serialize_with = "serialize_octets", deserialize_with = "deserialize_octets")]
     pub bytes: Vec<u8>,
 }
 
-/// At once: serde would handle each octet as an element of a list.
+/// Serialises a key's bytes in one call. By default serde would handle each byte as an element of a list.
 fn serialize_octets<S: serde::Serializer>(octets: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(octets)
 }
@@ -194,7 +194,7 @@ fn deserialize_octets<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Resu
 }
 
 impl Key {
-    /// The key with these octets.
+    /// Creates the key with these bytes in a keyspace.
     #[must_use]
     pub fn new(space: Keyspace, bytes: impl Into<Vec<u8>>) -> Self {
         let bytes = bytes.into();
@@ -215,37 +215,37 @@ impl fmt::Debug for Key {
     }
 }
 
-/// A damaged record, and where it is.
+/// The error for a damaged record, with the record's key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("damaged record at {key}: {why}")]
 pub struct Damaged {
-    /// The key.
+    /// The key of the damaged record.
     pub key: Key,
-    /// What is wrong.
+    /// The record's type, and the kind of damage.
     pub why: RecordError,
 }
 
 impl Damaged {
     #[cold]
-    fn new(space: Keyspace, key: &[u8], why: RecordError) -> Self {
+    fn new(space: Keyspace, key: &[u8], error: RecordError) -> Self {
         let key = Key::new(space, key);
-        Self { key, why }
+        Self { key, why: error }
     }
 
-    /// Decodes the record at a key.
+    /// Decodes the stored bytes of a record. If they are damaged, the error names `key`.
     pub fn check<R: Record>(key: &Key, octets: &[u8]) -> Result<R, Self> {
-        record::decode(octets).map_err(|why| Self::new(key.space, &key.bytes, why))
+        record::decode(octets).map_err(|error| Self::new(key.space, &key.bytes, error))
     }
 }
 
-/// A part of a tenant's records.
+/// One of the 256 parts into which a tenant's keys are divided, by account or by node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Partition(u16);
 
-/// How many partitions a tenant has. This is part of the format.
+/// How many partitions a tenant has. This number is part of the store format.
 const PARTITIONS: u16 = 256;
 
-/// The tenant of records that must be unique over all tenants.
+/// The pseudo-tenant of records that belong to the whole server, or must be unique over all tenants.
 pub const SYSTEM_TENANT: TenantId = TenantId::new(0);
 
 impl Partition {
@@ -264,32 +264,32 @@ impl Partition {
         Self::of_node(message.id().node())
     }
 
-    /// The partition of the messages that a node has accepted, and of its maintenance job.
+    /// The partition of the messages that a node has accepted, and of the node's maintenance job.
     #[must_use]
     pub const fn of_node(node: NodeId) -> Self {
         Self(node.get() % PARTITIONS)
     }
 }
 
-/// Octets of tenant, partition and kind.
+/// The length in bytes of the prefix of every key: tenant, partition and kind of record.
 pub const PREFIX_OCTETS: usize = 7;
 
-/// The beginning of all keys of one kind in one partition.
+/// The prefix that all keys of one table in one partition of a tenant share.
 pub(crate) type Prefix = [u8; PREFIX_OCTETS];
 
-/// The partition that a prefix names.
+/// Extracts the partition from the prefix of a key.
 pub(crate) const fn partition_of([.., high, low, _]: Prefix) -> Partition {
     Partition(u16::from_be_bytes([high, low]))
 }
 
-/// The tenant of a key, unless that is in [`Keyspace::Meta`].
+/// Extracts the tenant from a key. Keys in [`Keyspace::Meta`] have no tenant.
 #[must_use]
 pub fn tenant_of(key: &[u8]) -> Option<TenantId> {
     let tenant = key.first_chunk::<4>()?;
     Some(TenantId::new(u32::from_be_bytes(*tenant)))
 }
 
-/// The first key after all keys with this prefix; `None` when there is none.
+/// Returns the first key after all keys with this prefix; `None` if there is no such key.
 pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|&byte| byte != u8::MAX)?;
     let mut after = prefix.get(..=last)?.to_vec();
@@ -297,9 +297,9 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     Some(after)
 }
 
-/// A part of a key that can be read back.
+/// A component of a key, such as an id or a name, that can be parsed from the key's bytes.
 pub trait KeyPart: Sized {
-    /// Takes the part from the front of the rest of a key.
+    /// Parses this component from the front of `rest`, and advances `rest` past it. Returns `None` if the bytes are malformed.
     fn read(rest: &mut &[u8]) -> Option<Self>;
 }
 

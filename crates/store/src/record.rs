@@ -1,6 +1,7 @@
-//! Records: a version octet, the fields in postcard, and a CRC-32 of both (big-endian).
+//! The stored types. An encoded record is a version byte, the fields in postcard, and a CRC-32 of both (big-endian).
 //!
-//! A damaged record is a value, [`Damaged`](crate::key::Damaged), not a panic: lists leave it out and report it.
+//! A damaged record yields the error [`Damaged`](crate::key::Damaged), not a panic. Reads of lists leave the record out and
+//! report it.
 
 pub mod access;
 pub mod acme;
@@ -28,6 +29,7 @@ pub mod jmap;
 pub mod list;
 pub mod logins;
 pub mod mailbox;
+pub(crate) mod mailbox_key;
 pub mod maintenance;
 pub mod marks;
 pub mod masks;
@@ -63,12 +65,12 @@ use crate::literal::{Literal, intern};
 
 /// A type that is stored under a key.
 ///
-/// A record that changes gets the next version, and the store the next format:
-/// [`upgrade`](crate::upgrade) then converts the records of the version before.
+/// A record type whose fields change gets the next version, and the store gets the next format number.
+/// [`upgrade`](crate::upgrade) then converts the records of the previous version.
 pub trait Record: Serialize + DeserializeOwned {
-    /// What reports call it.
+    /// The name of this record type in error messages and reports of damage.
     const NAME: &'static str;
-    /// The version that is written and read.
+    /// The version byte that is written, and the only version that is read.
     const VERSION: u8 = 1;
 }
 
@@ -188,62 +190,70 @@ records! {
     outcome::Outcome: "outcome of a command",
 }
 
-/// The size of the buffer for encoding, which few records outgrow.
-const USUAL_OCTETS: usize = 1024;
+/// Initial capacity in bytes of the buffer for encoding a record. Few records are larger.
+const ENCODE_BUFFER_BYTES: usize = 1024;
 
-/// Encodes a record.
+/// Encodes a record with its version byte and checksum.
 ///
 /// # Errors
-/// [`RecordError`] when postcard cannot encode a field, which is a bug.
+/// Fails if postcard cannot encode a field, which is a bug.
 pub fn encode<R: Record>(record: &R) -> Result<Bytes, RecordError> {
-    let mut octets = Vec::with_capacity(USUAL_OCTETS);
+    let mut octets = Vec::with_capacity(ENCODE_BUFFER_BYTES);
     octets.push(R::VERSION);
     postcard::to_extend(record, &mut octets).map_err(|_| RecordError(R::NAME, "cannot be encoded"))?;
-    Ok(with_checksum(octets))
+    Ok(append_checksum(octets))
 }
 
-fn with_checksum(mut octets: Vec<u8>) -> Bytes {
+fn append_checksum(mut octets: Vec<u8>) -> Bytes {
     let checksum = crc32fast::hash(&octets);
     octets.extend_from_slice(&checksum.to_be_bytes());
-    // A copy without spare capacity: the memtable keeps this allocation, and counts only its length.
+    // Copy the bytes to drop spare capacity: the engine's memtable keeps this allocation, but counts only its length.
     Bytes::copy_from_slice(&octets)
 }
 
-/// Decodes a record.
+/// Verifies the checksum and version of a stored record, and decodes it.
 ///
 /// # Errors
-/// [`RecordError`] when it is damaged, or of an unknown version.
+/// Fails if the record is damaged or has an unknown version.
 pub fn decode<R: Record>(octets: &[u8]) -> Result<R, RecordError> {
-    let error = |why| RecordError(R::NAME, why);
-    match postcard::take_from_bytes(checked_fields(octets, R::VERSION).map_err(error)?) {
+    let error = |problem| RecordError(R::NAME, problem);
+    let fields = verify_and_get_fields(octets, R::VERSION).map_err(error)?;
+    match postcard::take_from_bytes(fields) {
         Ok((record, [])) => Ok(record),
         Ok(_) | Err(_) => Err(error("malformed fields")),
     }
 }
 
-/// The field `summary` of an encoded [`MessageSummary`](mailbox::MessageSummary), without a copy; `None` if the record is damaged.
+/// Extracts the field `summary` from an encoded [`MessageSummary`](mailbox::MessageSummary) without copying it. The outer `None`
+/// means that the record is damaged.
 pub(crate) fn decode_summary(mut octets: Bytes) -> Option<Option<Bytes>> {
     type Borrowed<'r> = (&'r [u8], mailbox::Parsed, Option<&'r [u8]>);
-    let fields = checked_fields(&octets, mailbox::MessageSummary::VERSION).ok()?;
+    let fields = verify_and_get_fields(&octets, mailbox::MessageSummary::VERSION).ok()?;
     let Ok(((_, _, summary), [])) = postcard::take_from_bytes::<Borrowed<'_>>(fields) else {
         return None;
     };
-    let (length, end) = (summary.map(<[u8]>::len), 1 + fields.len());
-    Some(length.map(|length| {
-        octets.truncate(end);
-        octets.advance(end - length);
-        octets
-    }))
+    let Some(length) = summary.map(<[u8]>::len) else {
+        return Some(None);
+    };
+
+    // The summary is the last field, so it ends where the fields end. The version byte precedes the fields.
+    let end = 1 + fields.len();
+    octets.truncate(end);
+    octets.advance(end - length);
+    Some(Some(octets))
 }
 
-/// The encoded fields, if checksum and version are right.
-fn checked_fields(octets: &[u8], version: u8) -> Result<&[u8], &'static str> {
+/// Returns the encoded fields of a record, after verifying its checksum and version.
+fn verify_and_get_fields(octets: &[u8], version: u8) -> Result<&[u8], &'static str> {
     let (summed, _) = octets.split_last_chunk::<4>().ok_or("too short")?;
     let (&found, fields) = summed.split_first().ok_or("too short")?;
     if !has_checksum(octets) {
         return Err("wrong checksum");
     }
-    (found == version).then_some(fields).ok_or("unknown version")
+    if found != version {
+        return Err("unknown version");
+    }
+    Ok(fields)
 }
 
 /// Whether a record of any type and version has the right checksum.
@@ -252,14 +262,15 @@ pub(crate) fn has_checksum(octets: &[u8]) -> bool {
     parts.is_some_and(|(summed, checksum)| crc32fast::hash(summed) == u32::from_be_bytes(*checksum))
 }
 
-/// Reads a last field that may be absent.
+/// Deserialises the last field of a record, which older records lack and which is omitted when empty. A missing field gets its
+/// default.
 fn empty_at_end<'de, D: serde::Deserializer<'de>, T: DeserializeOwned + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
-/// The name of a record, and what is wrong with it.
+/// A record that cannot be encoded or decoded: the name of the record type, and the problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("{0}: {1}")]
 pub struct RecordError(

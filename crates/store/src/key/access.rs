@@ -18,11 +18,11 @@ tables! {
     SECOND_FACTORS: Table<String, SecondFactor> = (Directory, b'S');
     /// Passkeys, by the id of the account.
     PASSKEYS: Table<String, Passkeys> = (Directory, b'K');
-    /// Who has used each account, by its id.
+    /// The history of who has used each account, by the id of the account.
     ACCESS_HISTORIES: Table<String, AccessHistory> = (Directory, b'H');
 }
 
-/// The tables of which the directory keeps a summary, to decide who may log in and whether a credential still holds.
+/// Returns the tables that the directory summarises in memory, to decide who may log in and whether a credential is still valid.
 pub(crate) fn validity_tables() -> [TableId; 7] {
     [
         *ACCESS_EPOCHS,
@@ -35,7 +35,7 @@ pub(crate) fn validity_tables() -> [TableId; 7] {
     ]
 }
 
-/// Whether a key is that of a role, token, session or second factor, or of one of the [`validity_tables`].
+/// Whether a key belongs to a role, token, session or second factor, or to one of the [`validity_tables`].
 pub(crate) fn is_of_access(key: &Key) -> bool {
     CREDENTIALS.has(key)
         || ROLES.has(key)

@@ -1,11 +1,11 @@
-//! Keys of alerts. All are those of the whole server: use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+//! Keys of alerts. They belong to the whole server, so use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
 
 use super::{Table, tables};
 use crate::record::alert::{AlertSilence, SavedAlerts};
 
 tables! {
-    /// One record, with an empty name.
+    /// The open alerts, in a single record with an empty name.
     ALERTS: Table<String, SavedAlerts> = (Spool, b'N');
-    /// Silences, by the name of an alert or its first parts.
+    /// Silences, by the name of an alert or by a prefix of alert names.
     SILENCES: Table<String, AlertSilence> = (Spool, b'S');
 }

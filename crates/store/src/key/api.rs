@@ -1,9 +1,9 @@
-//! Keys of what the REST API remembers: by tenant and name.
+//! Keys of the REST API's idempotency records.
 
 use super::{Table, tables};
 use crate::record::api::IdempotentRequest;
 
 tables! {
-    /// Requests by a hash of their credential and their idempotency key.
+    /// Idempotent requests, by a hash of their credential and their idempotency key.
     IDEMPOTENT_REQUESTS: Table<String, IdempotentRequest> = (Trail, b'i');
 }

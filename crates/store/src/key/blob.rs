@@ -10,30 +10,30 @@ tables! {
     BLOBS: Table<BlobId, BlobRow> = (Blob, b'b');
 }
 
-/// Chunks of blobs. They have a format of their own.
+/// The chunks of blobs. Chunks are not encoded as records, but have a format of their own.
 pub const CHUNKS: Table<(BlobId, u32), ()> = Table::new(Keyspace::Blob, b'c');
-/// Marks of blobs that are being written. A command that refers to a blob of several chunks removes its mark.
+/// Marks of blobs that are being written. The command that accepts a blob of several chunks removes the blob's mark.
 pub const UPLOADS: Table<BlobId, ()> = Table::new(Keyspace::Blob, b'u');
 
-/// The record of a blob.
+/// Returns the key of a blob's record, which has its reference count.
 #[must_use]
 pub fn blob(tenant: TenantId, blob: BlobId) -> Key {
     BLOBS.key(tenant, Partition::OF_TENANT, &[blob.as_bytes()])
 }
 
-/// A chunk of a blob.
+/// Returns the key of one chunk of a blob.
 #[must_use]
 pub fn chunk(tenant: TenantId, blob: BlobId, number: u32) -> Key {
     CHUNKS.key(tenant, partition(blob), &[blob.as_bytes(), &number.to_be_bytes()])
 }
 
-/// The mark of a blob that is being written.
+/// Returns the key of the mark of a blob that is being written.
 #[must_use]
 pub fn upload(tenant: TenantId, blob: BlobId) -> Key {
     UPLOADS.key(tenant, partition(blob), &[blob.as_bytes()])
 }
 
-/// Chunks have the partition of the node that wrote them.
+/// Returns the partition of a blob's chunks, which is that of the node that wrote them.
 const fn partition(blob: BlobId) -> Partition {
     Partition::of_message(message::id::MessageId::new(blob.id()))
 }

@@ -1,4 +1,5 @@
-//! Keys of objects in a bucket. Each object is in one of three tables, from before its upload until after its deletion.
+//! Keys of the records about objects in a bucket. Each object is in one of three tables, from before its upload until after its
+//! deletion.
 
 use message::{
     id::{BlobId, Id, TenantId},
@@ -11,17 +12,18 @@ use crate::record::bucket::{BucketUsage, CHUNKS_PER_OBJECT, ObjectName, OwnClaim
 tables! {
     /// Objects whose upload has begun.
     PENDING_OBJECTS: Table<Id, ObjectName> = (Blob, b'p');
-    /// Objects that are in use, by their first chunk.
+    /// Objects that are in use, by blob and first chunk.
     OBJECTS: Table<(BlobId, u32), StoredObject> = (Blob, b'o');
-    /// Objects to delete, by the time since which they are unused. They are in the system tenant, which is never erased.
+    /// Objects to delete, by the time since which they are unused. These records are in the system tenant, which is never
+    /// erased.
     UNUSED_OBJECTS: Table<(Timestamp, Id), ObjectName> = (Blob, b'x');
-    /// The sum of [`OBJECTS`].
+    /// The number and total size of the objects in [`OBJECTS`].
     BUCKET_USAGE: Table<(), BucketUsage> = (Blob, b's');
-    /// At most one record, in the system tenant and with an empty name.
+    /// The id of a restored store in its bucket: at most one record, in the system tenant and with an empty name.
     OWN_CLAIM: Table<String, OwnClaim> = (Directory, b'O');
 }
 
-/// The object that has a chunk.
+/// Returns the key of the record of the bucket object that holds this chunk of a blob.
 #[must_use]
 pub fn object(tenant: TenantId, blob: BlobId, chunk: u32) -> Key {
     let first = chunk - chunk % CHUNKS_PER_OBJECT;

@@ -1,4 +1,4 @@
-//! Keys of the steps that are left of large changes.
+//! Keys of the remaining steps of bulk jobs, which copy, move or delete many messages.
 
 use message::id::CommandId;
 
@@ -6,7 +6,7 @@ use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
 use crate::record::bulk::BulkStep;
 
 tables! {
-    /// By job and number. They belong to no tenant, so that one read finds all.
+    /// The steps of bulk jobs, by job and step number. They are in the system tenant, so that one scan finds all.
     BULK_STEPS: Table<(CommandId, u32), BulkStep> = (Mailbox, b'j');
 }
 

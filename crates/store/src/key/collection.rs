@@ -1,5 +1,5 @@
-//! Keys of collections and their items. A collection is addressed like a mailbox, but has tables of its own, so that
-//! nothing that reads mail can find it.
+//! Keys of collections and their items. A collection is addressed like a mailbox, but has tables of its own, so that no code
+//! that reads mail can find a collection.
 
 use message::id::{AccountId, MailboxId, TenantId};
 
@@ -19,21 +19,22 @@ tables! {
     COLLECTIONS: Table<MailboxId, CollectionRow> = (Mailbox, b'C');
     /// Counters of collections.
     COLLECTION_STATES: Table<MailboxId, CollectionState> = (Mailbox, b'K');
-    /// Deleted collections whose items are still there.
+    /// Tombstones of deleted collections whose items are not removed yet.
     COLLECTION_TOMBSTONES: Table<MailboxId, CollectionTombstone> = (Mailbox, b'Z');
-    /// Items.
+    /// The items of collections, by collection and item id.
     ITEMS: Table<(MailboxId, Uid), Item> = (Summary, b'i');
-    /// Items by folder and name.
+    /// The index of items by folder and name.
     ITEM_NAMES: Table<(MailboxId, Uid, String), IndexedItem> = (Summary, b'n');
-    /// Items by their iCalendar or vCard UID.
+    /// The index of items by their iCalendar or vCard UID.
     ITEM_UIDS: Table<(MailboxId, String), IndexedItem> = (Summary, b'u');
-    /// Items by the MODSEQ of their last change.
+    /// The index of items by the MODSEQ of their last change.
     ITEM_CHANGES: Table<(MailboxId, ModSeq), IndexedItem> = (Summary, b'c');
-    /// Removed items.
+    /// Records of removed items, by collection and the MODSEQ of the removal.
     REMOVED_ITEMS: Table<(MailboxId, ModSeq), RemovedItem> = (Summary, b'r');
-    /// Locks, by the id of their collection.
+    /// WebDAV locks, by the id of their collection.
     LOCKS: Table<String, FileLocks> = (Mailbox, b'L');
-    /// ActiveSync clients, by the id of their account, `/` and a keyed hash of their own id, or in older records that id.
+    /// ActiveSync devices, by the id of their account, `/` and a keyed hash of the device id. Older records have the device id
+    /// itself.
     DEVICES: Table<String, Device> = (Mailbox, b'V');
     /// Rooms and resources, by the id of their account.
     RESOURCES: Table<String, Bookable> = (Mailbox, b'B');
@@ -41,7 +42,8 @@ tables! {
     PUSH_SUBSCRIPTIONS: Table<String, PushSubscriptions> = (Mailbox, b'P');
     /// The key with which a tenant's push messages are signed, under the name `vapid`.
     PUSH_KEYS: Table<String, PushKey> = (Mailbox, b'Q');
-    /// Whom accounts have written to, by the id of the account, `/` and two hexadecimal digits of the address's digest.
+    /// The addresses that accounts have written to, by the id of the account, `/` and two hexadecimal digits of the address's
+    /// digest.
     CORRESPONDENTS: Table<String, Correspondents> = (Mailbox, b'W');
 }
 
@@ -54,7 +56,7 @@ pub(crate) fn list(tenant: TenantId, account: AccountId) -> Key {
     COLLECTION_LISTS.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
-/// Tombstones of a tenant have one prefix, so that one scan finds them.
+/// Returns the key of a deleted collection's tombstone. The tombstones of a tenant share a prefix, so that one scan finds them.
 pub(crate) fn tombstone(tenant: TenantId, collection: MailboxId) -> Key {
     COLLECTION_TOMBSTONES.key(tenant, Partition::OF_TENANT, &[collection.as_bytes()])
 }
@@ -88,7 +90,7 @@ impl MailboxKey {
         self.key(&REMOVED_ITEMS, [&modseq.get().to_be_bytes(), &[]])
     }
 
-    /// The entries that lead to an item.
+    /// Returns the keys of the index entries that point to an item: by name, by MODSEQ, and by UID if the item has one.
     pub(crate) fn item_indexes(&self, item: &Item) -> impl Iterator<Item = Key> + use<> {
         let always = [
             self.item_name(item.parent, &item.name),

@@ -1,4 +1,4 @@
-//! Keys of the facts that decide whether a credential still holds.
+//! Keys of the records that decide whether a credential is still valid.
 
 use std::fmt::Display;
 
@@ -8,17 +8,19 @@ use super::{Table, tables};
 use crate::record::credential::{AccessEpoch, Provenance, SessionDetails, SessionPolicy};
 
 tables! {
-    /// By the id of the account.
+    /// The access epoch of each account that was secured after a break-in, by the id of the account.
     ACCESS_EPOCHS: Table<String, AccessEpoch> = (Directory, b'F');
-    /// By the id of the session.
+    /// The details of web sessions, by the id of the session.
     SESSION_DETAILS: Table<String, SessionDetails> = (Directory, b'J');
-    /// Each tenant has at most one, named [`ONLY`](super::tenant::ONLY).
+    /// Each tenant's policy for web sessions, under the name [`ONLY`](super::tenant::ONLY).
     SESSION_POLICIES: Table<String, SessionPolicy> = (Directory, b'L');
-    /// By [`provenance_name`], in the tenant of the account that it begins with.
+    /// The creators of links, subscriptions and deferred actions, by [`provenance_name`], in the tenant of the account in that
+    /// name.
     PROVENANCES: Table<String, Provenance> = (Directory, b'U');
 }
 
-/// The name of the record that says who has made something in an account. `kind` is a word such as `invitation`.
+/// Returns the name of the record that says which credential has created a link or action in an account. `kind` is a word such
+/// as `invitation`.
 #[must_use]
 pub fn provenance_name(account: AccountId, kind: &str, id: impl Display) -> String {
     format!("{account}/{kind}/{id}")

@@ -14,81 +14,82 @@ use crate::record::{
 };
 
 tables! {
-    /// Tenants.
+    /// The record of each tenant, with its name.
     TENANTS: Table<(), Tenant> = (Directory, b't');
     /// Names of tenants, unique over all tenants.
     TENANT_NAMES: Table<String, Claim> = (Directory, b'n');
-    /// Domains.
+    /// The domains of each tenant, by name.
     DOMAINS: Table<DomainName, Domain> = (Directory, b'd');
     /// Names of domains, unique over all tenants.
     DOMAIN_NAMES: Table<DomainName, Claim> = (Directory, b'e');
-    /// Accounts.
+    /// The accounts of each tenant, by id.
     ACCOUNTS: Table<AccountId, Account> = (Directory, b'a');
     /// Addresses of accounts and aliases, by
     /// [`EmailAddress::lookup_key`](message::address::EmailAddress::lookup_key).
     ADDRESSES: Table<String, Address> = (Directory, b'@');
     /// Members of mailing lists, by the id of the list, a slash and [`member_number`](message::list::member_number).
     LIST_MEMBERS: Table<String, ListMember> = (Directory, b'M');
-    /// Posts that were held for a moderator, by the id of the message. The sweeper removes those that have left the spool.
+    /// Posts that were held for a moderator, by the id of the message. The sweeper removes the marks of posts that have left the
+    /// spool.
     HELD_POSTS: Table<String, HeldPostMark> = (Spool, b'P');
     /// The secret for SCRAM salts of unknown accounts.
     DECOY_KEYS: Table<(), DecoyKey> = (Directory, b'k');
     /// Banned networks.
     BANS: Table<Network, Ban> = (Directory, b'b');
-    /// The maintenance job that is running.
+    /// The running maintenance job of each node.
     MAINTENANCE_JOBS: Table<(), MaintenanceJob> = (Directory, b'w');
 }
 
-/// A tenant.
+/// Returns the key of a tenant's record.
 #[must_use]
 pub fn tenant(tenant: TenantId) -> Key {
     TENANTS.key(tenant, Partition::OF_TENANT, &[])
 }
 
-/// The name of a tenant.
+/// Returns the key of the record that reserves a tenant's name.
 #[must_use]
 pub fn tenant_name(name: &str) -> Key {
     TENANT_NAMES.key(SYSTEM_TENANT, Partition::OF_TENANT, &[name.as_bytes()])
 }
 
-/// A domain.
+/// Returns the key of a domain's record.
 #[must_use]
 pub fn domain(tenant: TenantId, name: &DomainName) -> Key {
     DOMAINS.key(tenant, Partition::OF_TENANT, &[name.as_str().as_bytes()])
 }
 
-/// The name of a domain.
+/// Returns the key of the record that reserves a domain's name for a tenant.
 #[must_use]
 pub fn domain_name(name: &DomainName) -> Key {
     DOMAIN_NAMES.key(SYSTEM_TENANT, Partition::OF_TENANT, &[name.as_str().as_bytes()])
 }
 
-/// An account.
+/// Returns the key of an account's record.
 #[must_use]
 pub fn account(tenant: TenantId, account: AccountId) -> Key {
     ACCOUNTS.key(tenant, Partition::OF_TENANT, &[account.as_bytes()])
 }
 
-/// An address.
+/// Returns the key of the record of an address, which is given as its lookup key.
 #[must_use]
 pub fn address(tenant: TenantId, lookup_key: &str) -> Key {
     ADDRESSES.key(tenant, Partition::OF_TENANT, &[lookup_key.as_bytes()])
 }
 
-/// The secret for SCRAM salts of unknown accounts.
+/// Returns the key of the secret for SCRAM salts of unknown accounts.
 #[must_use]
 pub fn decoy_key() -> Key {
     DECOY_KEYS.key(SYSTEM_TENANT, Partition::OF_TENANT, &[])
 }
 
-/// The ban of a network.
+/// Returns the key of a network's ban.
 #[must_use]
 pub fn ban(network: &Network) -> Key {
     let (octets, bits) = network.parts();
     BANS.key(SYSTEM_TENANT, Partition::OF_TENANT, &[&octets, &[bits]])
 }
 
-/// The maintenance job that is running.
+/// Returns the key of a node's running maintenance job.
 #[must_use]
 pub fn maintenance_job(node: NodeId) -> Key {
     MAINTENANCE_JOBS.key(SYSTEM_TENANT, Partition::of_node(node), &[])
@@ -96,7 +97,8 @@ pub fn maintenance_job(node: NodeId) -> Key {
 
 impl KeyPart for Network {
     fn read(rest: &mut &[u8]) -> Option<Self> {
-        let (octets, [bits]) = (take::<16>(rest)?, take::<1>(rest)?);
+        let octets = take::<16>(rest)?;
+        let [bits] = take::<1>(rest)?;
         Self::from_parts(octets, bits)
     }
 }

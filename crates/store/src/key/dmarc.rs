@@ -4,8 +4,8 @@ use super::{Table, tables};
 use crate::record::dmarc::{DmarcCounts, DmarcDay};
 
 tables! {
-    /// Counts for reports to other domains, by day and domain; with [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+    /// Counts for DMARC reports to other domains, by day and domain, in [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     DMARC_COUNTS: Table<String, DmarcCounts> = (Spool, b'D');
-    /// Reports about the domains of a tenant, by day and domain.
+    /// Received DMARC reports about the domains of a tenant, by day and domain.
     DMARC_REPORTS: Table<String, DmarcDay> = (Spool, b'E');
 }

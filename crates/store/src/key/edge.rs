@@ -1,9 +1,9 @@
-//! Keys of edges. All are those of the whole server: use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+//! Keys of edge servers. They belong to the whole server, so use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
 
 use super::{Table, tables};
 use crate::record::edge::Edge;
 
 tables! {
-    /// By the IP address of the link.
+    /// Edge servers, by the IP address at which this server connects to them.
     EDGES: Table<String, Edge> = (Spool, b'G');
 }

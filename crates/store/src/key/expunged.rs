@@ -1,4 +1,4 @@
-//! Keys of deleted messages that can come back.
+//! Keys of deleted messages that can still be restored.
 
 use message::time::Timestamp;
 
@@ -13,11 +13,11 @@ tables! {
     EXPUNGED: Table<String, ExpungedMessage> = (Summary, b'X');
     /// Deleted mailboxes whose messages are to be kept, by their id.
     KEPT_MAILBOXES: Table<String, KeptMailbox> = (Summary, b'Y');
-    /// The mark of the server.
+    /// The server-wide mark that deleted messages are kept for undelete.
     KEEPS_EXPUNGED: Table<String, KeepsExpunged> = (Directory, b'u');
 }
 
-/// The name of a deleted message. Those of an account are together, and the one that was deleted first is first.
+/// Returns the name of a deleted message's record. The names of one account are adjacent, and sort by the time of deletion.
 #[must_use]
 pub fn name(mailbox: &MailboxKey, uid: Uid, at: Timestamp) -> String {
     let MailboxKey { account, mailbox, .. } = mailbox;
@@ -28,7 +28,7 @@ pub(crate) fn kept_mailbox(mailbox: &MailboxKey) -> Key {
     KEPT_MAILBOXES.named(mailbox.tenant, &mailbox.mailbox.to_string())
 }
 
-/// The mark that deleted messages are kept.
+/// Returns the key of the mark that deleted messages are kept for undelete.
 #[must_use]
 pub fn keeps_expunged() -> Key {
     KEEPS_EXPUNGED.named(SYSTEM_TENANT, ONLY)

@@ -1,4 +1,4 @@
-//! Where connected accounts are stored. Names begin with the id of the account here, by which the sweeper finds them.
+//! Keys of connected accounts. Names begin with the id of the local account, by which the sweeper finds the records.
 
 use message::id::{AccountId, Id};
 
@@ -6,25 +6,25 @@ use super::{Table, tables};
 use crate::record::fetching::{ConnectedAccounts, FetchProgress, FetchedMessage, PasswordKey, RefusedLogins};
 
 tables! {
-    /// By the id of the account.
+    /// The connected accounts of each local account, by the id of the local account.
     CONNECTED_ACCOUNTS: Table<String, ConnectedAccounts> = (Summary, b'F');
-    /// By [`source_name`]. The record exists exactly as long as its source.
+    /// The progress of fetching, by [`source_name`]. The record exists exactly as long as its connected account.
     FETCH_PROGRESS: Table<String, FetchProgress> = (Summary, b'J');
-    /// By [`source_name`], from a refused login until one works.
+    /// Logins that a provider has refused, by [`source_name`]. The record exists from a refused login until a login succeeds.
     REFUSED_LOGINS: Table<String, RefusedLogins> = (Summary, b'f');
-    /// By [`digest_prefix`] and a unique id.
+    /// The messages that were already fetched, by [`digest_prefix`] and a unique id.
     FETCHED_MESSAGES: Table<String, FetchedMessage> = (Summary, b'g');
-    /// One for each tenant, under [`ONLY`](super::tenant::ONLY).
+    /// Each tenant's key for the passwords of connected accounts, under [`ONLY`](super::tenant::ONLY).
     PASSWORD_KEYS: Table<String, PasswordKey> = (Directory, b'i');
 }
 
-/// The name of a source's progress, and the beginning of the names of its messages.
+/// Returns the name of a connected account's progress record, which is also the prefix of the names of its fetched messages.
 #[must_use]
 pub fn source_name(account: AccountId, source: Id) -> String {
     format!("{account}/{source}")
 }
 
-/// The beginning of the names of a source's messages that have the same content.
+/// Returns the prefix of the names of a connected account's fetched messages whose content has this digest.
 #[must_use]
 pub fn digest_prefix(account: AccountId, source: Id, digest: u128) -> String {
     format!("{account}/{source}/{digest:032x}/")

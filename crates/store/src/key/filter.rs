@@ -1,4 +1,4 @@
-//! Keys of what the spam filter has learned.
+//! Keys of the spam filter's training data.
 
 use message::id::{AccountId, MessageId, TenantId};
 use serde::{Deserialize, Serialize};
@@ -7,23 +7,23 @@ use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
 use crate::record::filter::{Training, TrainingEvent};
 
 tables! {
-    /// The state of each model, by the id of its account.
+    /// The counters and settings of each spam model, by the id of its account.
     TRAININGS: Table<String, Training> = (Mailbox, b'F');
-    /// Training events, by account and [`inverted`] message.
+    /// Training events, by account and [`inverted`] message id.
     TRAINING_EVENTS: Table<(AccountId, MessageId), TrainingEvent> = (Mailbox, b'G');
 }
 
-/// Names the model of an account, or that of the server.
+/// Identifies a model of the spam filter: that of an account, or the server-wide model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ModelKey {
-    /// The tenant.
+    /// The account's tenant; the system tenant for the server-wide model.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that the model belongs to; all zeros for the server-wide model.
     pub account: AccountId,
 }
 
 impl ModelKey {
-    /// The model of the server. Its own events are those of the operator.
+    /// The server-wide model. Its own training events are those that the operator has added.
     pub const SERVER: Self = Self {
         tenant: SYSTEM_TENANT,
         account: AccountId::from_bytes([0; 16]),
@@ -33,7 +33,7 @@ impl ModelKey {
         TRAININGS.named(self.tenant, &self.account.to_string())
     }
 
-    /// The prefix of its events.
+    /// Returns the prefix of the keys of this model's training events.
     pub(crate) fn events(self) -> Key {
         TRAINING_EVENTS.key(
             self.tenant,
@@ -49,7 +49,7 @@ impl ModelKey {
     }
 }
 
-/// An id with its bits inverted, so that the newest message comes first.
+/// Inverts all bits of a message id, so that the newest message sorts first in keys.
 #[must_use]
 pub fn inverted(message: MessageId) -> MessageId {
     MessageId::from_bytes(message.as_bytes().map(|octet| !octet))

@@ -1,11 +1,11 @@
-//! Keys of what the checks of mail from other servers keep.
+//! Keys of the records for checks of incoming mail: each tenant's policy, and the greylist.
 
 use super::{Table, tables};
 use crate::record::inbound::{GreylistBucket, InboundPolicy};
 
 tables! {
-    /// Policies of tenants, under [`ONLY`](super::tenant::ONLY).
+    /// Each tenant's policy for mail that fails a check, under [`ONLY`](super::tenant::ONLY).
     INBOUND_POLICIES: Table<String, InboundPolicy> = (Directory, b'I');
-    /// The greylist, in [`SYSTEM_TENANT`](super::SYSTEM_TENANT) by the number of the bucket.
+    /// The greylist, in [`SYSTEM_TENANT`](super::SYSTEM_TENANT), by the number of the hash bucket.
     GREYLIST: Table<String, GreylistBucket> = (Trail, b'g');
 }

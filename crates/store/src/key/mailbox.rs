@@ -1,14 +1,13 @@
 //! Keys of mailboxes, their messages, usage and limits.
 //!
-//! Everything in a mailbox is found by the mailbox's id, which is unique, so that these keys need not contain
-//! the account.
+//! The records of a mailbox are found by the mailbox's id, which is unique, so their keys need not contain the account.
 
 use std::ops::RangeInclusive;
 
 use message::id::{AccountId, BlobId, MailboxId, TenantId};
-use serde::{Deserialize, Serialize};
 
 use super::{Key, KeyRange, Partition, Table, TableId, successor, tables};
+pub use crate::record::mailbox_key::MailboxKey;
 use crate::record::{
     mailbox::{
         BlobTombstone, ChangeMark, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
@@ -23,25 +22,25 @@ tables! {
     TENANT_STATES: Table<(), TenantState> = (Mailbox, b't');
     /// Usage, limits and counters of accounts.
     ACCOUNT_STATES: Table<AccountId, AccountState> = (Mailbox, b'a');
-    /// Names of mailboxes.
+    /// The index of mailboxes by account and name.
     NAMES: Table<(AccountId, MailboxName), Named> = (Mailbox, b'n');
     /// Names and owners of mailboxes.
     MAILBOXES: Table<MailboxId, Mailbox> = (Mailbox, b'x');
     /// Counters of mailboxes: UIDs, MODSEQ, usage.
     STATES: Table<MailboxId, MailboxState> = (Mailbox, b's');
-    /// Messages.
+    /// The messages in mailboxes, by mailbox and UID.
     MESSAGES: Table<(MailboxId, Uid), MailboxMessage> = (Mailbox, b'm');
-    /// What is written once of each message: envelope, body structure, header fields.
+    /// The immutable summary of each message: envelope, body structure and header fields.
     SUMMARIES: Table<(MailboxId, Uid), MessageSummary> = (Summary, b'm');
     /// The keywords of mailboxes.
     KEYWORDS: Table<MailboxId, Keywords> = (Mailbox, b'k');
     /// The index of messages whose flags have changed.
     CHANGED: Table<(MailboxId, ModSeq, Uid), ChangeMark> = (Mailbox, b'c');
-    /// UIDs of expunged messages.
+    /// The UIDs of expunged messages, by mailbox and the MODSEQ of the expunge.
     VANISHED: Table<(MailboxId, ModSeq), Vanished> = (Mailbox, b'v');
     /// Subscriptions of accounts.
     SUBSCRIPTIONS: Table<AccountId, Subscriptions> = (Mailbox, b'u');
-    /// Access control lists.
+    /// The access control list of each mailbox.
     ACLS: Table<MailboxId, Acl> = (Mailbox, b'l');
     /// The mailboxes that are shared with each account.
     SHARED: Table<AccountId, SharedMailboxes> = (Mailbox, b'h');
@@ -49,37 +48,37 @@ tables! {
     ACCOUNT_METADATA: Table<AccountId, Metadata> = (Mailbox, b'd');
     /// Metadata of mailboxes.
     MAILBOX_METADATA: Table<MailboxId, Metadata> = (Mailbox, b'e');
-    /// Marks for `\Recent`.
+    /// For each mailbox, the UID up to which messages were reported as `\Recent`.
     RECENT_MARKS: Table<MailboxId, RecentMark> = (Mailbox, b'r');
-    /// Deleted mailboxes whose messages are still there.
+    /// Tombstones of deleted mailboxes whose messages are not removed yet.
     TOMBSTONES: Table<MailboxId, MailboxTombstone> = (Mailbox, b'z');
-    /// Deleted blobs whose chunks are still there.
+    /// Tombstones of deleted blobs whose chunks are not removed yet.
     BLOB_TOMBSTONES: Table<BlobId, BlobTombstone> = (Mailbox, b'y');
 }
 
-/// Usage, limits and counters of a tenant.
+/// Returns the key of a tenant's usage, limits and counters.
 #[must_use]
 pub fn tenant_state(tenant: TenantId) -> Key {
     TENANT_STATES.key(tenant, Partition::OF_TENANT, &[])
 }
 
-/// Usage, limits and counters of an account.
+/// Returns the key of an account's usage, limits and counters.
 #[must_use]
 pub fn account_state(tenant: TenantId, account: AccountId) -> Key {
     ACCOUNT_STATES.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
-/// The subscriptions of an account.
+/// Returns the key of an account's subscriptions.
 pub(crate) fn subscriptions(tenant: TenantId, account: AccountId) -> Key {
     SUBSCRIPTIONS.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
-/// The mailboxes that are shared with an account.
+/// Returns the key of the index of mailboxes that are shared with an account.
 pub(crate) fn shared(tenant: TenantId, account: AccountId) -> Key {
     SHARED.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
-/// The metadata of an account, or of one of its mailboxes.
+/// Returns the key of the IMAP metadata of an account, or of one of its mailboxes.
 pub(crate) fn metadata(tenant: TenantId, account: AccountId, mailbox: Option<MailboxId>) -> Key {
     let partition = Partition::of_account(account);
     match mailbox {
@@ -88,45 +87,34 @@ pub(crate) fn metadata(tenant: TenantId, account: AccountId, mailbox: Option<Mai
     }
 }
 
-/// The name of a mailbox.
+/// Returns the key of the index entry that maps a mailbox name to the mailbox's id.
 #[must_use]
 pub fn name(tenant: TenantId, account: AccountId, name: &MailboxName) -> Key {
     let parts = [account.as_bytes(), name.as_str().as_bytes()];
     NAMES.key(tenant, Partition::of_account(account), &parts)
 }
 
-/// The keys of all names of an account.
+/// Returns the range of keys with the names of all mailboxes of an account.
 pub(crate) fn names(tenant: TenantId, account: AccountId) -> KeyRange {
     NAMES
         .key(tenant, Partition::of_account(account), &[account.as_bytes()])
         .into_range()
 }
 
-/// What is left of a deleted mailbox. Tombstones of a tenant have one prefix, so that one scan finds them.
+/// Returns the key of a deleted mailbox's tombstone. The tombstones of a tenant share a prefix, so that one scan finds them.
 #[must_use]
 pub fn tombstone(tenant: TenantId, mailbox: MailboxId) -> Key {
     TOMBSTONES.key(tenant, Partition::OF_TENANT, &[mailbox.as_bytes()])
 }
 
-/// What is left of a deleted blob.
+/// Returns the key of a deleted blob's tombstone.
 #[must_use]
 pub fn blob_tombstone(tenant: TenantId, blob: BlobId) -> Key {
     BLOB_TOMBSTONES.key(tenant, Partition::OF_TENANT, &[blob.as_bytes()])
 }
 
-/// A mailbox or a collection, with all that is needed to find its records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct MailboxKey {
-    /// The account's tenant.
-    pub tenant: TenantId,
-    /// The mailbox's owner, who decides the partition.
-    pub account: AccountId,
-    /// The mailbox.
-    pub mailbox: MailboxId,
-}
-
 impl MailboxKey {
-    /// A mailbox of an account.
+    /// Identifies a mailbox or collection of an account.
     #[must_use]
     pub const fn new(tenant: TenantId, account: AccountId, mailbox: MailboxId) -> Self {
         Self {
@@ -136,7 +124,7 @@ impl MailboxKey {
         }
     }
 
-    /// The key of a record of this mailbox.
+    /// Builds a key in `table` from this mailbox's id, followed by `parts`.
     pub(crate) fn key(&self, table: &TableId, parts: [&[u8]; 2]) -> Key {
         let [first, second] = parts;
         let partition = Partition::of_account(self.account);
@@ -151,63 +139,64 @@ impl MailboxKey {
     /// The keys of the messages with these UIDs in a table.
     pub(crate) fn uids(&self, table: &TableId, uids: &RangeInclusive<Uid>) -> KeyRange {
         let key = |uid: &Uid| self.key(table, [&uid.get().to_be_bytes(), &[]]).bytes;
-        let (first, end) = (key(uids.start()), successor(&key(uids.end())));
+        let first = key(uids.start());
+        let end = successor(&key(uids.end()));
         KeyRange::all(table.space).starting(first).before(end)
     }
 
-    /// Name and owner.
+    /// Returns the key of the record with the mailbox's name and owner.
     #[must_use]
     pub fn mailbox(&self) -> Key {
         self.key(&MAILBOXES, [&[], &[]])
     }
 
-    /// Counters.
+    /// Returns the key of the mailbox's counters.
     #[must_use]
     pub fn state(&self) -> Key {
         self.key(&STATES, [&[], &[]])
     }
 
-    /// A message.
+    /// Returns the key of the message with this UID.
     #[must_use]
     pub fn message(&self, uid: Uid) -> Key {
         self.key(&MESSAGES, [&uid.get().to_be_bytes(), &[]])
     }
 
-    /// The summary of a message.
+    /// Returns the key of the summary of the message with this UID.
     #[must_use]
     pub fn summary(&self, uid: Uid) -> Key {
         self.key(&SUMMARIES, [&uid.get().to_be_bytes(), &[]])
     }
 
-    /// The keywords of its messages.
+    /// Returns the key of the mailbox's list of keywords.
     #[must_use]
     pub fn keywords(&self) -> Key {
         self.key(&KEYWORDS, [&[], &[]])
     }
 
-    /// Its access control list.
+    /// Returns the key of the mailbox's access control list.
     pub(crate) fn acl(&self) -> Key {
         self.key(&ACLS, [&[], &[]])
     }
 
-    /// Its mark for `\Recent`.
+    /// Returns the key of the mailbox's mark for `\Recent`.
     pub(crate) fn recent(&self) -> Key {
         self.key(&RECENT_MARKS, [&[], &[]])
     }
 
-    /// The index entry of a message whose flags changed.
+    /// Returns the key of a message's entry in the index of messages whose flags have changed.
     #[must_use]
     pub fn changed(&self, modseq: ModSeq, uid: Uid) -> Key {
         self.key(&CHANGED, [&modseq.get().to_be_bytes(), &uid.get().to_be_bytes()])
     }
 
-    /// The UIDs that were expunged at a MODSEQ.
+    /// Returns the key of the record of UIDs that were expunged at a MODSEQ.
     #[must_use]
     pub fn vanished(&self, modseq: ModSeq) -> Key {
         self.key(&VANISHED, [&modseq.get().to_be_bytes(), &[]])
     }
 
-    /// What is left after its deletion.
+    /// Returns the key of the tombstone that the mailbox leaves when it is deleted.
     #[must_use]
     pub fn tombstone(&self) -> Key {
         tombstone(self.tenant, self.mailbox)

@@ -1,15 +1,16 @@
-//! Where masked addresses are stored. The id of a mask is a hash of its address.
+//! Keys of masked addresses. The id of a mask is a hash of its address.
 
 use super::{Table, tables};
 use crate::record::masks::{Mask, MaskOwner, MaskedMessage, MasksMade};
 
 tables! {
-    /// By the id of the account, a slash, and the id of the mask.
+    /// Masked addresses, by the id of the account, a slash, and the id of the mask.
     MASKS: Table<String, Mask> = (Summary, b'L');
-    /// By the id of the mask. These records outlive masks and accounts, so that no address is given out twice.
+    /// The owner of each mask, by the id of the mask. These records outlive masks and accounts, so that no address is given out
+    /// twice.
     MASK_OWNERS: Table<String, MaskOwner> = (Summary, b'l');
-    /// By the id of the account.
+    /// How many masks each account has created, by the id of the account.
     MASKS_MADE: Table<String, MasksMade> = (Summary, b'O');
-    /// By the id of the account, a slash, and a hash of the Message-ID.
+    /// Messages that came to a mask, by the id of the account, a slash, and a hash of the Message-ID.
     MASKED_MESSAGES: Table<String, MaskedMessage> = (Summary, b'p');
 }

@@ -1,4 +1,4 @@
-//! Where the records of meetings, and the addresses that renamed accounts have had, are stored.
+//! Keys of the records of meetings, and of the former addresses of renamed accounts.
 
 use message::{AccountId, EmailAddress};
 
@@ -6,19 +6,19 @@ use super::{Table, tables};
 use crate::record::meetings::{FormerAddress, MeetingRecord};
 
 tables! {
-    /// By [`meeting_name`].
+    /// Each account's record of each meeting, by [`meeting_name`].
     MEETINGS: Table<String, MeetingRecord> = (Summary, b'E');
-    /// By [`former_address_prefix`] and the id of the account.
+    /// The former addresses of renamed accounts, by [`former_address_prefix`] and the id of the account.
     FORMER_ADDRESSES: Table<String, FormerAddress> = (Summary, b'R');
 }
 
-/// The id of the account, a slash, and a hash of the meeting's UID.
+/// Returns the name of a meeting's record: the id of the account, a slash, and a hash of the meeting's UID.
 #[must_use]
 pub fn meeting_name(account: AccountId, uid: &str) -> String {
     format!("{account}/{}", hash(uid))
 }
 
-/// A hash of the address, and a slash.
+/// Returns the prefix of the names of all records for a former address: a hash of the address, and a slash.
 #[must_use]
 pub fn former_address_prefix(address: &EmailAddress) -> String {
     format!("{}/", hash(&address.lookup_key()))

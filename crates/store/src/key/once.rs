@@ -6,11 +6,11 @@ use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
 use crate::record::outcome::Outcome;
 
 tables! {
-    /// Outcomes of commands. Ids begin with their time, so the oldest come first.
+    /// The outcomes of commands, by command id. Ids begin with their time, so the oldest outcomes come first.
     RESULTS: Table<CommandId, Outcome> = (Once, b'r');
 }
 
-/// The outcome of a command.
+/// Returns the key of a command's stored outcome.
 #[must_use]
 pub fn result(command: CommandId) -> Key {
     RESULTS.key(SYSTEM_TENANT, Partition::OF_TENANT, &[command.as_bytes()])

@@ -1,9 +1,9 @@
-//! Where public OpenPGP keys are stored.
+//! The table of published OpenPGP keys.
 
 use super::{Table, tables};
 use crate::record::openpgp::OpenPgpKey;
 
 tables! {
-    /// By the domain, a slash, and the hash that a Web Key Directory has for the local part.
+    /// Public OpenPGP keys, by the domain, a slash, and the Web Key Directory hash of the local part.
     OPENPGP_KEYS: Table<String, OpenPgpKey> = (Summary, b'k');
 }

@@ -1,4 +1,4 @@
-//! Where the rules of an organisation, and the details of its people, are stored.
+//! Keys of an organisation's rules, and of the profile details of its people.
 
 use super::{Table, tables};
 use crate::record::organisation::{FactorRule, ProfileDetails, SelfServiceRule, SignatureTemplate};
@@ -10,6 +10,6 @@ tables! {
     SIGNATURE_TEMPLATES: Table<String, SignatureTemplate> = (Directory, b'z');
     /// Job titles, phone numbers and the like, by the id of the account.
     PROFILE_DETAILS: Table<String, ProfileDetails> = (Directory, b'y');
-    /// What a tenant has turned off for its users, under [`ONLY`](super::tenant::ONLY).
+    /// The self-service features that a tenant has turned off for its users, under [`ONLY`](super::tenant::ONLY).
     SELF_SERVICE_RULES: Table<String, SelfServiceRule> = (Directory, b'Y');
 }

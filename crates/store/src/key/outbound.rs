@@ -1,4 +1,4 @@
-//! Keys of what sending to other servers remembers over a restart: by tenant and name.
+//! Keys of the state of outbound delivery that survives a restart, by tenant and name.
 
 use super::{Table, tables};
 use crate::record::outbound::{
@@ -9,15 +9,15 @@ tables! {
     /// Addresses to which a tenant sends no mail, by
     /// [`EmailAddress::lookup_key`](message::address::EmailAddress::lookup_key).
     SUPPRESSIONS: Table<String, Suppression> = (Spool, b's');
-    /// Sites that have wanted less mail, by name, and those that block this server, by `blocked/` and name.
-    /// They are those of the whole server: use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+    /// Sites that have throttled this server, by name, and sites that block this server, by `blocked/` and name. These records
+    /// belong to the whole server, so use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     SITE_LIMITS: Table<String, SiteLimit> = (Spool, b'l');
-    /// Addresses of this machine from which mail was sent; also with [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+    /// The local IP addresses from which mail was sent, in [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     SOURCE_ADDRESSES: Table<String, SourceAddress> = (Spool, b'w');
-    /// MTA-STS policies, by domain.
+    /// The cached MTA-STS policies of remote domains, by domain.
     STS_POLICIES: Table<String, StsPolicyText> = (Spool, b'y');
-    /// Refresh tokens, by a digest of what they were made from.
+    /// OAuth 2.0 refresh tokens, by a digest of the values from which each token was obtained.
     REFRESH_TOKENS: Table<String, RefreshToken> = (Spool, b't');
-    /// How connections were secured, by day and domain.
+    /// Counts of successful and failed TLS connections for TLS reports, by day and domain.
     TLS_COUNTS: Table<String, TlsCounts> = (Spool, b'z');
 }

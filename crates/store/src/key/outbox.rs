@@ -1,15 +1,15 @@
-//! Keys of submissions, snoozes, identities and preferences. Their names begin with the id of the account.
+//! Keys of submissions, snoozes, identities and preferences. The name of each record begins with the id of the account.
 
 use super::{Table, tables};
 use crate::record::outbox::{Outbox, Preferences, SenderIdentities, SubmittedEnvelope};
 
 tables! {
-    /// Submissions and snoozes.
+    /// Each account's JMAP submissions and snoozed messages.
     OUTBOXES: Table<String, Outbox> = (Mailbox, b'O');
-    /// Envelopes, by account, a slash and message.
+    /// The envelopes of submissions, by the id of the account, a slash, and the id of the message.
     SUBMITTED_ENVELOPES: Table<String, SubmittedEnvelope> = (Mailbox, b'N');
-    /// Names and signatures.
+    /// Each account's JMAP identities, with their display names and signatures.
     SENDER_IDENTITIES: Table<String, SenderIdentities> = (Mailbox, b'J');
-    /// The user's settings of the app.
+    /// Each user's settings for the web app.
     PREFERENCES: Table<String, Preferences> = (Mailbox, b'A');
 }

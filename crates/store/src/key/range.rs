@@ -7,7 +7,7 @@ use super::{Key, Keyspace, after_prefix};
 /// The keys of one keyspace from a first key up to, but not including, an end.
 #[derive(Clone, Debug)]
 pub struct KeyRange {
-    /// The keyspace.
+    /// The keyspace in which the range lies.
     pub space: Keyspace,
     start: Vec<u8>,
     end: Option<Vec<u8>>,
@@ -20,7 +20,7 @@ impl KeyRange {
         Self::prefix(space, [])
     }
 
-    /// The keys that begin with these octets.
+    /// Returns the range of all keys that begin with `prefix`.
     #[must_use]
     pub fn prefix(space: Keyspace, prefix: impl Into<Vec<u8>>) -> Self {
         let start = prefix.into();
@@ -28,14 +28,14 @@ impl KeyRange {
         Self { space, start, end }
     }
 
-    /// The part from a key on.
+    /// Narrows the range to the keys from `key` on, including `key`.
     #[must_use]
     pub fn starting(self, key: Vec<u8>) -> Self {
         let start = self.start.max(key);
         Self { start, ..self }
     }
 
-    /// The part after a key, if one is given.
+    /// Narrows the range to the keys after `key`. With `None`, the range stays as it is.
     #[must_use]
     pub fn after(self, key: Option<&[u8]>) -> Self {
         match key {
@@ -44,33 +44,33 @@ impl KeyRange {
         }
     }
 
-    /// The part before a key.
+    /// Narrows the range to the keys before `key`.
     #[must_use]
     pub fn before(self, key: Vec<u8>) -> Self {
         let end = self.end.into_iter().chain([key]).min();
         Self { end, ..self }
     }
 
-    /// The part whose keys begin with these octets.
+    /// Narrows the range to the keys that begin with `prefix`.
     #[must_use]
     pub fn within(self, prefix: &[u8]) -> Self {
         let end = self.end.into_iter().chain(after_prefix(prefix)).min();
         Self { end, ..self }.starting(prefix.to_vec())
     }
 
-    /// The first key after it; `None` if it extends to the end of the keyspace.
+    /// Returns the first key after the range; `None` if the range extends to the end of the keyspace.
     #[must_use]
     pub fn end(&self) -> Option<&[u8]> {
         self.end.as_deref()
     }
 
-    /// Whether no key can be in it.
+    /// Whether no key can be in the range.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.end().is_some_and(|end| *end <= *self.start)
     }
 
-    /// Its bounds, as ordered maps take them.
+    /// Returns the range's bounds in the form that ordered maps take.
     #[must_use]
     pub fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let end = self.end().map_or(Bound::Unbounded, Bound::Excluded);
@@ -79,13 +79,13 @@ impl KeyRange {
 }
 
 impl Key {
-    /// The keys that begin with this one.
+    /// Returns the range of all keys that have this key as their prefix.
     pub(crate) fn into_range(self) -> KeyRange {
         KeyRange::prefix(self.space, self.bytes)
     }
 }
 
-/// The lowest key that is greater than this one.
+/// Returns the lowest key that is greater than `key`.
 pub(crate) fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }

@@ -1,11 +1,11 @@
-//! Where recovery addresses and the links for forgotten passwords are stored.
+//! Keys of recovery addresses, and of the links for resetting forgotten passwords.
 
 use super::{Table, tables};
 use crate::record::recovery::{DailyCount, Recovery};
 
 tables! {
-    /// By the id of the account.
+    /// Each account's recovery address and reset links, by the id of the account.
     RECOVERIES: Table<String, Recovery> = (Directory, b'V');
-    /// The links that were mailed for a tenant, by their kind: `confirmations` or `resets`.
+    /// A tenant's daily counts of mailed links, by their kind: `confirmations` or `resets`.
     RECOVERY_COUNTS: Table<String, DailyCount> = (Directory, b'W');
 }

@@ -4,8 +4,8 @@ use super::{Table, tables};
 use crate::record::restriction::{AppPasswordUses, RestrictedCredentials};
 
 tables! {
-    /// By the id of the account.
+    /// The rights of each account's restricted app passwords and tokens, by the id of the account.
     RESTRICTED_CREDENTIALS: Table<String, RestrictedCredentials> = (Directory, b'q');
-    /// By the id of the account.
+    /// When each app password of an account was last used, by the id of the account.
     APP_PASSWORD_USES: Table<String, AppPasswordUses> = (Directory, b'v');
 }

@@ -4,11 +4,11 @@ use super::{Table, tables};
 use crate::record::retention::{AccountErasure, ArchivedMessage, LegalHolds, RetentionPolicy};
 
 tables! {
-    /// Policies, under [`ONLY`](super::tenant::ONLY).
+    /// Each tenant's retention policy, under [`ONLY`](super::tenant::ONLY).
     RETENTION_POLICIES: Table<String, RetentionPolicy> = (Directory, b'o');
     /// Legal holds, under [`ONLY`](super::tenant::ONLY).
     LEGAL_HOLDS: Table<String, LegalHolds> = (Directory, b'j');
-    /// Erasures, by the id of the account.
+    /// Requested and finished erasures of accounts, by the id of the account.
     ACCOUNT_ERASURES: Table<String, AccountErasure> = (Directory, b'f');
     /// The internal archive, by the id of the message: the oldest first.
     ARCHIVED: Table<String, ArchivedMessage> = (Summary, b'A');

@@ -10,7 +10,7 @@ tables! {
     SCRIPT_LISTS: Table<AccountId, ScriptList> = (Mailbox, b'S');
     /// Scripts, by account and name.
     SCRIPTS: Table<(AccountId, String), ScriptSource> = (Mailbox, b'T');
-    /// The rules of those accounts that have some.
+    /// The mail rules of each account that has any.
     MAIL_RULES: Table<AccountId, MailRules> = (Mailbox, b'R');
 }
 

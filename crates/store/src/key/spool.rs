@@ -16,25 +16,25 @@ tables! {
     MESSAGES: Table<MessageId, SpoolMessage> = (Spool, b'm');
     /// Pending recipients.
     RECIPIENTS: Table<(MessageId, RecipientNumber), SpoolRecipient> = (Spool, b'r');
-    /// The due index: by destination, priority and time.
+    /// The due index, which lists the scheduled recipients by destination, priority and due time.
     DUE: Table<DueKey, Due> = (Spool, b'q');
-    /// Domains whose servers cannot be reached.
+    /// The pauses of remote domains whose servers cannot be reached.
     PAUSES: Table<DomainName, Pause> = (Spool, b'p');
 }
 
-/// The pause of a domain.
+/// Returns the key of the pause of deliveries to a remote domain.
 #[must_use]
 pub fn pause(tenant: TenantId, domain: &DomainName) -> Key {
     PAUSES.key(tenant, Partition::OF_TENANT, &[domain.as_str().as_bytes()])
 }
 
-/// A message.
+/// Returns the key of a message in the spool.
 #[must_use]
 pub fn message(tenant: TenantId, message: MessageId) -> Key {
     MESSAGES.key(tenant, Partition::of_message(message), &[message.as_bytes()])
 }
 
-/// A recipient.
+/// Returns the key of a pending recipient of a message in the spool.
 #[must_use]
 pub fn recipient(tenant: TenantId, message: MessageId, recipient: RecipientNumber) -> Key {
     let parts: [&[u8]; 2] = [message.as_bytes(), &recipient.get().to_be_bytes()];
@@ -51,20 +51,20 @@ pub(crate) fn recipients(tenant: TenantId, message: MessageId) -> KeyRange {
 /// An entry of the due index.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DueKey {
-    /// The queue.
+    /// The delivery queue that serves the recipient.
     pub destination: Destination,
-    /// Which recipients are served first.
+    /// The message's priority. Entries with a higher priority sort first.
     pub priority: Priority,
     /// When the next attempt is due.
     pub due: Timestamp,
-    /// The message.
+    /// The message in the spool.
     pub message: MessageId,
-    /// The recipient.
+    /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
 }
 
 impl DueKey {
-    /// The entry of a recipient; one that is held has none.
+    /// Returns the due index entry for a recipient; `None` for a held recipient, which has no entry.
     pub(crate) fn of(
         message: MessageId,
         number: RecipientNumber,
@@ -83,7 +83,7 @@ impl DueKey {
         })
     }
 
-    /// The key.
+    /// Encodes this entry as its key in the due index.
     #[must_use]
     pub fn key(&self, tenant: TenantId) -> Key {
         let queue = self.destination.as_str().as_bytes();
@@ -98,7 +98,8 @@ impl DueKey {
         DUE.key(tenant, Partition::of_message(self.message), &parts)
     }
 
-    /// The beginning of all keys of one priority of a queue in a partition; the time follows.
+    /// Returns the prefix of all due index keys with one priority in one queue and partition. In a key, the due time follows
+    /// this prefix.
     pub(crate) fn all(
         tenant: TenantId,
         partition: Partition,
@@ -110,7 +111,7 @@ impl DueKey {
         bytes
     }
 
-    /// The beginning of all keys of a queue in a partition.
+    /// Returns the prefix of all due index keys of one queue in one partition.
     pub(crate) fn queue(tenant: TenantId, partition: Partition, destination: &Destination) -> Vec<u8> {
         let text = destination.as_str();
         DUE.key(tenant, partition, &[&[text.len() as u8], text.as_bytes()])

@@ -1,4 +1,4 @@
-//! Tables: all records of one kind.
+//! Tables. A table holds all records of one kind.
 
 use std::{marker::PhantomData, ops::Deref};
 
@@ -22,20 +22,24 @@ macro_rules! tables {
 }
 pub(super) use tables;
 
-/// Where the records of a table are. What does not depend on their types is defined here, so that it is compiled once.
+/// Identifies a table by its keyspace and kind. Methods that do not depend on the record type are defined here, so that they are
+/// compiled only once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TableId {
-    /// The keyspace.
+    /// The keyspace that holds the table's records.
     pub space: Keyspace,
-    /// The last octet of the prefix of its keys.
+    /// The letter that identifies the table: the last byte of the prefix of its keys.
     pub kind: u8,
 }
 
 impl TableId {
-    /// The table of a key.
+    /// Returns the table that a key belongs to; `None` if the key is too short.
     pub(crate) fn of(key: &Key) -> Option<Self> {
-        let (space, kind) = (key.space, *key.bytes.get(PREFIX_OCTETS - 1)?);
-        Some(Self { space, kind })
+        let kind = *key.bytes.get(PREFIX_OCTETS - 1)?;
+        Some(Self {
+            space: key.space,
+            kind,
+        })
     }
 
     /// Whether a key belongs to this table.
@@ -53,21 +57,23 @@ impl TableId {
         let octets: usize = parts.iter().map(|part| part.len()).sum();
         let mut bytes = Vec::with_capacity(PREFIX_OCTETS + octets);
         bytes.extend_from_slice(&self.prefix(tenant, partition));
-        parts.iter().for_each(|part| bytes.extend_from_slice(part));
+        for part in parts {
+            bytes.extend_from_slice(part);
+        }
         Key::new(self.space, bytes)
     }
 
-    /// The keys of a tenant in one partition.
+    /// Returns the range of this table's keys in one partition of a tenant.
     pub(crate) fn range(self, tenant: TenantId, partition: Partition) -> KeyRange {
         KeyRange::prefix(self.space, self.prefix(tenant, partition))
     }
 
-    /// The keys of a tenant, if they are all in [`Partition::OF_TENANT`].
+    /// Returns the range of a tenant's keys, for a table whose keys are all in [`Partition::OF_TENANT`].
     pub(crate) fn of_tenant(self, tenant: TenantId) -> KeyRange {
         self.range(tenant, Partition::OF_TENANT)
     }
 
-    /// The key in this table with the tenant, partition and first id of a key of another table.
+    /// Builds a key in this table from the tenant, partition and first id of `key`, which may belong to another table.
     pub(crate) fn sibling(self, key: &Key) -> Key {
         let mut bytes = key.bytes.clone();
         bytes.truncate(PREFIX_OCTETS + ID_LENGTH);
@@ -78,7 +84,7 @@ impl TableId {
     }
 }
 
-/// All records of one kind: `I` is what follows the prefix in their keys, `R` is their type.
+/// All records of one kind. `I` is the type of the id that follows the prefix in each key, and `R` is the type of the records.
 pub struct Table<I, R>(TableId, PhantomData<fn() -> (I, R)>);
 
 impl<I, R> Deref for Table<I, R> {
@@ -94,12 +100,15 @@ impl<I: KeyPart, R> Table<I, R> {
         Self(TableId { space, kind }, PhantomData)
     }
 
-    /// Tenant and id in a key; `None` if it is not a key of this table.
+    /// Parses the tenant and the id from a key; `None` if the key does not belong to this table.
     #[must_use]
     pub fn parse(&self, key: &[u8]) -> Option<(TenantId, I)> {
         let ([.., high, low, kind], mut rest) = key.split_first_chunk::<PREFIX_OCTETS>()?;
         let is_partition = u16::from_be_bytes([*high, *low]) < PARTITIONS;
-        let id = I::read(&mut rest).filter(|_| *kind == self.kind && is_partition && rest.is_empty())?;
+        let id = I::read(&mut rest)?;
+        if *kind != self.kind || !is_partition || !rest.is_empty() {
+            return None;
+        }
         Some((tenant_of(key)?, id))
     }
 }
@@ -113,15 +122,15 @@ impl<R> Table<String, R> {
 }
 
 impl<I: KeyPart, R: Record> Table<I, R> {
-    /// Tenant, id and record of a row.
+    /// Decodes a row of this table into its tenant, id and record.
     pub(crate) fn decode(&self, key: &[u8], value: &[u8]) -> Result<(TenantId, I, R), Damaged> {
         let parsed = self.parse(key).ok_or(RecordError(R::NAME, "malformed key"));
         let decoded = parsed.and_then(|(tenant, id)| Ok((tenant, id, record::decode(value)?)));
-        decoded.map_err(|why| Damaged::new(self.space, key, why))
+        decoded.map_err(|error| Damaged::new(self.space, key, error))
     }
 }
 
-/// A table in a list of tables of different types.
+/// A table with its types erased, so that tables of different record types fit into one list.
 pub(crate) trait AnyTable: Deref<Target = TableId> {
     /// Checks that a row can be decoded.
     fn check(&self, key: &[u8], value: &[u8]) -> Result<(), Damaged>;

@@ -7,33 +7,33 @@ use crate::record::tenant::{
     Branding, Day, DayUsage, Erasure, Notices, PendingDomain, StorageFull, TenantPlan,
 };
 
-/// The name of a record of which each tenant has one.
+/// The empty name, under which a record is stored if each tenant has only one record in that table.
 pub const ONLY: &str = "";
 
 tables! {
-    /// Plans, under [`ONLY`].
+    /// Each tenant's plan, under [`ONLY`].
     PLANS: Table<String, TenantPlan> = (Directory, b'T');
-    /// Notices about limits, under [`ONLY`].
+    /// The last warnings that each tenant got about its limits, under [`ONLY`].
     NOTICES: Table<String, Notices> = (Directory, b'N');
-    /// Since when storage is full, under [`ONLY`].
+    /// Since when a tenant's storage is full, under [`ONLY`].
     STORAGE_FULL: Table<String, StorageFull> = (Directory, b'Q');
-    /// Domains that are not proven yet, by name.
+    /// Domains whose ownership is not proven yet, by name.
     PENDING_DOMAINS: Table<String, PendingDomain> = (Directory, b'P');
-    /// Branding, by domain.
+    /// The branding of login pages, by domain.
     BRANDINGS: Table<String, Branding> = (Directory, b'B');
-    /// Erasures, in [`SYSTEM_TENANT`] by the number of the tenant.
+    /// The reports on erasures of tenants, in [`SYSTEM_TENANT`], by the number of the erased tenant.
     ERASURES: Table<String, Erasure> = (Directory, b'E');
-    /// Usage, by [`day_name`].
+    /// Each tenant's daily usage, by [`day_name`].
     DAYS: Table<String, DayUsage> = (Mailbox, b'D');
 }
 
-/// The name of a day's record. Names sort as days do.
+/// Returns the name of a day's usage record. The names sort chronologically.
 #[must_use]
 pub fn day_name(day: Day) -> String {
     format!("{:06}", day.0)
 }
 
-/// The erasure of a tenant.
+/// Returns the key of the report on a tenant's erasure.
 #[must_use]
 pub fn erasure(tenant: TenantId) -> Key {
     ERASURES.named(SYSTEM_TENANT, &tenant.to_string())

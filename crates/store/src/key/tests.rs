@@ -28,7 +28,7 @@ fn no_two_tables_share_their_keys() {
     }
 }
 
-/// The keys are part of the format.
+/// The bytes of keys are part of the store format, and must never change.
 #[test]
 fn keys_do_not_change() {
     assert_eq!(Keyspace::ALL.map(|space| space as u8), [0, 1, 2, 3, 4, 5, 6, 7]);

@@ -1,4 +1,5 @@
-//! Keys of what accounts know about their conversations. Those of a tenant have one prefix, so that the sweeper finds deleted accounts.
+//! Keys of the records that assign messages to threads. A tenant's records share a prefix, so that the sweeper finds those of
+//! deleted accounts.
 
 use message::id::{AccountId, TenantId, ThreadId};
 
@@ -6,17 +7,17 @@ use super::{Key, KeyRange, Partition, Table, tables};
 use crate::record::threads::{KnownThread, ThreadMerge};
 
 tables! {
-    /// The Message-IDs that messages of an account have or name, by their hash.
+    /// The thread of each Message-ID that an account's messages have or refer to, by the hash of the Message-ID.
     KNOWN_THREADS: Table<(AccountId, ThreadId), KnownThread> = (Mailbox, b'i');
-    /// Threads that have become parts of others.
+    /// Threads that were merged into other threads.
     THREAD_MERGES: Table<(AccountId, ThreadId), ThreadMerge> = (Mailbox, b'g');
 }
 
-/// Either of these tables.
+/// The type of both thread tables, [`KNOWN_THREADS`] and [`THREAD_MERGES`].
 pub type ThreadTable<R> = Table<(AccountId, ThreadId), R>;
 
 impl<R> ThreadTable<R> {
-    /// The key of a record.
+    /// Returns the key of an account's record for a Message-ID hash or thread id.
     #[must_use]
     pub fn entry(&self, tenant: TenantId, account: AccountId, hash: ThreadId) -> Key {
         self.key(

@@ -16,10 +16,12 @@ use crate::record::{
 tables! {
     /// The history of messages.
     STEPS: Table<TrailKey, TrailStep> = (Trail, b'h');
-    /// What `vacation` and `duplicate` of Sieve remember, by the account, a slash and a digest; what `queue import` has taken;
-    /// suspect accounts; and in [`SYSTEM_TENANT`], the digests of the routes in use.
+    /// Records that expire: the senders and messages that Sieve's `vacation` and `duplicate` remember, by the account, a slash
+    /// and a digest; the messages that `queue import` has imported; suspect accounts; and in [`SYSTEM_TENANT`], the digests of
+    /// the routes in use.
     TRACKED: Table<String, Tracked> = (Trail, b'd');
-    /// How far trails were sent as traces: in [`SYSTEM_TENANT`], under [`ONLY`](super::tenant::ONLY).
+    /// How far the histories of messages were exported as OTLP traces: in [`SYSTEM_TENANT`], under
+    /// [`ONLY`](super::tenant::ONLY).
     OTLP_POSITION: Table<String, OtlpPosition> = (Trail, b'o');
     /// The audit log, the newest entry first.
     AUDIT: Table<AuditKey, AuditEntry> = (Trail, b'u');
@@ -27,19 +29,20 @@ tables! {
     TENANT_AUDIT: Table<String, AuditReference> = (Trail, b'v');
 }
 
-/// A step in the history of a message.
+/// Identifies a step in the history of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TrailKey {
-    /// The message.
+    /// The message whose history has the step.
     pub message: MessageId,
     /// The recipient; `None` for a step of the message as a whole.
     pub recipient: Option<RecipientNumber>,
-    /// The number of the step, from 1 for each recipient; 0 when the message was accepted.
+    /// The number of the step: from 1 for each recipient's attempts, and 0 for the message's acceptance or a recipient's filter
+    /// note.
     pub step: u32,
 }
 
 impl TrailKey {
-    /// The first step of every history.
+    /// Identifies the first step of a message's history, which records its acceptance.
     #[must_use]
     pub const fn accepted(message: MessageId) -> Self {
         Self {
@@ -49,7 +52,7 @@ impl TrailKey {
         }
     }
 
-    /// A step of a recipient.
+    /// Identifies a step in the history of one recipient of a message.
     #[must_use]
     pub const fn of_recipient(message: MessageId, recipient: RecipientNumber, step: u32) -> Self {
         Self {
@@ -59,10 +62,11 @@ impl TrailKey {
         }
     }
 
-    /// The key.
+    /// Encodes the key under which the step is stored.
     #[must_use]
     pub fn key(&self, tenant: TenantId) -> Key {
-        // 0 is the message as a whole; no recipient has the number u16::MAX.
+        // Recipients are stored as their number plus 1, so that 0 means the message as a whole. No recipient has the number
+        // u16::MAX.
         let recipient = self.recipient.map_or(0, |number| number.get().saturating_add(1));
         let parts: [&[u8]; 3] = [
             self.message.as_bytes(),
@@ -92,13 +96,13 @@ pub(crate) fn steps(tenant: TenantId, message: MessageId) -> KeyRange {
         .into_range()
 }
 
-/// The id of an audit entry. In keys all its bits are inverted, because ids begin with their time and ranges
-/// are read forwards.
+/// The id of an audit entry. Keys have all its bits inverted, so that the newest entry comes first: ids begin with their time,
+/// and ranges are read forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditKey(pub ReceiptId);
 
 impl AuditKey {
-    /// A text that sorts as the key does.
+    /// Returns the id as a text that sorts like the key, with the newest entry first.
     #[must_use]
     pub fn name(self) -> String {
         format!("{:032x}", !u128::from_be_bytes(self.0.to_bytes()))
@@ -112,16 +116,17 @@ impl KeyPart for AuditKey {
     }
 }
 
-/// An entry of the audit log.
+/// Returns the key of the audit log's entry with this receipt.
 #[must_use]
 pub fn audit(receipt: ReceiptId) -> Key {
     let octets = receipt.to_bytes().map(|octet| !octet);
     AUDIT.key(SYSTEM_TENANT, Partition::OF_TENANT, &[&octets])
 }
 
-/// The first key that an entry from before this time can have.
+/// Returns the first key that an audit entry from before `time` can have.
 pub(crate) fn audit_before(time: Timestamp) -> Key {
-    // The lowest id of that time belongs to the last entry that is not older.
+    // Keys sort newest first, so the lowest id of `time` gives the last key of an entry that is not older. The next key follows
+    // it.
     let mut key = audit(ReceiptId::new(Id::compose(time, NodeId::new(0), 0)));
     key.bytes.push(0);
     key

@@ -1,15 +1,16 @@
-//! Keys of what a local domain asks of other servers, and of their reports about TLS.
+//! Keys of the DNS records and mail policies that are published for local domains, and of received TLS reports.
 
 use super::{Table, tables};
 use crate::record::zone::{Enforcement, HostNameHistory, Publication, TlsDay};
 
 tables! {
-    /// By domain.
+    /// Which MTA-STS and DMARC policies are enforced, by domain.
     ENFORCEMENTS: Table<String, Enforcement> = (Spool, b'F');
-    /// By day and domain.
+    /// Summaries of received TLS reports, by day and domain.
     TLS_REPORTS: Table<String, TlsDay> = (Spool, b'T');
-    /// By domain, in the system's tenant: only the operator has records published. `.` stands for the hosts of the server.
+    /// The DNS records that the server maintains, by domain. The name `.` stands for the server's own host names. All are in the
+    /// system tenant, because only the operator has DNS records published.
     PUBLICATIONS: Table<String, Publication> = (Spool, b'U');
-    /// One record with an empty name, in the system's tenant.
+    /// The history of the server's host names: one record with an empty name, in the system tenant.
     HOST_NAMES: Table<String, HostNameHistory> = (Spool, b'W');
 }

@@ -1,4 +1,4 @@
-//! Roles, tokens, sessions, second factors, passkeys and who has used an account. They are written with
+//! Roles, tokens, sessions, second factors, passkeys, and the history of who has used an account. These records are written with
 //! [`Save`](crate::command::Save).
 
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ban::Network, restriction::RESTRICTED_SCOPE};
 
-/// A role, and what it applies to.
+/// A role, with the tenant, domains or account that the role applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Grant {
     /// Administers the server and all tenants.
@@ -30,7 +30,7 @@ pub enum Grant {
 }
 
 impl Grant {
-    /// Its tenant; none for an operator.
+    /// Returns the tenant that the role applies to; `None` for an operator.
     #[must_use]
     pub const fn tenant(&self) -> Option<TenantId> {
         match self {
@@ -43,7 +43,7 @@ impl Grant {
         }
     }
 
-    /// The account of an owner.
+    /// Returns the account if the role is `Owner`.
     #[must_use]
     pub const fn account(&self) -> Option<AccountId> {
         match self {
@@ -52,7 +52,7 @@ impl Grant {
         }
     }
 
-    /// The domains of a domain administrator.
+    /// Returns the domains of a domain administrator; empty for other roles.
     #[must_use]
     pub fn domains(&self) -> &[DomainName] {
         match self {
@@ -62,35 +62,37 @@ impl Grant {
     }
 }
 
-/// What the server keeps of a token or a session.
+/// The stored record of an API token or a web session. The secret itself is not stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StoredCredential {
-    /// The hash of its secret, which is long and random, so that one round of a fast hash is enough.
+    /// The hash of the credential's secret. The secret is long and random, so one round of a fast hash is enough.
     pub hash: [u8; 32],
-    /// The name of a token, or of the user.
+    /// The name of the token, or of the session's user.
     pub name: String,
-    /// What it is.
+    /// Whether the credential is a token, a session or a link, with the details of that kind.
     pub kind: CredentialKind,
-    /// Its role. The session of an account has that of the owner here, and gets the current role of the account.
+    /// The credential's role. The session of an account stores `Owner` here, and gets the account's current role when it is
+    /// used.
     pub grant: Grant,
-    /// It is valid only while its maker has this role or a wider one.
+    /// Who created the credential. The credential is valid only while its maker has the role in `grant`, or a wider role.
     pub maker: Maker,
-    /// When it was created.
+    /// When the credential was created.
     pub created: Timestamp,
-    /// When it ends, even if it is used.
+    /// When the credential expires, even if it is in use.
     pub expires: Option<Timestamp>,
-    /// When it was used; written at most every few minutes.
+    /// When the credential was last used; written at most every few minutes.
     pub last_used: Option<Timestamp>,
 }
 
 impl StoredCredential {
-    /// Whether it is a token.
+    /// Whether the credential is a bearer token.
     #[must_use]
     pub const fn is_token(&self) -> bool {
         matches!(self.kind, CredentialKind::Token { .. })
     }
 
-    /// Whether it is a token whose rights are in a [record of their own](super::restriction::RestrictedCredentials).
+    /// Whether the credential is a restricted token, whose rights are in a [separate
+    /// record](super::restriction::RestrictedCredentials).
     #[must_use]
     pub fn is_restricted(&self) -> bool {
         match &self.kind {
@@ -99,7 +101,7 @@ impl StoredCredential {
         }
     }
 
-    /// Whether it is a session.
+    /// Whether the credential is a web session.
     #[must_use]
     pub const fn is_session(&self) -> bool {
         matches!(self.kind, CredentialKind::Session { .. })
@@ -111,49 +113,49 @@ impl StoredCredential {
 pub enum CredentialKind {
     /// The bearer token of a program.
     Token {
-        /// The names of its scopes.
+        /// The names of the token's scopes, which limit what it may do.
         scopes: Vec<String>,
-        /// Where it may be used; everywhere if there are none.
+        /// The networks from which the token may be used. An empty list allows all.
         networks: Vec<Network>,
-        /// The name of its maker.
+        /// The name of whoever created the token.
         made_by: String,
     },
     /// The cookie of a browser.
     Session {
-        /// A digest of the hash of the account's password at the log-in.
+        /// A digest of the hash of the account's password at the login.
         password: Option<[u8; 32]>,
-        /// From where the user logged in.
+        /// The IP address from which the user logged in.
         peer: IpAddr,
         /// The `User-Agent` of the browser.
         client: String,
     },
     /// A link that is exchanged for a session, once.
     Link,
-    /// A user of the OpenID provider as of the last log-in: the maker of that user's sessions and tokens.
+    /// A user of the OpenID provider, as of the user's last login. This record is the maker of that user's sessions and tokens.
     ProviderUser,
 }
 
-/// On whose rights a credential depends.
+/// The creator of a credential, on whose rights the credential depends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Maker {
-    /// An administrator of this machine, or the configuration.
+    /// The credential was created by a local administrator of this machine, or comes from the configuration.
     Local,
-    /// An account.
+    /// The account with this tenant and id.
     Account(TenantId, AccountId),
-    /// The credential with this id.
+    /// The credential was created with another credential, which has this id.
     Credential(String),
 }
 
 /// The TOTP secret of an account.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SecondFactor {
-    /// The key that the authenticator app has, too.
+    /// The TOTP key, which the user's authenticator app also has.
     pub secret: [u8; 20],
-    /// The time step of the last accepted code. RFC 6238 §5.2
+    /// The time step of the last accepted code, so that no code is accepted twice. RFC 6238 §5.2
     pub last_step: u64,
     /// The hashes of unused recovery codes.
     pub recovery_codes: Vec<[u8; 32]>,
-    /// Wrong codes in a row.
+    /// The number of wrong codes in a row.
     pub failures: u32,
     /// When a code was last tried.
     pub last_attempt: Timestamp,
@@ -162,57 +164,57 @@ pub struct SecondFactor {
 /// The passkeys of an account.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Passkeys {
-    /// The oldest first.
+    /// The account's passkeys, the oldest first.
     pub keys: Vec<Passkey>,
-    /// The challenges that the account has answered lately.
+    /// The WebAuthn challenges that the account has answered recently, kept to prevent replays.
     pub spent: Vec<SpentChallenge>,
 }
 
-/// A credential of WebAuthn.
+/// A passkey: a WebAuthn public key credential.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Passkey {
-    /// The id that the authenticator has given it.
+    /// The credential id that the authenticator has assigned.
     pub id: Vec<u8>,
-    /// What its owner calls it.
+    /// The name that the user has given to the passkey.
     pub name: String,
-    /// The only host at which it works.
+    /// The only host name at which the passkey works.
     pub host: String,
-    /// The number of its algorithm in COSE.
+    /// The COSE identifier of the signature algorithm.
     pub algorithm: i32,
-    /// A `SubjectPublicKeyInfo` in DER.
+    /// The passkey's public key: a `SubjectPublicKeyInfo` in DER.
     pub public_key: Vec<u8>,
-    /// The counter of its last signature; 0 if the authenticator does not count.
+    /// The signature counter at the last login; 0 if the authenticator does not count.
     pub counter: u32,
-    /// When it was added.
+    /// When the passkey was added.
     pub created: Timestamp,
-    /// The last login with it.
+    /// When the passkey was last used to log in.
     pub last_used: Option<Timestamp>,
 }
 
-/// A challenge of WebAuthn that must not be used again.
+/// A WebAuthn challenge that was answered and must not be used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpentChallenge {
-    /// Its random part.
+    /// The random part of the challenge.
     pub nonce: [u8; 16],
-    /// When the challenge expires. After that it need not be remembered.
+    /// When the challenge expires. After that time it need not be remembered.
     pub expires: Timestamp,
 }
 
-/// Who has used an account, the latest first.
+/// The history of who has used an account, the latest entry first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessHistory(pub Vec<AccountAccess>);
 
-/// Uses of an account that differ only in their time.
+/// An entry in an account's access history. It combines all uses that differ only in their time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountAccess {
-    /// The administrator or token; none for a log-in to the account.
+    /// The administrator or token that has accessed the account; `None` for a login to the account itself.
     pub by: Option<String>,
     /// What was done, such as "IMAP with the password".
     pub what: String,
-    /// The client of a log-in.
+    /// The IP address of the client, for a login.
     pub peer: Option<IpAddr>,
-    /// The first time.
+    /// When the first of these uses happened.
     pub first: Timestamp,
-    /// The last one that was recorded.
+    /// When the last recorded use happened.
     pub last: Timestamp,
 }

@@ -3,35 +3,35 @@
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The URL and the private key of an account, in JSON.
+/// The URL and the private key of an ACME account, in JSON.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct AcmeAccount(pub String);
 
-/// The answer to a challenge. RFC 8555 §8.1
+/// The response to an ACME challenge. RFC 8555 §8.1
 #[derive(Clone, Serialize, Deserialize)]
 pub struct KeyAuthorization(pub String);
 
 /// The certificate of one host name, and the state of its renewal.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcmeCertificate {
-    /// Whether the name is that of a domain, and not of the configuration.
+    /// Whether the host name belongs to a hosted domain, rather than coming from the configuration.
     pub is_of_domain: bool,
-    /// The private key in PEM. Renewals keep it.
+    /// The private key in PEM. Renewals reuse this key.
     pub key: String,
     /// The certificate and its chain in PEM.
     pub chain: Option<String>,
-    /// The directory of the authority that has issued it.
+    /// The ACME directory URL of the certificate authority that has issued the certificate.
     pub directory: String,
-    /// When it is due for renewal; `None` for at once.
+    /// When the certificate is due for renewal; `None` means at once.
     pub renew_at: Option<Timestamp>,
-    /// No order is made before.
+    /// The earliest time for the next ACME order.
     pub next_attempt: Timestamp,
-    /// Orders since the last successful one.
+    /// The number of ACME orders since the last successful order.
     pub attempts: u32,
-    /// Why the last one failed.
+    /// The error of the last failed order.
     pub error: Option<String>,
     /// The private key that is to replace `key`.
     pub next_key: Option<String>,
-    /// Since when DNS has its TLSA record.
+    /// Since when the TLSA record for `next_key` has been in DNS.
     pub next_key_published: Option<Timestamp>,
 }

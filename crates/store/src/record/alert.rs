@@ -3,17 +3,17 @@
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The open alerts and who has got them, in JSON.
+/// The open alerts, and the receivers that were notified of each, in JSON.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SavedAlerts(pub String);
 
-/// Keeps alerts from being sent.
+/// A silence, which suppresses the notifications of matching alerts for a while.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct AlertSilence {
-    /// When it ends.
+    /// When the silence ends.
     pub until: Timestamp,
-    /// Why.
+    /// The reason that was given for the silence.
     pub reason: String,
-    /// Who has made it.
+    /// The administrator who has created the silence.
     pub who: String,
 }

@@ -1,16 +1,16 @@
-//! What the REST API remembers.
+//! The idempotency records of the REST API.
 
 use bytes::Bytes;
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A request with an idempotency key. It is written before the change, and again with the response.
+/// A REST request with an idempotency key. The record is written before the change, and again with the response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdempotentRequest {
-    /// A keyed hash of the request.
+    /// A keyed hash of the request, to detect another request with the same idempotency key.
     pub digest: [u8; 32],
-    /// The response, encrypted with a key that only the client has: it may contain a new secret.
+    /// The response, encrypted with a key that only the client has, because the response may contain a new secret.
     pub response: Option<Bytes>,
-    /// When it is forgotten.
+    /// When this record expires.
     pub expires: Timestamp,
 }

@@ -1,49 +1,51 @@
-//! What AI assistants have read of an account.
+//! The log of which items AI assistants have read in an account.
 
 use message::{MessageId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Record, records};
 
-/// The format level of a cluster whose nodes all know the records of this module, and
+/// The cluster format level from which all nodes know the records of this module, and
 /// [`SelfService::Assistants`](super::organisation::SelfService::Assistants).
 pub const ASSISTANT_FORMAT_LEVEL: u32 = 14;
 
-/// The entries of one assistant in one day. Further reads are refused, so that no assistant can push an entry out of its record.
+/// The most log entries for one assistant in one day. Further reads are refused, so that no assistant can push an entry out of
+/// its log.
 pub const MAX_READS_OF_DAY: usize = 4000;
 
-/// Bytes of a search text that are kept. With [`MAX_READS_OF_DAY`], a record then stays below the limit of a saved record.
+/// How many bytes of a search text are logged. With [`MAX_READS_OF_DAY`], a record then stays below the size limit of a saved
+/// record.
 pub const MAX_SEARCH_BYTES: usize = 48;
 
 records! {
     AssistantReads: "reads of an assistant",
 }
 
-/// What one assistant has read in one day (UTC). The record outlives the assistant's token.
+/// The log of one assistant's reads in one day (UTC). The record outlives the assistant's token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssistantReads {
-    /// The name of the token.
+    /// The name of the assistant's token.
     pub assistant: String,
-    /// The oldest first. An item that is read again on the same day gets no second entry.
+    /// The log entries, the oldest first. An item that is read again on the same day gets no second entry.
     pub reads: Vec<AssistantRead>,
     /// When the sweeper removes this record.
     pub expires: Timestamp,
 }
 
-/// The first time in a day that an assistant was given an item.
+/// A log entry: the first time in a day that an assistant has read an item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssistantRead {
-    /// The entry is durable before the assistant gets its answer.
+    /// When the item was read. The entry is durable before the assistant gets its answer.
     pub at: Timestamp,
-    /// Messages are named by id, so that nothing of a deleted message stays here.
+    /// The item that was read. Messages are named only by id, so that no content of a deleted message stays in the log.
     pub item: ReadItem,
 }
 
-/// Something that an assistant was given. Variants are stored by their position, so new ones go to the end.
+/// An item that an AI assistant has read. Variants are stored by their position, so add new variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ReadItem {
-    /// The names and counts of its folders.
+    /// The names and message counts of the account's folders.
     Folders,
     /// The sender, recipients, subject and first words of a message, as a result of a search.
     Preview(MessageId),
@@ -51,16 +53,16 @@ pub enum ReadItem {
     Message(MessageId),
     /// The part of a message with this number.
     Attachment(MessageId, u32),
-    /// The events between two times.
+    /// The calendar events between two times.
     Events(Timestamp, Timestamp),
     /// The free and busy times between two times.
     FreeTime(Timestamp, Timestamp),
-    /// The contacts that match a text, of which at most [`MAX_SEARCH_BYTES`] are kept.
+    /// The contacts that match a search text, of which at most [`MAX_SEARCH_BYTES`] bytes are logged.
     Contacts(String),
 }
 
 impl ReadItem {
-    /// The message that this item is, or is a part of.
+    /// Returns the id of the message that was read, if the item is a message, its preview or an attachment.
     #[must_use]
     pub const fn message(&self) -> Option<MessageId> {
         match self {

@@ -3,64 +3,64 @@
 use message::{id::ReceiptId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Octets of a text of an entry.
+/// Maximum size in bytes of a text field of an audit entry.
 pub const MAX_AUDIT_TEXT_OCTETS: usize = 1024;
-/// Octets of a command line of an entry: the longest that the shell accepts.
+/// Maximum size in bytes of the command line in an audit entry. This is the longest line that the shell accepts.
 pub const MAX_AUDIT_LINE_OCTETS: usize = 64 << 10;
-/// Octets of the details of an entry.
+/// Maximum size in bytes of the details of an audit entry.
 pub const MAX_AUDIT_DETAIL_OCTETS: usize = 64 << 10;
 
-/// An operation of an administrator. The entry is written before the operation, and again when it has ended.
+/// An operation of an administrator. The entry is written before the operation, and again when the operation has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditEntry {
-    /// The receipt that the administrator got.
+    /// The id of the entry, which the administrator gets as a receipt.
     pub id: ReceiptId,
-    /// When it was requested.
+    /// When the operation was requested.
     pub at: Timestamp,
-    /// Who requested it: the user of the operating system, or a signal.
+    /// Who requested the operation: the user of the operating system, or a signal.
     pub who: String,
     /// The command line without secrets.
     pub line: String,
     /// The reason that was given.
     pub reason: Option<String>,
-    /// How many objects it changes.
+    /// How many objects the operation changes.
     pub touches: u64,
-    /// What it does.
+    /// A description of the operation's effect, for people.
     pub what: String,
-    /// The command line that reverts it, if there is one.
+    /// The command line that reverts the operation, if there is one.
     pub inverse: Option<String>,
-    /// How it ended.
+    /// How the operation ended.
     pub outcome: AuditOutcome,
-    /// When it ended.
+    /// When the operation ended.
     pub ended: Option<Timestamp>,
     /// Details, such as the changed settings of a reload.
     pub detail: String,
 }
 
-/// An entry that a tenant may see.
+/// A reference to an audit entry, which makes that entry visible to a tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditReference {
-    /// The entry.
+    /// The id of the audit entry.
     pub receipt: ReceiptId,
-    /// When this is removed.
+    /// When this reference is removed.
     pub expires: Timestamp,
 }
 
 /// How an operation ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AuditOutcome {
-    /// It has not ended.
+    /// The operation has not ended.
     Begun,
-    /// It succeeded.
+    /// The operation succeeded.
     Done,
-    /// It failed, for this reason.
+    /// The operation failed, for this reason.
     Failed(String),
-    /// The process died before it ended.
+    /// The process died before the operation ended.
     Unknown,
 }
 
 impl AuditOutcome {
-    /// Its name.
+    /// Returns the outcome's name in lower case, for output.
     #[must_use]
     pub const fn word(&self) -> &'static str {
         match self {
@@ -73,28 +73,28 @@ impl AuditOutcome {
 }
 
 impl AuditEntry {
-    /// The same entry with texts cut to their limits. An inverse that is too long is left out: cut, it would
-    /// revert something else.
+    /// Truncates the entry's texts to their size limits. An inverse command line that is too long is dropped instead, because a
+    /// truncated one would revert something else.
     #[must_use]
     pub fn fitting(self) -> Self {
         let outcome = match self.outcome {
-            AuditOutcome::Failed(why) => AuditOutcome::Failed(cut(why, MAX_AUDIT_TEXT_OCTETS)),
+            AuditOutcome::Failed(error) => AuditOutcome::Failed(truncate(error, MAX_AUDIT_TEXT_OCTETS)),
             other => other,
         };
         let fits = |inverse: &String| inverse.len() <= MAX_AUDIT_LINE_OCTETS;
         Self {
-            who: cut(self.who, MAX_AUDIT_TEXT_OCTETS),
-            line: cut(self.line, MAX_AUDIT_LINE_OCTETS),
-            reason: self.reason.map(|reason| cut(reason, MAX_AUDIT_TEXT_OCTETS)),
-            what: cut(self.what, MAX_AUDIT_TEXT_OCTETS),
+            who: truncate(self.who, MAX_AUDIT_TEXT_OCTETS),
+            line: truncate(self.line, MAX_AUDIT_LINE_OCTETS),
+            reason: self.reason.map(|reason| truncate(reason, MAX_AUDIT_TEXT_OCTETS)),
+            what: truncate(self.what, MAX_AUDIT_TEXT_OCTETS),
             inverse: self.inverse.filter(fits),
-            detail: cut(self.detail, MAX_AUDIT_DETAIL_OCTETS),
+            detail: truncate(self.detail, MAX_AUDIT_DETAIL_OCTETS),
             outcome,
             ..self
         }
     }
 
-    /// Whether both entries are of one request.
+    /// Whether both entries describe the same request, whatever their outcomes.
     #[must_use]
     pub fn is_same_request(&self, other: &Self) -> bool {
         self.id == other.id
@@ -105,14 +105,14 @@ impl AuditEntry {
     }
 }
 
-/// Ends a text that was cut.
-const MARK: &str = "\u{2026}";
+/// Appended to a text that was truncated.
+const ELLIPSIS: &str = "\u{2026}";
 
-/// Cuts a text between two characters.
-fn cut(mut text: String, limit: usize) -> String {
+/// Truncates a text at a character boundary to at most `limit` bytes, including the ellipsis.
+fn truncate(mut text: String, limit: usize) -> String {
     if text.len() > limit {
-        text.truncate(text.floor_char_boundary(limit.saturating_sub(MARK.len())));
-        text.push_str(MARK);
+        text.truncate(text.floor_char_boundary(limit.saturating_sub(ELLIPSIS.len())));
+        text.push_str(ELLIPSIS);
     }
     text
 }
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(short.clone().fitting(), short);
         let long = entry(&"x".repeat(MAX_AUDIT_LINE_OCTETS + 1), AuditOutcome::Done).fitting();
         assert_eq!((long.inverse, long.line.len()), (None, MAX_AUDIT_LINE_OCTETS));
-        assert!(long.what.ends_with(MARK));
+        assert!(long.what.ends_with(ELLIPSIS));
     }
 
     proptest! {
@@ -157,7 +157,7 @@ mod tests {
             prop_assert!(fitting.who.len() <= MAX_AUDIT_TEXT_OCTETS);
             prop_assert!(fitting.detail.len() <= MAX_AUDIT_DETAIL_OCTETS);
             prop_assert!(fitting.line.len() <= MAX_AUDIT_LINE_OCTETS);
-            let kept = fitting.who.strip_suffix(MARK).unwrap_or(&fitting.who);
+            let kept = fitting.who.strip_suffix(ELLIPSIS).unwrap_or(&fitting.who);
             prop_assert!(text.starts_with(kept));
         }
     }

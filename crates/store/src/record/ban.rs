@@ -9,35 +9,35 @@ use std::{
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Octets of the reason of a ban.
+/// Maximum size in bytes of the reason of a ban.
 pub const MAX_REASON_OCTETS: usize = 256;
 
-/// A ban of a network. It is kept for some time after its end, so that the next one lasts longer.
+/// A ban of a network. The record is kept for some time after the ban has ended, so that the next ban lasts longer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ban {
-    /// When it began.
+    /// When the ban began.
     pub since: Timestamp,
-    /// When it ends; if absent, when it is lifted.
+    /// When the ban ends; `None` if it lasts until it is lifted.
     pub until: Option<Timestamp>,
-    /// The reason.
+    /// The reason for the ban, at most [`MAX_REASON_OCTETS`] bytes.
     pub reason: String,
     /// Who banned the network.
     pub origin: Origin,
-    /// How many automatic bans there were in a row, this one included; 0 for an administrator's.
+    /// How many automatic bans there were in a row, including this ban; 0 for an administrator's ban.
     pub count: u32,
 }
 
 /// Who banned a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
-    /// An administrator.
+    /// An administrator has banned the network.
     Operator,
-    /// The server.
+    /// The server has banned the network automatically.
     Automatic,
 }
 
 impl Ban {
-    /// Whether it holds at a time.
+    /// Whether the ban is in force at a time.
     #[must_use]
     pub fn holds(&self, at: Timestamp) -> bool {
         self.until.is_none_or(|until| at < until)
@@ -48,7 +48,7 @@ impl Ban {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Network {
     bits: u128,
-    /// 0 to 128; of IPv4 at least [`MAPPED_BITS`].
+    /// The prefix length in IPv6 terms: 0 to 128, and at least [`MAPPED_BITS`] for an IPv4 network.
     prefix: u8,
 }
 
@@ -56,8 +56,8 @@ pub struct Network {
 const MAPPED_BITS: u8 = 96;
 
 impl Network {
-    /// The network around an address with a prefix of its family; a longer prefix than an address has means
-    /// the address alone.
+    /// Returns the network that contains `address` and has this prefix length, counted in the address's own family. A prefix
+    /// longer than the address means the address alone.
     #[must_use]
     pub fn of(address: IpAddr, prefix: u8) -> Self {
         let address = address.to_canonical();
@@ -68,48 +68,58 @@ impl Network {
         Self::masked(address.to_bits(), prefix)
     }
 
-    /// One address.
+    /// Returns the network that contains only this address.
     #[must_use]
     pub fn one(address: IpAddr) -> Self {
         Self::of(address, u8::MAX)
     }
 
-    /// Whether an address is in it.
+    /// Whether an address is in this network.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         Self::around(address, self.prefix) == Some(*self)
     }
 
-    /// The network around an address with a prefix as in [`Network::shared_bits`]; `None` if it would contain
-    /// both families.
+    /// Returns the network that contains `address` and has this IPv6 prefix length (see [`Network::shared_bits`]); `None` if the
+    /// network would contain both IPv4 and IPv6 addresses.
     #[must_use]
     pub fn around(address: IpAddr, shared_bits: u8) -> Option<Self> {
         let is_of_one_family = shared_bits >= MAPPED_BITS || address.to_canonical().is_ipv6();
-        is_of_one_family.then(|| Self::masked(Self::one(address).bits, shared_bits.min(128)))
+        if !is_of_one_family {
+            return None;
+        }
+        Some(Self::masked(Self::one(address).bits, shared_bits.min(128)))
     }
 
-    /// Its first address.
+    /// Returns the first address of the network.
     #[must_use]
     pub fn first(&self) -> IpAddr {
         IpAddr::V6(Ipv6Addr::from_bits(self.bits)).to_canonical()
     }
 
-    /// The length of the prefix in IPv6.
+    /// Returns the prefix length in IPv6 terms, which for an IPv4 network is 96 more than its own prefix length.
     #[must_use]
     pub const fn shared_bits(&self) -> u8 {
         self.prefix
     }
 
-    /// First address and length of the prefix, for keys.
+    /// Returns the first address and the prefix length, as they are stored in keys.
     pub(crate) const fn parts(&self) -> ([u8; 16], u8) {
         (self.bits.to_be_bytes(), self.prefix)
     }
 
-    /// The reverse of [`parts`](Self::parts).
+    /// The reverse of [`parts`](Self::parts). Returns `None` if the prefix is too long, or if host bits are set.
     pub(crate) fn from_parts(octets: [u8; 16], prefix: u8) -> Option<Self> {
+        if prefix > 128 {
+            return None;
+        }
+
         let bits = u128::from_be_bytes(octets);
-        let network = (prefix <= 128).then(|| Self::masked(bits, prefix))?;
-        (network.bits == bits).then_some(network)
+        let network = Self::masked(bits, prefix);
+        if network.bits != bits {
+            return None;
+        }
+        Some(network)
     }
 
     const fn masked(bits: u128, prefix: u8) -> Self {
@@ -138,7 +148,7 @@ impl fmt::Display for Network {
     }
 }
 
-/// The text is not a network.
+/// The error for a text that is neither an IP address nor a network in CIDR notation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not an address or a network such as 192.0.2.0/24")]
 pub struct NotANetwork;
@@ -146,8 +156,8 @@ pub struct NotANetwork;
 impl FromStr for Network {
     type Err = NotANetwork;
 
-    /// An address, or the first address of a network with its prefix. `192.0.2.7/24` is refused, because it
-    /// is not clear whether the host or its network is meant.
+    /// Parses an address, or a network in CIDR notation. `192.0.2.7/24` is refused, because it is not clear whether the host or
+    /// its network is meant.
     fn from_str(text: &str) -> Result<Self, NotANetwork> {
         let (address, prefix) = match text.split_once('/') {
             Some((address, prefix)) if prefix.bytes().all(|octet| octet.is_ascii_digit()) => {
@@ -156,19 +166,22 @@ impl FromStr for Network {
             Some(_) => return Err(NotANetwork),
             None => (text, None),
         };
+
         let address: IpAddr = address.parse().map_err(|_| NotANetwork)?;
         let bits = if address.is_ipv4() { 32 } else { 128 };
         let Some(prefix) = prefix else {
             return Ok(Self::one(address));
         };
-        // The prefix of an IPv4-mapped address is one of IPv6.
+
+        // The prefix length after an IPv4-mapped address counts IPv6 bits.
         let network = match address {
             IpAddr::V4(_) => Self::of(address, prefix),
             IpAddr::V6(v6) => Self::masked(v6.to_bits(), prefix),
         };
-        (prefix <= bits && network.bits == Self::one(address).bits)
-            .then_some(network)
-            .ok_or(NotANetwork)
+        if prefix > bits || network.bits != Self::one(address).bits {
+            return Err(NotANetwork);
+        }
+        Ok(network)
     }
 }
 

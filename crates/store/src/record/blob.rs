@@ -1,46 +1,48 @@
-//! Blobs with their reference counts.
+//! Blobs, which hold the data of messages and files, with their reference counts.
 
 use message::id::{BlobId, MessageId};
 use serde::{Deserialize, Serialize};
 
-/// A reference to a blob.
+/// The id, size and checksum of a blob: all that is needed to read its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobRef {
-    /// The blob.
+    /// The id under which the blob's record and chunks are stored.
     pub id: BlobId,
-    /// Octets of the message.
+    /// Size in bytes of the message.
     pub octets: u64,
-    /// BLAKE3 of the message.
+    /// The BLAKE3 hash of the message.
     pub checksum: [u8; 32],
-    /// How many chunks it has: at least one.
+    /// How many chunks the blob has: at least one.
     pub chunks: u32,
 }
 
-/// In place of the checksum of encrypted data whose record was made again without the key. Decryption authenticates each chunk.
+/// Placeholder for the checksum of an encrypted blob whose record was rebuilt without the key. The data is still verified,
+/// because decryption authenticates each chunk.
 pub(crate) const UNKNOWN_CHECKSUM: [u8; 32] = [0; 32];
 
 impl BlobRef {
-    /// Whether data with this checksum can be that of the blob.
+    /// Whether data with this checksum can be the blob's data. Any checksum matches if the blob's checksum is unknown.
     pub(crate) fn has_checksum(&self, checksum: &[u8; 32]) -> bool {
         self.checksum == *checksum || self.checksum == UNKNOWN_CHECKSUM
     }
 
-    /// The id of the blob, if it is not that of its message.
+    /// Returns the id of the blob if it differs from the id of `message`.
     pub(crate) fn other_than(&self, message: MessageId) -> Option<BlobId> {
         (self.id.id() != message.id()).then_some(self.id)
     }
 }
 
-/// A blob; it is deleted with the last reference.
+/// The stored record of a blob. The blob is deleted with its last reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobRow {
-    /// References: one of the message in the spool, and one of each message in a mailbox.
+    /// The reference count: one for the message in the spool, one for each copy in a mailbox, and one for each other record that
+    /// keeps the data.
     pub refs: u32,
-    /// Octets of the message.
+    /// Size in bytes of the message.
     pub octets: u64,
-    /// BLAKE3 of the message.
+    /// The BLAKE3 hash of the message.
     pub checksum: [u8; 32],
-    /// How many chunks it has.
+    /// How many chunks the blob has.
     pub chunks: u32,
 }
 
@@ -56,7 +58,7 @@ impl BlobRow {
         }
     }
 
-    /// The reference to the blob, whose id is in the key.
+    /// Converts the record into a [`BlobRef`]. The caller supplies the id, which is stored only in the record's key.
     #[must_use]
     pub const fn blob(&self, id: BlobId) -> BlobRef {
         BlobRef {

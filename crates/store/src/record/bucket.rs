@@ -1,4 +1,4 @@
-//! Message data in a bucket.
+//! Records about message data in object storage (a bucket).
 
 use std::{fmt, ops::Range};
 
@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Record, blob::BlobRow, records};
 
-/// An object has this many chunks of a blob, or the rest. This is part of the format.
+/// How many chunks of a blob one bucket object holds; a blob's last object may hold fewer. This number is part of the store
+/// format.
 pub const CHUNKS_PER_OBJECT: u32 = 32;
 
 records! {
@@ -19,20 +20,21 @@ records! {
     OwnClaim: "claim of a restored store",
 }
 
-/// Names a restored store in its bucket, because its [fingerprint](crate::read::bucket::fingerprint) is that of its original.
+/// The id by which a restored store identifies itself in its bucket, because its [fingerprint](crate::read::bucket::fingerprint)
+/// equals that of the original store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnClaim(pub Id);
 
-/// The name of an object. No name is used for two uploads.
+/// The name of an object in the bucket. No name is used for two uploads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectName {
-    /// The tenant.
+    /// The tenant that owns the blob.
     pub tenant: TenantId,
-    /// The blob.
+    /// The blob whose chunks the object holds.
     pub blob: BlobId,
-    /// The number of its first chunk.
+    /// The number of the first chunk in the object.
     pub first: u32,
-    /// The id of the upload, which has the time of its start.
+    /// The id of the upload, which contains the time at which the upload began.
     pub upload: Id,
 }
 
@@ -49,46 +51,46 @@ impl fmt::Display for ObjectName {
     }
 }
 
-/// An object that has replaced chunks of a blob.
+/// A bucket object that has replaced local chunks of a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredObject {
-    /// Its name.
+    /// The object's name in the bucket.
     pub name: ObjectName,
-    /// Its size.
+    /// The object's size in bytes.
     pub octets: u64,
-    /// Its BLAKE3.
+    /// The BLAKE3 hash of the object.
     pub checksum: [u8; 32],
-    /// A copy of the blob's record without references, because salvage cannot compute that from the data.
+    /// A copy of the blob's record without its reference count, because salvage cannot compute the record from the data.
     pub blob: BlobRow,
 }
 
 impl StoredObject {
-    /// The numbers of its chunks.
+    /// Returns the numbers of the blob's chunks that the object holds.
     #[must_use]
     pub fn chunks(&self) -> Range<u32> {
         chunks_from(self.name.first, &self.blob)
     }
 }
 
-/// The chunks of the object that begins with this one.
+/// Returns the numbers of the chunks in the object whose first chunk is `first`.
 pub(crate) fn chunks_from(first: u32, blob: &BlobRow) -> Range<u32> {
     first..blob.chunks.min(first.saturating_add(CHUNKS_PER_OBJECT))
 }
 
-/// What an object contains, in the bucket and in backups.
+/// The content of an object, as it is encoded in the bucket and in backups.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ObjectContent {
     pub(crate) blob: BlobRow,
-    /// In their stored form.
+    /// The object's chunks, in their stored form.
     pub(crate) chunks: Vec<Bytes>,
 }
 
-/// The objects that are in use.
+/// Totals of the bucket objects that are in use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketUsage {
-    /// Their number.
+    /// The number of objects in use.
     pub objects: u64,
-    /// Their size.
+    /// The total size of the objects in use, in bytes.
     pub octets: u64,
 }
 

@@ -1,29 +1,29 @@
-//! What is left to do of a change that is too large for one command.
+//! The remaining steps of a copy, move or deletion that is too large for one command.
 
 use message::mailbox::{Rights, Uid};
 use serde::{Deserialize, Serialize};
 
-use crate::key::mailbox::MailboxKey;
+use super::mailbox_key::MailboxKey;
 
-/// Work for one command, on at most [`MAX_COPIED`](crate::command::MAX_COPIED) messages.
+/// One step of a bulk job: the work for one command, on at most [`MAX_COPIED`](crate::command::MAX_COPIED) messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BulkStep {
     /// The mailbox from which the step removes messages.
     pub mailbox: MailboxKey,
-    /// Those that are missing are skipped.
+    /// The UIDs of the messages to remove. Missing messages are skipped.
     pub uids: Vec<Uid>,
-    /// What becomes of them.
+    /// Whether the messages are expunged, moved, or removed to undo a copy.
     pub removal: BulkRemoval,
 }
 
-/// What becomes of the messages of a step.
+/// How a step of a bulk job removes its messages from their mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BulkRemoval {
-    /// They are deleted.
+    /// The messages are expunged.
     Expunge,
-    /// They move to this mailbox, to which the user had these rights.
+    /// The messages move to this mailbox, to which the user had these rights.
     MoveTo(MailboxKey, Rights),
-    /// They are copies of these messages, in the same order. A copy is deleted unless its original is gone: the user may have
-    /// seen the copy, and deleted the original for that reason.
+    /// The messages are copies of the messages with these UIDs in this mailbox, in the same order. A copy is deleted unless its
+    /// original is gone: the user may have seen the copy, and deleted the original for that reason.
     UndoCopyOf(MailboxKey, Vec<Uid>),
 }

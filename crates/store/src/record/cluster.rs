@@ -1,4 +1,4 @@
-//! The members of a cluster and their shared settings. Which members vote is in the replicated log.
+//! The members of a cluster and their shared settings. Which members may vote is stored in the replicated log instead.
 
 use std::net::SocketAddr;
 
@@ -7,31 +7,32 @@ use std::collections::BTreeMap;
 use message::{id::NodeId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The members of a cluster, and what admits new ones. It has no effect in the store of a node alone.
+/// The members of a cluster, and the certificate authority and tokens that admit new members. A standalone server ignores this
+/// record.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
-    /// The certificate of the cluster's authority in PEM.
+    /// The certificate of the cluster's certificate authority, in PEM.
     pub authority: String,
-    /// Its private key in PEM.
+    /// The private key of the cluster's certificate authority, in PEM.
     pub authority_key: String,
-    /// The newest format that may be written. All members support it.
+    /// The newest data format that may be written. All members support this format.
     pub format_level: u32,
-    /// The highest number that a node has had. Numbers are never used again.
+    /// The highest node number that was ever assigned. Numbers are never reused.
     pub last_number: u16,
-    /// The members, by number.
+    /// The members, sorted by node number.
     pub members: Vec<ClusterMember>,
     /// The tokens with which nodes can join.
     pub tokens: Vec<StoredJoinToken>,
 }
 
 impl Roster {
-    /// The member with a number.
+    /// Returns the member with this node number.
     #[must_use]
     pub fn member(&self, number: NodeId) -> Option<&ClusterMember> {
         self.members.iter().find(|member| member.number == number)
     }
 
-    /// Whether this number was given out, and its node is not a member.
+    /// Whether this node number was assigned, but its node is no longer a member.
     #[must_use]
     pub fn is_removed(&self, number: NodeId) -> bool {
         number.get() <= self.last_number && self.member(number).is_none()
@@ -41,35 +42,35 @@ impl Roster {
 /// A node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMember {
-    /// Its number, which is in its certificate and in the ids that it makes.
+    /// The node's number, which is part of its certificate and of the ids that it generates.
     pub number: NodeId,
-    /// Its name for administrators.
+    /// The node's name for administrators.
     pub name: String,
-    /// The address at which the others reach it.
+    /// The address at which the other nodes reach this node.
     pub address: SocketAddr,
-    /// What an administrator has asked of it.
+    /// Whether an administrator wants the node active, draining or removed.
     pub mode: MemberMode,
 }
 
-/// What an administrator has asked of a member.
+/// The mode that an administrator has set for a cluster member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberMode {
-    /// It serves clients.
+    /// The node serves clients.
     Active,
-    /// It replicates and votes, but takes no new sessions.
+    /// The node replicates and votes, but takes no new client sessions.
     Draining,
-    /// The leader is to remove it.
+    /// The cluster's leader is to remove the node.
     Leaving,
 }
 
-/// A token with which nodes can join.
+/// A token with which nodes can join the cluster.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredJoinToken {
-    /// The hash of its secret.
+    /// The hash of the token's secret.
     pub hash: [u8; 32],
-    /// When it expires.
+    /// When the token expires.
     pub expires: Timestamp,
-    /// How many more nodes it admits.
+    /// How many more nodes the token admits.
     pub joins: u32,
 }
 
@@ -78,14 +79,14 @@ pub struct StoredJoinToken {
 pub struct SharedSettings {
     /// Values in TOML, by the name of the setting.
     pub values: BTreeMap<String, String>,
-    /// Certificates for listeners, by section: `tls` or `certificates.NAME`.
+    /// Certificates for listeners, by section of the configuration: `tls` or `certificates.NAME`.
     pub certificates: BTreeMap<String, SharedCertificate>,
 }
 
-/// A certificate that a member has read from its files.
+/// A TLS certificate that one cluster member has read from its files, and shares with the others.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedCertificate {
-    /// That member.
+    /// The member that has read the certificate from its files.
     pub node: NodeId,
     /// The certificate and its chain in PEM.
     pub chain: Vec<u8>,

@@ -24,43 +24,46 @@ use super::{
 pub const MAX_COLLECTIONS: usize = 200;
 /// How many items a collection may have.
 pub const MAX_ITEMS: usize = 1_000_000;
-/// Octets of the name of a collection or item, of a UID and of a media type.
+/// Maximum size in bytes of the name of a collection or item, of a UID and of a media type.
 pub const MAX_NAME_OCTETS: usize = 1024;
 /// How many folders may be above an item.
 pub const MAX_DEPTH: usize = 64;
-/// Content up to this size is in the record of its item, so that one scan lists a calendar with its data.
+/// Content of up to this many bytes is stored inline in the item's record, so that one scan lists a calendar with its data.
 pub const MAX_INLINE_OCTETS: usize = 8 << 10;
-/// What an item counts for in the quota at least, because its records take that much.
+/// The minimum number of bytes that an item counts for in the quota, because its records take that much space.
 const MIN_ITEM_OCTETS: u64 = 128;
-/// The parent of items that are in no folder.
+/// The parent id of top-level items, which are in no folder.
 pub const TOP: Uid = Uid::new(0);
 
-/// Properties by name. The store does not interpret them.
+/// The properties of a collection or item, by name. The store does not interpret them.
 pub type Properties = BTreeMap<String, String>;
 
-/// Octets of the names and values of properties.
+/// Returns the total size in bytes of the names and values of properties.
 #[must_use]
 pub fn octets_of_properties(properties: &Properties) -> usize {
-    properties.iter().map(|(name, it)| name.len() + it.len()).sum()
+    properties
+        .iter()
+        .map(|(name, value)| name.len() + value.len())
+        .sum()
 }
 
-/// What a collection is for.
+/// The kind of items that a collection holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CollectionKind {
-    /// Events.
+    /// A calendar with events.
     Calendar,
-    /// Tasks.
+    /// A task list.
     Tasks,
-    /// vCards.
+    /// An address book with vCards.
     Contacts,
-    /// Notes of ActiveSync, as VJOURNAL.
+    /// ActiveSync notes, stored as VJOURNAL.
     Notes,
     /// Files and folders.
     Files,
 }
 
 impl CollectionKind {
-    /// All kinds.
+    /// All kinds of collections.
     pub const ALL: [Self; 5] = [
         Self::Calendar,
         Self::Tasks,
@@ -69,7 +72,7 @@ impl CollectionKind {
         Self::Files,
     ];
 
-    /// Its name in lower case.
+    /// Returns the kind's name in lower case.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -87,7 +90,8 @@ impl CollectionKind {
         self.word()
     }
 
-    /// Whether collections of both kinds need different names: calendars, task lists and notes are in one CalDAV home.
+    /// Whether collections of the two kinds share a namespace, and so need different names. Calendars, task lists and notes are
+    /// all in one CalDAV home.
     #[must_use]
     pub fn shares_names_with(self, other: Self) -> bool {
         let is_caldav = |kind| matches!(kind, Self::Calendar | Self::Tasks | Self::Notes);
@@ -95,70 +99,72 @@ impl CollectionKind {
     }
 }
 
-/// What an account may do with a collection. Each level includes those before it.
+/// What an account may do with a collection. Each level includes the levels before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AccessLevel {
-    /// See when the owner is busy.
+    /// The account may see when the owner is busy.
     FreeBusy,
-    /// Read the items.
+    /// The account may read the items.
     Read,
-    /// Add, change and remove items.
+    /// The account may add, change and remove items.
     Write,
-    /// Share, publish and delete it. This cannot be granted.
+    /// Share, publish and delete the collection. This level cannot be granted to others.
     Owner,
 }
 
 /// The collections of an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionList {
-    /// Those that it owns.
+    /// The collections that the account owns.
     pub own: BTreeSet<MailboxId>,
-    /// Those that are shared with it, with their owners. Deleted ones stay until the next change.
+    /// The collections that are shared with the account, each with its owner. Deleted collections stay listed until the next
+    /// change of sharing.
     pub shared: BTreeSet<(AccountId, MailboxId)>,
 }
 
-/// What does not change with the items of a collection.
+/// The name, properties and shares of a collection: the data that does not change with its items.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionRow {
-    /// Its owner.
+    /// The account that owns the collection.
     pub owner: AccountId,
-    /// What it is for.
+    /// The kind of items that the collection holds.
     pub kind: CollectionKind,
-    /// Its name in URLs.
+    /// The collection's name in URLs.
     pub name: String,
-    /// The iCalendar components that it accepts.
+    /// The iCalendar components that the collection accepts.
     pub components: Vec<String>,
     /// Display name, colour and whatever else clients set.
     pub properties: Properties,
-    /// Other accounts with access. Deleted ones stay until the next change.
+    /// The other accounts that have access. Deleted accounts stay listed until the next change of sharing.
     pub shares: BTreeMap<AccountId, Share>,
-    /// The secret of its public link.
+    /// The secret of the collection's public link.
     pub link: Option<[u8; 16]>,
 }
 
 /// The access of another account to a collection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
-    /// What it may do.
+    /// What the other account may do with the collection.
     pub access: AccessLevel,
-    /// Properties that it sees instead of the owner's.
+    /// The other account's own properties, such as a colour, which it sees instead of the owner's.
     pub properties: Properties,
 }
 
 /// The counters of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionState {
-    /// Its owner.
+    /// The account that owns the collection.
     pub owner: AccountId,
-    /// The id of its newest item.
+    /// The id of the collection's newest item.
     pub last_id: Uid,
-    /// The MODSEQ of its newest change. No two changes have the same.
+    /// The MODSEQ of the collection's newest change. No two changes have the same MODSEQ.
     pub modseq: ModSeq,
-    /// Records of removed items up to this MODSEQ were deleted.
+    /// The records of removed items up to this MODSEQ were deleted, so a client with an older sync token must read everything
+    /// again.
     pub floor: ModSeq,
-    /// How many items it has.
+    /// How many items the collection has.
     pub items: u32,
-    /// What they count for in the quota.
+    /// How many bytes the collection's items count for in the quota.
     pub octets: u64,
 }
 
@@ -176,19 +182,20 @@ impl CollectionState {
     }
 }
 
-/// A deleted collection whose items are still there. They are not counted any more.
+/// Marks a deleted collection whose items are not removed yet. These items no longer count for the quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionTombstone {
-    /// The account that had it.
+    /// The account that owned the collection.
     pub owner: AccountId,
 }
 
-/// The beginning of the BLAKE3 hash of an item's octets. A MODSEQ would not do: it can repeat after a restore.
+/// The ETag of an item: the first 16 bytes of the BLAKE3 hash of its content. A MODSEQ would not work as an ETag, because it can
+/// repeat after a restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Etag(pub [u8; 16]);
 
 impl Etag {
-    /// That of these octets.
+    /// Computes the ETag of this content.
     #[must_use]
     pub fn of(octets: &[u8]) -> Self {
         Self::of_hash(blake3::hash(octets).as_bytes())
@@ -217,44 +224,46 @@ impl FromStr for Etag {
 /// An event, task, contact, note, file or folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Item {
-    /// Its number in the collection. Numbers ascend, and are not used again.
+    /// The item's number in its collection. Numbers ascend, and are never reused.
     pub id: Uid,
-    /// Its folder, or [`TOP`].
+    /// The id of the folder that contains the item, or [`TOP`].
     pub parent: Uid,
-    /// Its name in the folder.
+    /// The item's name in the folder.
     pub name: String,
-    /// Whether it is a folder.
+    /// Whether the item is a folder.
     pub is_folder: bool,
-    /// How many items are directly in it.
+    /// For a folder, how many items are directly in it.
     pub children: u32,
-    /// Octets of its content.
+    /// Size in bytes of the item's content.
     pub size: u64,
-    /// The hash of its content.
+    /// The hash of the item's content.
     pub etag: Etag,
-    /// Changes with the content, unless only the answers of other attendees have changed. RFC 6638 §3.2.10
+    /// The Schedule-Tag (RFC 6638 §3.2.10). It changes with the content, unless only the replies of other attendees have
+    /// changed.
     pub schedule_tag: Option<Etag>,
-    /// The media type of its content.
+    /// The media type of the item's content.
     pub media_type: String,
-    /// Its iCalendar or vCard UID, unique in the collection.
+    /// The item's iCalendar or vCard UID, unique in the collection.
     pub uid: Option<String>,
-    /// What queries need of an iCalendar object.
+    /// The facts about an iCalendar object that queries need, so that they need not parse it.
     pub outline: Option<ItemOutline>,
-    /// The earliest end that its outline has ever had: a client with a date filter may lack it if this is before the filter.
+    /// The earliest end, in Unix seconds, that the item's outline has ever had. A client that syncs with a date filter may lack
+    /// the item if this time is before the filter's start.
     pub lowest_end: i64,
-    /// What clients have set. RFC 4918 §4
+    /// The WebDAV properties that clients have set on the item. RFC 4918 §4
     pub properties: Properties,
-    /// When it was created.
+    /// When the item was created.
     pub created: Timestamp,
-    /// When its content last changed.
+    /// When the item's content last changed.
     pub modified: Timestamp,
-    /// The MODSEQ of its last change.
+    /// The MODSEQ of the item's last change.
     pub modseq: ModSeq,
-    /// Its content; empty for a folder.
+    /// The item's content; empty for a folder.
     pub content: ItemContent,
 }
 
 impl Item {
-    /// An item with this content that is not stored yet.
+    /// Creates an item with this content, which is not stored yet.
     #[must_use]
     pub fn new(parent: Uid, name: &str, content: ItemContent) -> Self {
         let (size, etag) = content.size_and_etag();
@@ -268,25 +277,26 @@ impl Item {
         }
     }
 
-    /// What it counts for in the quota.
+    /// Returns how many bytes the item counts for in the quota.
     #[must_use]
     pub fn octets(&self) -> u64 {
         let properties = octets_of_properties(&self.properties) as u64;
         self.size.saturating_add(properties).max(MIN_ITEM_OCTETS)
     }
 
-    /// Whether it can have an instance between these times, in Unix seconds.
+    /// Whether the item can have an occurrence between these times, which are Unix seconds.
     #[must_use]
     pub fn may_overlap(&self, start: i64, end: i64) -> bool {
-        let outline = self.outline.as_ref();
-        outline.is_none_or(|it| start < it.end && end > it.start)
+        self.outline
+            .as_ref()
+            .is_none_or(|outline| start < outline.end && end > outline.start)
     }
 }
 
 /// Where the content of an item is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ItemContent {
-    /// In its record: at most [`MAX_INLINE_OCTETS`].
+    /// Inline in the item's record: at most [`MAX_INLINE_OCTETS`] bytes.
     Inline(Bytes),
     /// In a blob, to which the item has a reference.
     Blob(BlobRef),
@@ -314,81 +324,81 @@ impl ItemContent {
     }
 }
 
-/// What is known of an iCalendar object without parsing it.
+/// The facts about an iCalendar object that are known without parsing it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ItemOutline {
-    /// The name of its components, such as `VEVENT`.
+    /// The name of the object's components, such as `VEVENT`.
     pub component: String,
-    /// No instance begins before this time, in Unix seconds.
+    /// No occurrence of the event or task begins before this time, in Unix seconds.
     pub start: i64,
-    /// No instance ends after this time.
+    /// No occurrence of the event or task ends after this time, in Unix seconds.
     pub end: i64,
-    /// Whether it recurs.
+    /// Whether the event or task recurs.
     pub recurring: bool,
-    /// Whether it is one event with exactly these times.
+    /// Whether the object is a single event that lasts exactly from `start` to `end`.
     pub exact: bool,
-    /// How it counts for free-busy: 0 free, 1 tentative, 2 busy, 3 unavailable.
+    /// How the event counts in free-busy queries: 0 free, 1 tentative, 2 busy, 3 unavailable.
     pub busy: u8,
-    /// Whether only its owner may see more than its times.
+    /// Whether the event is private, so that other users may see only its times.
     pub private: bool,
 }
 
-/// The item that an entry of an index leads to.
+/// The value of an entry in an index of items: the id of the item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexedItem(pub Uid);
 
-/// An item that was removed, or that had this name until it was moved.
+/// Records that an item was removed, or moved away from this name, so that clients can sync the removal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemovedItem {
-    /// Its id.
+    /// The id that the item had in the collection.
     pub id: Uid,
-    /// Its folder.
+    /// The id of the folder that contained the item.
     pub parent: Uid,
-    /// Its name.
+    /// The name that the item had in its folder.
     pub name: String,
     /// The MODSEQ of the removal.
     pub modseq: ModSeq,
     /// The time of the removal.
     pub at: Timestamp,
-    /// Its iCalendar or vCard UID, by which JMAP knows it.
+    /// The item's iCalendar or vCard UID, by which JMAP identifies it.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "empty_at_end")]
     pub uid: Option<String>,
 }
 
-/// A write lock on a file or folder. RFC 4918 §6
+/// A WebDAV write lock on a file or folder. RFC 4918 §6
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileLock {
-    /// Its token.
+    /// The lock token, which a client presents to write.
     pub token: String,
-    /// The path of its root; empty for the whole collection.
+    /// The path of the locked file or folder; empty for the whole collection.
     pub path: String,
-    /// Whether it extends to everything below its root.
+    /// Whether the lock extends to everything below its path (`Depth: infinity`).
     pub deep: bool,
-    /// Whether it excludes other locks.
+    /// Whether the lock excludes other locks.
     pub exclusive: bool,
-    /// What the client said about its owner, as XML.
+    /// The client's description of the lock's owner, as XML.
     pub owner: String,
-    /// The account that may use it.
+    /// The account that may use the lock.
     pub account: AccountId,
-    /// When it ends.
+    /// When the lock ends.
     pub expires: Timestamp,
 }
 
 impl FileLock {
-    /// Whether it applies to a path.
+    /// Whether the lock applies to a path.
     #[must_use]
     pub fn covers(&self, path: &str) -> bool {
         self.path == path || (self.deep && is_within(path, &self.path))
     }
 
-    /// Whether its root is at or below a path.
+    /// Whether the locked file or folder is at or below `path`.
     #[must_use]
     pub fn is_within(&self, path: &str) -> bool {
         is_within(&self.path, path)
     }
 }
 
-/// Whether a path is that of a folder, or below it.
+/// Whether `path` equals `folder` or lies below it.
 #[must_use]
 pub fn is_within(path: &str, folder: &str) -> bool {
     let rest = path.strip_prefix(folder);
@@ -399,7 +409,7 @@ pub fn is_within(path: &str, folder: &str) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileLocks(pub Vec<FileLock>);
 
-/// The clients that are told about changes of a collection, the oldest first.
+/// The clients that get push notifications about changes of a collection, the oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PushSubscriptions(pub Vec<PushSubscription>);
 
@@ -408,77 +418,77 @@ pub struct PushSubscriptions(pub Vec<PushSubscription>);
 pub struct PushSubscription {
     /// The account of the client.
     pub account: AccountId,
-    /// Its push resource.
+    /// The URL of the push resource, to which notifications are sent.
     pub url: String,
-    /// Its P-256 key.
+    /// The client's public P-256 key, for encrypting notifications.
     pub public_key: Vec<u8>,
-    /// Its authentication secret.
+    /// The client's authentication secret, for encrypting notifications.
     pub secret: [u8; 16],
     /// When the subscription ends.
     pub expires: Timestamp,
 }
 
-/// A P-256 key in PKCS #8. RFC 8292
+/// The private VAPID key that signs Web Push requests: P-256 in PKCS #8. RFC 8292
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PushKey(pub Vec<u8>);
 
 /// An ActiveSync client of an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Device {
-    /// Its DeviceId.
+    /// The ActiveSync DeviceId that the client sends.
     pub id: String,
-    /// Its DeviceType.
+    /// The ActiveSync DeviceType that the client sends.
     pub kind: String,
-    /// The name that its user gave it.
+    /// The name that the user has given to the device.
     pub name: String,
-    /// Its User-Agent.
+    /// The device's User-Agent.
     pub user_agent: String,
-    /// The version of the protocol that it uses.
+    /// The ActiveSync version that the device uses.
     pub version: String,
-    /// Its last IP address.
+    /// The device's last IP address.
     pub address: String,
-    /// The name of the app password that it uses.
+    /// The name of the app password with which the device logs in.
     pub app_password: Option<String>,
-    /// When it first connected.
+    /// When the device first connected.
     pub first_use: Timestamp,
-    /// About when it last connected.
+    /// Approximately when the device last connected.
     pub last_use: Timestamp,
-    /// Whether it is refused.
+    /// Whether the device's requests are refused.
     pub blocked: bool,
-    /// Whether it is to remove the account's data.
+    /// The state of a remote wipe of the account's data on the device, if one was requested.
     pub wipe: Option<Wipe>,
-    /// The key for the MACs of its sync keys.
+    /// The key for the MACs that authenticate the device's sync keys.
     pub secret: [u8; 32],
-    /// What it says about itself, such as its model.
+    /// The information that the device reports about itself, such as its model.
     pub facts: BTreeMap<String, String>,
-    /// What the protocol remembers about it, such as the folders that it knows.
+    /// The ActiveSync state kept for the device, such as the folders that it knows.
     pub state: BTreeMap<String, Bytes>,
 }
 
-/// The removal of an account's data from a device.
+/// The state of a remote wipe, which removes an account's data from a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wipe {
-    /// It was requested at this time.
+    /// The wipe was requested at this time.
     Requested(Timestamp),
-    /// The device confirmed it at this time.
+    /// The device confirmed the wipe at this time.
     Done(Timestamp),
 }
 
-/// An account that answers invitations by itself.
+/// Marks an account as a room or resource, which answers invitations automatically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bookable {
-    /// What it is.
+    /// Whether the account is a room or another resource.
     pub kind: BookableKind,
-    /// Raised with each booking by compare and swap, so that two at once cannot both succeed.
+    /// A counter that each booking raises by compare and swap, so that two concurrent bookings cannot both succeed.
     pub bookings: u64,
 }
 
-/// What can be booked: CUTYPE of RFC 5545 §3.2.3.
+/// The kind of a bookable account: CUTYPE of RFC 5545 §3.2.3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BookableKind {
-    /// A room.
+    /// A room, such as a meeting room.
     Room,
-    /// Anything else.
+    /// Any bookable thing other than a room, such as a projector.
     Resource,
 }
 

@@ -1,7 +1,7 @@
-//! References to credentials, and the facts by which the directory decides whether a credential still holds.
+//! References to credentials, and the facts by which the directory decides whether a credential is still valid.
 //!
-//! Records are positional and cannot grow, so these stand beside the records that they describe. Each is committed in one batch
-//! with its record, and only when all nodes have format level 10.
+//! The fields of a record are stored by position, so released records cannot grow. These facts are therefore separate records.
+//! Each is committed in one batch with the record that it describes, and only when all nodes have format level 10.
 
 use std::fmt;
 
@@ -17,12 +17,12 @@ records! {
     Provenance: "maker of a link or of a deferred action",
 }
 
-/// Names a secret, such as the hash of a password, and reveals nothing of it.
+/// A short hash that identifies a secret, such as the hash of a password, without revealing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fingerprint([u8; 12]);
 
 impl Fingerprint {
-    /// The beginning of the BLAKE3 hash of these bytes.
+    /// Computes the fingerprint: the first 12 bytes of the BLAKE3 hash of `bytes`.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Self {
         let mut fingerprint = [0; 12];
@@ -40,14 +40,15 @@ impl fmt::Display for Fingerprint {
     }
 }
 
-/// The credential with which a connection was opened, or a link, subscription or deferred action was made. It is not secret.
+/// Identifies the credential with which a connection was opened, or a link, subscription or deferred action was created. The
+/// reference is not secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialRef {
     /// The account that the credential acts as. Administrators without an account and their tokens have none.
     pub account: Option<AccountId>,
     /// The account's [epoch](AccessEpoch::number) when the credential was presented.
     pub epoch: u64,
-    /// What was presented.
+    /// The password, session, token or certificate that was presented.
     pub source: CredentialSource,
 }
 
@@ -65,27 +66,29 @@ pub enum CredentialSource {
     Token(String),
     /// A client certificate, with the end of its validity.
     Certificate(Timestamp),
-    /// A login that somebody else has verified: the OpenID provider by an access token, or a trusted proxy.
+    /// A login that another party has verified: the OpenID provider by an access token, or a trusted proxy.
     External,
     /// An administrator of this machine, or the configuration.
     Local,
 }
 
-/// Changes when an account is secured after a break-in, which ends all that its earlier credentials have opened or made.
+/// An account's epoch changes when the account is secured after a break-in. That ends all sessions, links and other things that
+/// the account's earlier credentials have opened or created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessEpoch {
-    /// Random, so that no earlier value can return. An account without this record has 0.
+    /// A random number, so that no earlier epoch can return. An account without this record has epoch 0.
     pub number: u64,
     /// When the account was secured.
     pub since: Timestamp,
 }
 
-/// What is known of the web session of an account, besides its [credential](super::access::StoredCredential).
+/// Details of an account's web session, stored beside the session's [credential](super::access::StoredCredential).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionDetails {
     /// The account's [epoch](AccessEpoch::number) at the login.
     pub epoch: u64,
-    /// The account's password at the login, here or in an LDAP directory, whether or not the login has used it.
+    /// The fingerprint of the account's password (local or in an LDAP directory) at the time of the login, whether or not the
+    /// login used the password.
     pub password: Option<Fingerprint>,
     /// The passkey of the login, by the fingerprint of its id. The session ends when that passkey is removed.
     pub passkey: Option<Fingerprint>,
@@ -100,11 +103,12 @@ pub struct SessionDetails {
 pub struct RoleUse {
     /// When the request came.
     pub at: Timestamp,
-    /// The time of the login or the proof that it came with. It keeps the role only for browsers that have this one, or a later one.
+    /// The time of the login or re-authentication that the request came with. The request keeps the role active only for
+    /// browsers with this proof or a later one.
     pub proved: Timestamp,
 }
 
-/// What a tenant has decided about the web sessions of its accounts.
+/// A tenant's policy for the web sessions of its accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionPolicy {
     /// Idle days after which a remembered device must log in again. With 0, no device is remembered.
@@ -112,7 +116,7 @@ pub struct SessionPolicy {
 }
 
 impl SessionPolicy {
-    /// The default, which a tenant can only shorten.
+    /// The default for `remember_days`, which a tenant can only shorten.
     pub const MAX_REMEMBER_DAYS: u32 = 90;
 }
 
@@ -124,11 +128,12 @@ impl Default for SessionPolicy {
     }
 }
 
-/// Who has made a link, a subscription or a deferred action.
+/// Records which credential has created a link, a subscription or a deferred action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
-    /// What was made works only while this credential holds.
+    /// The link, subscription or action works only while this credential is valid.
     pub credential: CredentialRef,
-    /// When the sweeper may remove this record. Without a time, whoever removes the thing also removes the record.
+    /// When the sweeper may remove this record. With `None`, the record is removed together with the link, subscription or
+    /// action.
     pub expires: Option<Timestamp>,
 }

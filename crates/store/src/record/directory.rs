@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use super::list::MailingList;
 
-/// Octets of a tenant's name.
+/// Maximum size in bytes of a tenant's name.
 pub const MAX_TENANT_NAME_OCTETS: usize = 64;
 /// How many DKIM keys a domain may have.
 pub const MAX_DKIM_KEYS: usize = 16;
-/// Octets of a private key: an RSA key of 4096 bits has less than 2400.
+/// Maximum size in bytes of a private DKIM key. An RSA key of 4096 bits takes less than 2400 bytes.
 pub const MAX_PRIVATE_KEY_OCTETS: usize = 4096;
 /// How many addresses an alias may point to.
 pub const MAX_ALIAS_TARGETS: usize = 10_000;
@@ -24,56 +24,56 @@ pub const MAX_ALIAS_TARGETS: usize = 10_000;
 pub const MAX_IDENTITIES: usize = 100;
 /// How many application passwords an account may have.
 pub const MAX_APP_PASSWORDS: usize = 50;
-/// Octets of the name of an application password.
+/// Maximum size in bytes of the name of an application password.
 pub const MAX_APP_PASSWORD_NAME_OCTETS: usize = 64;
-/// Octets of the hash of an application password.
+/// Size in bytes of the hash of an application password.
 pub const APP_PASSWORD_HASH_OCTETS: usize = 32;
-/// Octets of a password's hash.
+/// Maximum size in bytes of a password's hash.
 pub const MAX_PASSWORD_OCTETS: usize = 1024;
-/// Octets of a password's SCRAM verifier.
+/// Maximum size in bytes of a password's SCRAM verifier.
 pub const MAX_SCRAM_OCTETS: usize = 1024;
-/// Octets of a [`DecoyKey`].
+/// Size in bytes of a [`DecoyKey`].
 pub const DECOY_KEY_OCTETS: usize = 32;
 
-/// A tenant.
+/// A tenant: an organisation with its own domains, accounts and limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tenant {
-    /// Its name, unique on the server.
+    /// The tenant's name, unique on the server.
     pub name: String,
-    /// When it was created.
+    /// When the tenant was created.
     pub created: Timestamp,
 }
 
-/// Which tenant uses a name: its own, or that of a domain.
+/// Reserves a name, which is unique on the server, for a tenant: the tenant's own name, or the name of one of its domains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// The tenant.
+    /// The tenant that holds the name.
     pub tenant: TenantId,
 }
 
-/// A domain.
+/// A mail domain that this server hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Domain {
-    /// Its name.
+    /// The domain name, unique on the server.
     pub name: DomainName,
     /// Who gets mail for unknown addresses of the domain; without one such mail is refused.
     pub catch_all: Option<EmailAddress>,
-    /// When it was created.
+    /// When the domain was created.
     pub created: Timestamp,
-    /// How many addresses it has.
+    /// How many addresses of accounts, aliases and lists the domain has.
     pub addresses: u32,
-    /// Its keys, the oldest first: at most [`MAX_DKIM_KEYS`], with different selectors.
+    /// The domain's DKIM keys, the oldest first: at most [`MAX_DKIM_KEYS`], with different selectors.
     pub dkim_keys: Vec<DkimKey>,
 }
 
-/// A key that signs mail of a domain. The first of each algorithm does; the others wait until it is retired.
+/// A DKIM key of a domain. The oldest key of each algorithm signs mail; newer keys wait until that key is retired.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DkimKey {
-    /// The name of the record with the public key, below `_domainkey`.
+    /// The DKIM selector: the name, below `_domainkey`, of the DNS record with the public key.
     pub selector: DomainName,
-    /// The private key in PKCS #8, at most [`MAX_PRIVATE_KEY_OCTETS`]. The crate `dkim` makes and reads it.
+    /// The private key in PKCS #8, at most [`MAX_PRIVATE_KEY_OCTETS`] bytes. The crate `dkim` generates and parses the key.
     pub private_key: Bytes,
-    /// When it was created.
+    /// When the key was created.
     pub created: Timestamp,
 }
 
@@ -86,53 +86,53 @@ impl fmt::Debug for DkimKey {
     }
 }
 
-/// An account.
+/// The directory record of an account: its login and credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// Its login and first address.
+    /// The account's login name and primary address.
     pub address: EmailAddress,
-    /// Its password; without one only application passwords are accepted.
+    /// The account's password. Without one, only application passwords are accepted.
     pub password: Option<Password>,
-    /// At most [`MAX_APP_PASSWORDS`], with different names.
+    /// The account's application passwords: at most [`MAX_APP_PASSWORDS`], with different names.
     pub app_passwords: Vec<AppPassword>,
-    /// What it may send as besides its own address: at most [`MAX_IDENTITIES`].
+    /// The addresses and domains that the account may send as, besides its own address: at most [`MAX_IDENTITIES`].
     pub identities: Vec<Identity>,
-    /// When it was created.
+    /// When the account was created.
     pub created: Timestamp,
     /// Set while the account is suspended.
     pub suspended: Option<Suspension>,
 }
 
-/// Nobody can log in to a suspended account.
+/// The suspension of an account. Nobody can log in to a suspended account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspension {
-    /// When it began.
+    /// When the suspension began.
     pub since: Timestamp,
     /// Whether new mail for the account is refused.
     pub refuses_mail: bool,
 }
 
-/// The address of an account or an alias.
+/// The address of an account, an alias or a mailing list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Address {
-    /// The address as it was given; the key has it in lower case.
+    /// The address as it was entered. The record's key has the address in lower case.
     pub address: EmailAddress,
-    /// Who gets its mail.
+    /// Who gets the mail for this address.
     pub owner: AddressOwner,
 }
 
 /// Who gets the mail of an address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AddressOwner {
-    /// An account, whose login this is.
+    /// An account, whose login name is this address.
     Account(AccountId),
-    /// At most [`MAX_ALIAS_TARGETS`] other addresses. Without any, the mail is discarded.
+    /// An alias with at most [`MAX_ALIAS_TARGETS`] target addresses. Without any target, the mail is discarded.
     Alias(Vec<EmailAddress>),
     /// The members of a mailing list.
     List(Box<MailingList>),
 }
 
-/// What an account may send as.
+/// An address or a domain that an account may use as its sender.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Identity {
     /// An address, with any `+tag`.
@@ -142,7 +142,7 @@ pub enum Identity {
 }
 
 impl Identity {
-    /// Its domain; `None` for an address literal.
+    /// Returns the identity's domain; `None` for an address with an IP literal.
     #[must_use]
     pub const fn domain(&self) -> Option<&DomainName> {
         match self {
@@ -151,7 +151,7 @@ impl Identity {
         }
     }
 
-    /// Whether both mean the same address or domain.
+    /// Whether both identities mean the same address or domain.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
@@ -171,12 +171,12 @@ impl fmt::Display for Identity {
     }
 }
 
-/// What a password is verified with. The crate `auth` creates it; the store does not interpret it.
+/// The stored hashes against which a password is verified. The crate `auth` creates them; the store does not interpret them.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Password {
-    /// Its hash.
+    /// The encoded hash of the password.
     pub hash: String,
-    /// Its SCRAM verifier, if SCRAM is possible.
+    /// The password's SCRAM verifier, if SCRAM logins are possible.
     pub scram: Option<String>,
 }
 
@@ -198,26 +198,27 @@ impl fmt::Debug for Password {
 /// A password for one application or device.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppPassword {
-    /// Its name, unique in the account.
+    /// The name of the application password, unique in the account.
     pub name: String,
-    /// Its hash. The password is long and random, so that one round of a fast hash is enough.
+    /// The hash of the password. The password is long and random, so one round of a fast hash is enough.
     pub hash: [u8; APP_PASSWORD_HASH_OCTETS],
-    /// The protocols that accept it; `None` for all. The list of a [restricted](super::restriction) one is empty.
+    /// The protocols that accept this password; `None` for all. A [restricted](super::restriction) password has an empty list.
     pub protocols: Option<Vec<Protocol>>,
-    /// When it was created.
+    /// When the application password was created.
     pub created: Timestamp,
-    /// When it expires.
+    /// When the application password expires.
     pub expires: Option<Timestamp>,
 }
 
 impl AppPassword {
-    /// Whether its rights are in a [record of their own](super::restriction::RestrictedCredentials).
+    /// Whether the password is restricted, so that its rights are in a [separate
+    /// record](super::restriction::RestrictedCredentials).
     #[must_use]
     pub fn is_restricted(&self) -> bool {
         self.protocols.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// Whether a protocol accepts it at this time, with all rights of the account.
+    /// Whether this password may log in to `protocol` at this time, with all rights of the account.
     #[must_use]
     pub fn opens(&self, protocol: Protocol, now: Timestamp) -> bool {
         let is_valid = self.expires.is_none_or(|end| now < end);
@@ -241,15 +242,15 @@ impl fmt::Debug for AppPassword {
 /// A protocol that users log in to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Protocol {
-    /// Submission.
+    /// SMTP submission.
     Smtp,
-    /// POP3.
+    /// Fetching mail with POP3.
     Pop3,
-    /// IMAP.
+    /// Access to mailboxes with IMAP.
     Imap,
-    /// The web listener.
+    /// A login on the web listener.
     Web,
-    /// ManageSieve. It accepts the application passwords for IMAP, because mail programs use one for both.
+    /// ManageSieve. It accepts the application passwords for IMAP, because mail clients use one password for both.
     ManageSieve,
     /// CalDAV, CardDAV and WebDAV.
     Dav,
@@ -270,7 +271,7 @@ impl Protocol {
         Self::Jmap,
     ];
 
-    /// Its name in lower case.
+    /// Returns the protocol's name in lower case.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -292,11 +293,11 @@ impl fmt::Display for Protocol {
     }
 }
 
-/// The secret from which the SCRAM salts of unknown accounts are derived. It never changes: changing salts
-/// would show which accounts do not exist.
+/// The secret from which the SCRAM salts of unknown accounts are derived. The secret never changes, because changing salts would
+/// reveal which accounts do not exist.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DecoyKey {
-    /// Random octets.
+    /// The secret: random bytes.
     pub key: [u8; DECOY_KEY_OCTETS],
 }
 

@@ -1,35 +1,37 @@
-//! DMARC aggregate reports (RFC 9990): counts for those that this server sends, and summaries of those that it receives.
+//! DMARC aggregate reports (RFC 9990): counts for the reports that this server sends, and summaries of the reports that it
+//! receives.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The messages of one day that fell under the policy of a domain.
+/// Counts of one day's incoming messages that fell under the DMARC policy of a remote domain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DmarcCounts {
-    /// The policy that was seen last, as XML.
+    /// The domain's DMARC policy as it was last seen, as XML.
     pub policy: String,
-    /// Messages by client and results; the results are XML.
+    /// The number of messages by client IP address and authentication results. The results are XML.
     pub rows: BTreeMap<(IpAddr, String), u64>,
 }
 
-/// The reports about a local domain that begin on the same day.
+/// The received DMARC reports about a local domain whose periods begin on the same day.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DmarcDay {
-    /// When they are deleted.
+    /// When these reports are deleted.
     pub expires: Timestamp,
-    /// In the order of arrival.
+    /// The summaries of the reports, in the order of arrival.
     pub reports: Vec<DmarcSummary>,
 }
 
-/// What is kept of a report.
+/// The stored summary of a received DMARC aggregate report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DmarcSummary {
-    /// The domain in From of the mail that carried it.
+    /// The domain in the From field of the mail that carried the report.
     pub reporter: String,
-    /// The id that the reporter gave it.
+    /// The id that the reporter gave the report.
     pub id: String,
-    /// Addresses that sent mail, with the numbers of messages that passed and that failed. `None` stands for all others.
+    /// The IP addresses that sent mail, each with the numbers of messages that passed and failed DMARC. `None` stands for all
+    /// other addresses.
     pub sources: Vec<(Option<IpAddr>, u64, u64)>,
 }

@@ -1,56 +1,56 @@
-//! Edges: rented servers that lend their public address to this one.
+//! Edges: rented servers that lend their public IP address to this server.
 
 use std::net::{IpAddr, SocketAddr};
 
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// An edge, from its invitation on.
+/// An edge server. The record exists from the edge's invitation on.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Edge {
-    /// Where this server connects to.
+    /// The address to which this server connects to reach the edge.
     pub address: SocketAddr,
-    /// With this key this server proves itself to this edge, and to no other.
+    /// The key with which this server authenticates to this edge. The key is used for no other edge.
     pub key: LinkKey,
-    /// The names of those to open there; if there are none, those that listen on all addresses.
+    /// The names of the listeners to open on the edge. An empty list means the listeners that listen on all addresses.
     pub listeners: Vec<String>,
-    /// Whether it has joined.
+    /// Whether the edge is only invited or has joined.
     pub standing: EdgeStanding,
-    /// Those at which the world sees it; none until it has joined.
+    /// The public IP addresses of the edge; empty until the edge has joined.
     pub public_addresses: Vec<IpAddr>,
 }
 
-/// How an edge is recognised.
+/// Whether an edge has joined, which decides how this server authenticates it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum EdgeStanding {
-    /// By its token.
+    /// The edge has not joined yet, and authenticates with the token of its invitation.
     Invited {
-        /// The secret in the token.
+        /// The secret in the invitation token.
         secret: [u8; 16],
-        /// From then on the token is refused.
+        /// The time from which the invitation token is refused.
         expires: Timestamp,
     },
-    /// By its certificate.
+    /// The edge has joined, and authenticates with its certificate.
     Joined {
         /// The BLAKE3 hash of the certificate.
         fingerprint: [u8; 32],
     },
 }
 
-/// What one side of a link proves itself with.
+/// The key and certificate with which one side of a link to an edge authenticates.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LinkKey {
-    /// In PEM.
+    /// The private key, in PEM.
     pub private_key: String,
-    /// Self-signed, in PEM.
+    /// The self-signed certificate, in PEM.
     pub certificate: String,
 }
 
 impl Edge {
-    /// One whose public addresses are not known yet.
+    /// Creates the record of an edge whose public addresses are not known yet.
     #[must_use]
     pub const fn new(
         address: SocketAddr,
@@ -67,7 +67,7 @@ impl Edge {
         }
     }
 
-    /// Whether its token was not used in time.
+    /// Whether the edge's invitation has expired without being used.
     #[must_use]
     pub fn has_expired(&self, now: Timestamp) -> bool {
         matches!(self.standing, EdgeStanding::Invited { expires, .. } if expires <= now)
@@ -75,7 +75,7 @@ impl Edge {
 }
 
 impl LinkKey {
-    /// Both are in PEM.
+    /// Combines a private key and its certificate, both in PEM.
     #[must_use]
     pub const fn new(private_key: String, certificate: String) -> Self {
         Self {

@@ -3,7 +3,7 @@
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Says that chunks are encrypted. It is not secret, and so is part of every backup.
+/// Marks a store whose message data is encrypted. The mark is not secret, and so is part of every backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EncryptionMark {
     /// When encryption was turned on.
@@ -13,8 +13,8 @@ pub struct EncryptionMark {
 /// A key that is encrypted with another key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrappedKey {
-    /// When it was wrapped.
+    /// When the key was wrapped.
     pub at: Timestamp,
-    /// Nonce, encrypted key and tag.
+    /// The nonce, the encrypted key and the authentication tag, concatenated.
     pub octets: Vec<u8>,
 }

@@ -18,10 +18,10 @@ macro_rules! types {
         )+}
 
         impl EventType {
-            /// All types.
+            /// All event types.
             pub const ALL: &[Self] = &[$(Self::$type),+];
 
-            /// Its name in the API.
+            /// Returns the event type's name in the API, such as `message.received`.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -32,7 +32,7 @@ macro_rules! types {
     };
 }
 
-// Their positions are stored: new ones come last.
+// Event types are stored by their position, so add new types at the end.
 types! {
     /// The messages of a mailbox, or the mailboxes of an account, have changed.
     MailboxChanged = "mailbox.changed";
@@ -40,11 +40,11 @@ types! {
     MessageReceived = "message.received";
     /// A message has reached a mailbox or the next server.
     MessageDelivered = "message.delivered";
-    /// An attempt has failed and will be repeated.
+    /// A delivery attempt has failed and will be retried.
     MessageDeferred = "message.deferred";
     /// A message cannot be delivered.
     MessageBounced = "message.bounced";
-    /// The queue has changed. Not for webhooks, which change the queue themselves.
+    /// The mail queue has changed. Webhooks do not get this event, because their own calls change the queue.
     QueueChanged = "queue.changed";
     /// An actor has crashed.
     ActorCrashed = "actor.crashed";
@@ -62,68 +62,68 @@ types! {
     CollectionChanged = "collection.changed";
 }
 
-/// An event.
+/// A notification for event streams and webhooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Its id, which has its time.
+    /// The event's id, which contains the time of the event.
     pub id: Id,
-    /// Its tenant; [`SYSTEM_TENANT`](crate::key::SYSTEM_TENANT) for the server as a whole.
+    /// The tenant that the event concerns; [`SYSTEM_TENANT`](crate::key::SYSTEM_TENANT) for the server as a whole.
     pub tenant: TenantId,
-    /// Its type.
+    /// The event's type, by which webhooks subscribe.
     pub kind: EventType,
-    /// What has happened.
+    /// The details of the event.
     pub data: EventData,
 }
 
 /// The data of an event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventData {
-    /// A JSON object.
+    /// The details as a JSON object.
     Json(String),
     /// Something has happened to a message.
     Message(Box<MessageFacts>),
-    /// A mailbox of this account has changed; without one, its list of mailboxes.
+    /// A mailbox of this account has changed; with `None`, the account's list of mailboxes has changed.
     Mailbox(AccountId, Option<MailboxFacts>),
 }
 
-/// What an event tells about a message.
+/// The details of an event about a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageFacts {
-    /// The message.
+    /// The id of the message in the spool.
     pub message: MessageId,
     /// The envelope sender.
     pub from: ReversePath,
-    /// The account that submitted it, if the event is about its delivery.
+    /// The account that submitted the message, if the event is about its delivery.
     pub sender: Option<AccountId>,
-    /// The recipients that are concerned, with their accounts.
+    /// The recipients that the event concerns, each with its account if it is local.
     pub to: Vec<(EmailAddress, Option<AccountId>)>,
-    /// Its size.
+    /// The size of the message in bytes.
     pub octets: u64,
-    /// Where it was stored.
+    /// The mailbox and UID, if the message was stored in a mailbox.
     pub appended: Option<Appended>,
-    /// How the attempt has ended otherwise.
+    /// The result of the delivery attempt, if the message was not stored in a mailbox.
     pub settlement: Option<Settlement>,
-    /// Its subject, once it was read for a webhook.
+    /// The message's subject. It is `None` until the message is read for a webhook.
     pub subject: Option<String>,
-    /// The beginning of its text, once it was read for a webhook that wants it.
+    /// The beginning of the message's text. It is `None` until the message is read for a webhook that wants the text.
     pub text: Option<String>,
 }
 
 /// The new state of a mailbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailboxFacts {
-    /// The mailbox.
+    /// The mailbox or collection that has changed.
     pub mailbox: MailboxId,
     /// The MODSEQ of the change.
     pub modseq: ModSeq,
-    /// Its messages.
+    /// The number of messages in the mailbox, or of items in the collection.
     pub messages: u64,
-    /// Those without `\Seen`.
+    /// The number of messages without `\Seen`.
     pub unseen: u32,
 }
 
-/// An id that follows from another one and a number. It has the same time and node, but no counter, which would show how busy
-/// other tenants are.
+/// Derives an id from another id and a number. The new id has the same time and node, but a hash in place of the counter,
+/// because a counter would reveal how busy other tenants are.
 #[must_use]
 pub fn derived_id(from: Id, number: usize) -> Id {
     let mut hasher = blake3::Hasher::new();

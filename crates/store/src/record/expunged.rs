@@ -1,4 +1,4 @@
-//! Messages that users have deleted, and that can come back for a while. They count for no quota.
+//! Messages that users have deleted and can restore for a while. These messages count for no quota.
 
 use bytes::Bytes;
 use message::{
@@ -19,38 +19,40 @@ records! {
     KeepsExpunged: "mark for keeping deleted messages",
 }
 
-/// A deleted message. It holds a reference to its data.
+/// A deleted message that is kept for undelete. The record holds a reference to the message's blob.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpungedMessage {
-    /// When it was deleted.
+    /// When the message was deleted.
     pub at: Timestamp,
-    /// Where it was.
+    /// The name of the mailbox from which the message was deleted.
     pub mailbox: MailboxName,
-    /// The id under which it was accepted.
+    /// The id under which the message was accepted.
     pub message: MessageId,
-    /// Its data.
+    /// The blob with the message's data.
     pub blob: BlobId,
-    /// The header fields of its delivery. The rest of its summary is computed again.
+    /// The header fields that the delivery added before the data. The rest of the message's summary is computed again after a
+    /// restore.
     pub prefix: Bytes,
-    /// Bytes of the prefix and the data.
+    /// The message's size in bytes, including `prefix`.
     pub size: u64,
-    /// Flags and keywords.
+    /// The flags and keywords that the message had, without `\Deleted`.
     pub flags: Flags,
-    /// INTERNALDATE.
+    /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
-    /// Its conversation.
+    /// The thread that the message belonged to.
     pub thread: ThreadId,
 }
 
-/// What the messages of a deleted mailbox need to be kept, until they are reaped.
+/// The name and keywords of a deleted mailbox, stored until its messages are reaped, so that they can be kept for undelete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptMailbox {
-    /// Its name.
+    /// The name that the mailbox had.
     pub name: MailboxName,
-    /// Its keywords.
+    /// The mailbox's keywords, to which the numbers in its messages' flags refer.
     pub keywords: Keywords,
 }
 
-/// While this record exists, deleted messages are kept. The server writes it according to its settings, which commands cannot read.
+/// While this record exists, deleted messages are kept for undelete. The server writes the record according to its settings,
+/// which commands cannot read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeepsExpunged;

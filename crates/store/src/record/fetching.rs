@@ -20,26 +20,27 @@ records! {
     RefusedLogins: "refused logins of a connected account",
 }
 
-/// All sources of one account. They share a record, so that compare and swap enforces their limit.
+/// All connected accounts of one local account. They share a record, so that compare and swap enforces the limit on their
+/// number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectedAccounts(pub Vec<ConnectedAccount>);
 
 /// A mailbox at another provider, also called a source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectedAccount {
-    /// Never reused. The id also tells when the source was added.
+    /// The id of the connected account, which is never reused and contains the time when it was added.
     pub id: Id,
     /// The user's address at the provider, unique within the account. Nothing proves that the user owns this address.
     pub address: EmailAddress,
-    /// What `server` speaks.
+    /// The protocol with which mail is fetched from `server`.
     pub protocol: FetchProtocol,
-    /// Where mail is fetched.
+    /// The provider's server from which mail is fetched.
     pub server: ProviderServer,
     /// The SMTP server for mail from `address`.
     pub send_through: Option<ProviderServer>,
-    /// The login name at both servers.
+    /// The login name at the provider, for both fetching and sending.
     pub user: String,
-    /// The password at both servers.
+    /// The encrypted password at the provider, for both fetching and sending.
     pub password: SealedPassword,
     /// How long a fetched message stays at the provider; forever if `None`.
     pub delete_after: Option<Duration>,
@@ -50,18 +51,19 @@ pub struct ConnectedAccount {
 /// How mail is fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FetchProtocol {
-    /// From the INBOX, with IDLE if the server has it.
+    /// IMAP: mail is fetched from the INBOX, with IDLE if the server supports it.
     Imap,
-    /// At an interval.
+    /// POP3: the server is polled at an interval.
     Pop3,
 }
 
-/// A server that a user has named. Its addresses must be checked before each connection.
+/// A provider's server that a user has entered. Because the host is user input, its IP addresses must be checked before each
+/// connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ProviderServer {
-    /// The name that the certificate must have, in lower case.
+    /// The host name in lower case, which the server's certificate must match.
     pub host: String,
-    /// Never 0.
+    /// The TCP port, never 0.
     pub port: u16,
     /// Whether TLS begins with STARTTLS rather than at once. TLS is required in both cases.
     pub is_starttls: bool,
@@ -73,14 +75,15 @@ impl fmt::Display for ProviderServer {
     }
 }
 
-/// Whether the mail of a source is fetched.
+/// Whether mail is fetched from a connected account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SourceState {
     /// An actor fetches the mail.
     Active,
-    /// The user has paused fetching. Sending goes on.
+    /// The user has paused fetching. Sending through the provider still works.
     Paused,
-    /// The provider has refused the password several times, at last with this reply. More attempts could lock the user out there.
+    /// The provider has refused the password several times, the last time with this reply. More attempts could lock the user out
+    /// of the provider.
     WrongPassword(String),
 }
 
@@ -93,7 +96,7 @@ pub struct SealedPassword {
     pub bytes: Bytes,
 }
 
-/// The key that seals a tenant's passwords while `fetch.key` is not set.
+/// The key that encrypts the passwords of a tenant's connected accounts while the setting `fetch.key` is not set.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PasswordKey(pub [u8; 32]);
 
@@ -103,29 +106,30 @@ impl fmt::Debug for PasswordKey {
     }
 }
 
-/// How far a source is. Every commit of its actor swaps this record, so two actors cannot both accept a message.
+/// The progress of fetching from a connected account. Every commit of the fetching actor replaces this record by compare and
+/// swap, so two actors cannot both accept a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchProgress {
-    /// Grows with every commit.
+    /// A counter that grows with every commit of the fetching actor.
     pub revision: u64,
-    /// How many messages were accepted.
+    /// How many messages were fetched and accepted so far.
     pub fetched: u64,
-    /// The newest of these messages.
+    /// The id of the message that was fetched last.
     pub last_message: Option<MessageId>,
-    /// Whether the mail that the provider had at the beginning has been fetched.
+    /// Whether all mail that the provider had when the account was connected has been fetched.
     pub has_caught_up: bool,
     /// How many messages stay at the provider because they are too large or unreadable, or a scanner has refused them.
     pub left_behind: u64,
-    /// Why no mail comes at the moment.
+    /// The failure that currently prevents fetching, if any.
     pub trouble: Option<FetchTrouble>,
 }
 
-/// A failure that may pass.
+/// A temporary failure to fetch mail from a connected account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchTrouble {
-    /// When the first attempt in a row failed.
+    /// When the first of the consecutive failures happened.
     pub since: Timestamp,
-    /// Whether the account here lacks room.
+    /// Whether the cause is that the local account is over its quota.
     pub is_over_quota: bool,
     /// The error, for the user.
     pub text: String,
@@ -138,7 +142,7 @@ pub struct FetchTrouble {
 pub struct RefusedLogins {
     /// A hash of the sealed password, which differs each time that a password is entered.
     pub password_digest: [u8; 32],
-    /// At least 1.
+    /// How many logins in a row the provider has refused: at least 1.
     pub count: u32,
     /// When the latest login was refused.
     pub last: Timestamp,
@@ -147,22 +151,23 @@ pub struct RefusedLogins {
 /// A message at the provider that must not be fetched again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchedMessage {
-    /// A hash of the provider's name for the message: UIDVALIDITY and UID, or the unique-id of POP3.
+    /// A hash of the provider's id for the message: UIDVALIDITY and UID, or the unique-id of POP3.
     pub remote_id: [u8; 16],
     /// What became of the message.
     pub outcome: FetchOutcome,
-    /// Since when the provider has not listed the message. The record stays for a while, because a rebuild may bring it back.
+    /// Since when the provider has not listed the message. The record stays for a while, because the message may reappear when
+    /// the provider rebuilds its mailbox.
     pub missing_since: Option<Timestamp>,
 }
 
-/// What became of a message. Only a delivered one is ever deleted at the provider.
+/// What became of a fetched message. Only a delivered message is ever deleted at the provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FetchOutcome {
     /// The message entered the spool with this id.
     Accepted(MessageId),
-    /// The trail has shown that the message was delivered.
+    /// The message's history has shown that the message was delivered.
     Delivered(MessageId),
-    /// The account had the message already, or the trail of the message had expired before it was read.
+    /// The account already had the message, or the message's history had expired before it was checked.
     AlreadyHere,
     /// A scanner has refused the message, it was larger than the provider had said, or it left the queue undelivered.
     Refused,

@@ -1,42 +1,46 @@
-//! What the spam filter has learned. Models are computed from these records and not stored.
+//! The training data of the spam filter. Models are computed from these records, and are not stored.
 
 use bytes::Bytes;
 use message::{id::CommandId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Implicit labels of an account in a day (UTC).
+/// The most messages that one account may label implicitly, such as by reading them, in one day (UTC).
 pub const MAX_IMPLICIT_A_DAY: usize = 200;
-/// The same for the messages of one sender.
+/// The most messages of one sender that an account may label implicitly in one day (UTC).
 pub const MAX_IMPLICIT_OF_SENDER: usize = 5;
 
-/// The state of a model.
+/// The counters and settings of one model of the spam filter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Training {
-    /// The last command that changed it.
+    /// The id of the last command that changed the model's training.
     pub revision: Option<CommandId>,
-    /// Events for good mail.
+    /// The number of training events for legitimate mail.
     pub ham: u32,
-    /// Events for spam.
+    /// The number of training events for spam.
     pub spam: u32,
-    /// Whether the account lets the model of the server use its events.
+    /// Whether the account lets the server-wide model use its training events.
     pub is_shared: bool,
-    /// The day of `senders`, since 1970.
+    /// The day to which `senders` applies, in days since 1970.
     day: u64,
-    /// A hash of the sender for each implicit label of that day.
+    /// For each implicit label given on `day`, a hash of the message's sender.
     senders: Vec<u32>,
 }
 
 impl Training {
-    /// Counts an implicit label; false if a limit of the day is reached.
+    /// Counts an implicit label for a message of this sender. Returns false, and counts nothing, if a daily limit is reached.
     pub fn count_implicit(&mut self, sender: u32, now: Timestamp) -> bool {
         let day = now.as_secs() / (24 * 60 * 60);
         if day != self.day {
-            (self.day, self.senders) = (day, Vec::new());
+            self.day = day;
+            self.senders = Vec::new();
         }
+
         let of_sender = self.senders.iter().filter(|other| **other == sender).count();
-        let is_allowed = self.senders.len() < MAX_IMPLICIT_A_DAY && of_sender < MAX_IMPLICIT_OF_SENDER;
-        self.senders.extend(is_allowed.then_some(sender));
-        is_allowed
+        if self.senders.len() >= MAX_IMPLICIT_A_DAY || of_sender >= MAX_IMPLICIT_OF_SENDER {
+            return false;
+        }
+        self.senders.push(sender);
+        true
     }
 
     pub(crate) const fn count(&mut self, label: Label, events: i32) {
@@ -49,38 +53,38 @@ impl Training {
     }
 }
 
-/// A message that was learned.
+/// A message that the spam filter has learned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrainingEvent {
-    /// What it is.
+    /// Whether the message is spam, and how that is known.
     pub label: Label,
-    /// The label before, which is restored if the message is moved back.
+    /// The message's previous label, which is restored if the message is moved back.
     pub replaced: Option<Label>,
-    /// Hashes of its tokens, encoded by the crate `spam-classifier`.
+    /// Hashes of the message's tokens, encoded by the crate `spam-classifier`.
     pub tokens: Bytes,
 }
 
-/// The class of a message, and how it is known.
+/// The classification of a message as spam or ham, and where the classification comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Label {
-    /// The class.
+    /// True for spam, false for legitimate mail.
     pub is_spam: bool,
-    /// How it is known.
+    /// The action from which the classification was learned.
     pub source: LabelSource,
-    /// Since when.
+    /// When the message was labelled.
     pub at: Timestamp,
 }
 
-/// How the class of a message is known.
+/// The action from which the spam filter has learned whether a message is spam.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LabelSource {
-    /// It was given with a file.
+    /// The message was given to the filter as a file, with an explicit label.
     File,
     /// The message was moved or copied to or from Junk.
     Move,
     /// The message was read, answered or filed, or it expired in Junk.
     Implicit {
-        /// A hash of its sender.
+        /// A hash of the message's sender, for the daily limit of implicit labels per sender.
         sender: u32,
     },
 }

@@ -1,4 +1,4 @@
-//! What the checks of mail from other servers keep.
+//! Records for the checks of incoming mail: each tenant's policy, and the greylist.
 
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 /// What a tenant wants done with mail that fails a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboundPolicy {
-    /// The word for the action, as in the configuration.
+    /// The name of the action, spelled as in the configuration.
     pub action: String,
 }
 
-/// The entries of the greylist whose hashes begin alike.
+/// One hash bucket of the greylist: the entries whose hashes have the same prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GreylistBucket {
-    /// The rest of each hash, and when the entry expires.
+    /// For each entry, the rest of its hash and when the entry expires.
     pub entries: Vec<([u8; 8], Timestamp)>,
 }

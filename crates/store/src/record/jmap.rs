@@ -8,16 +8,17 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-/// How long an upload is kept. RFC 8620 §6 asks for an hour; a draft may be written for longer.
+/// How long an upload is kept. RFC 8620 §6 asks for an hour, but writing a draft can take longer.
 pub const UPLOAD_LIFETIME: Duration = Duration::from_hours(24);
-/// Uploads of an account: more than one call can import.
+/// The most uploads that are kept for an account. This is more than one JMAP call can import.
 pub const MAX_UPLOADS: usize = 500;
 
-/// The blobs that an account has uploaded, with their octets, the oldest first. Each is a reference to its blob.
+/// The blobs that an account has uploaded, each with its size in bytes, the oldest first. Each entry holds a reference to its
+/// blob.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UploadedBlobs(pub Vec<(BlobId, u64)>);
 
-/// Whether an upload is no longer kept. Its id has the time at which it began.
+/// Whether an upload has expired. The blob's id contains the time at which the upload began.
 #[must_use]
 pub fn is_expired_upload(blob: BlobId, now: Timestamp) -> bool {
     blob.id().timestamp() + UPLOAD_LIFETIME < now
@@ -27,25 +28,25 @@ pub fn is_expired_upload(blob: BlobId, now: Timestamp) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JmapSubscriptions(pub Vec<JmapSubscription>);
 
-/// A URL to which changes of state are sent. RFC 8620 §7.2
+/// A JMAP push subscription: a URL to which state changes are sent. RFC 8620 §7.2
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JmapSubscription {
-    /// Its id.
+    /// The id of the subscription.
     pub id: Id,
-    /// Names the token, session or password that has made it, and with which it ends.
+    /// Identifies the token, session or password that has created the subscription. The subscription ends with that credential.
     pub login: String,
-    /// How the client recognises it.
+    /// The client's own id for itself, by which it recognises its subscriptions.
     pub device_client_id: String,
-    /// Its push resource.
+    /// The URL of the push resource, to which notifications are sent.
     pub url: String,
     /// The P-256 key and the authentication secret of the client, if messages are encrypted. RFC 8291
     pub keys: Option<(Vec<u8>, [u8; 16])>,
-    /// The code that was sent to the URL.
+    /// The verification code that was sent to the URL.
     pub verification_code: String,
-    /// Whether the client has returned the code.
+    /// Whether the client has returned the verification code.
     pub is_verified: bool,
-    /// When it ends.
+    /// When the subscription ends.
     pub expires: Timestamp,
-    /// The types whose changes are sent; `None` for all.
+    /// The JMAP data types whose changes are sent; `None` for all.
     pub types: Option<Vec<String>>,
 }

@@ -7,50 +7,51 @@ use serde::{Deserialize, Serialize};
 pub const MAX_LIST_MEMBERS: usize = 10_000;
 /// How many moderators a list may have.
 pub const MAX_MODERATORS: usize = 20;
-/// Octets of the name of a list.
+/// Maximum size in bytes of the name of a list.
 pub const MAX_LIST_NAME_OCTETS: usize = 100;
 
-/// The settings of a list. They are in the record of its address.
+/// The settings of a mailing list. They are stored in the record of the list's address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailingList {
-    /// Members and tokens refer to this, so that a new list with an old address has neither.
+    /// The id of the list. Members and tokens refer to this id, so that a new list with an old address inherits neither.
     pub id: Id,
-    /// Shown in List-Id; may be empty.
+    /// The list's display name, shown in the List-Id header field; may be empty.
     pub name: String,
     /// Who may post.
     pub policy: PostingPolicy,
-    /// They may always post, and are told of held posts.
+    /// The moderators, who may always post and are notified of held posts.
     pub moderators: Vec<EmailAddress>,
-    /// Grows when members are added, so that the store rejects a command whose proposer has not seen them.
+    /// A counter that grows when members are added, so that the store rejects a command whose caller has not seen the new
+    /// members.
     pub revision: u64,
 }
 
 /// Who may post to a list, besides its moderators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PostingPolicy {
-    /// Everybody.
+    /// Everybody may post.
     Everybody,
-    /// Its members.
+    /// Only members may post.
     Members,
-    /// Everybody, after the approval of a moderator.
+    /// Everybody may post, but a moderator must approve each post.
     Moderated,
 }
 
-/// Says that a message in the spool was held for a moderator. It may have been approved since.
+/// Marks a post in the spool that was held for a moderator. The post may have been approved since.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldPostMark;
 
 /// A member of a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListMember {
-    /// Its address.
+    /// The address to which the member's posts are sent.
     pub address: EmailAddress,
-    /// When it was added.
+    /// When the member was added.
     pub since: Timestamp,
-    /// The posts that have bounced lately, each with the time of its bounce.
+    /// The posts that have recently bounced for this member, each as the post's number with the time of its bounce.
     pub bounces: Vec<(u16, Timestamp)>,
     /// The status and the diagnosis of the last bounce.
     pub last_bounce: Option<String>,
-    /// Since when it gets no posts.
+    /// Since when the member gets no posts; `None` while the member is active.
     pub suspended: Option<Timestamp>,
 }

@@ -1,11 +1,11 @@
-//! Further login names of accounts, and the restrictions that an administrator has put on an account.
+//! Additional login names of accounts, and the restrictions that an administrator has put on an account.
 
 use message::{AccountId, TenantId};
 use serde::{Deserialize, Serialize};
 
 use super::{Record, ban::Network, credential::Fingerprint, records};
 
-/// The format level of a cluster whose nodes all know the records of this module.
+/// The cluster format level from which all nodes know the records of this module.
 pub const LOGINS_FORMAT_LEVEL: u32 = 13;
 
 records! {
@@ -13,12 +13,13 @@ records! {
     AccountRestrictions: "restrictions of an account",
 }
 
-/// The account to which a further login name logs in. The name is free for others while that account is deleted.
+/// The account to which an additional login name belongs. The name is free for others while that account is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoginNameOwner {
     /// The tenant of the account, which says in which shard to look for the account.
     pub tenant: TenantId,
-    /// An id and not an address, so that the name follows a rename, and the next holder of the address does not inherit it.
+    /// The account's id rather than its address, so that the login name follows a rename, and the next holder of the address
+    /// does not inherit the name.
     pub account: AccountId,
 }
 

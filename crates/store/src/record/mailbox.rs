@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::{empty_at_end, state::Usage};
 pub use message::mailbox::*;
 
-/// Octets of header fields before a message.
+/// Maximum size in bytes of the header fields that a delivery adds before a message.
 pub const MAX_PREFIX_OCTETS: usize = 3 << 10;
-/// Octets of a stored summary. A larger one is not stored but computed on request.
+/// Maximum size in bytes of a stored message summary. A larger summary is not stored, but computed on request.
 pub const MAX_SUMMARY_OCTETS: usize = 12 << 10;
 
 /// The mailboxes of a new account.
@@ -25,75 +25,76 @@ pub(crate) const FIRST_MAILBOXES: [(&str, Option<SpecialUse>); 6] = [
     ("Archive", Some(SpecialUse::Archive)),
 ];
 
-/// The mailbox that has a name.
+/// An entry in the index of mailbox names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Named {
-    /// The mailbox.
+    /// The id of the mailbox that has the name in the key.
     pub mailbox: MailboxId,
 }
 
 /// The properties of a mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mailbox {
-    /// Its name.
+    /// The mailbox's full name, including the names of its parents.
     pub name: MailboxName,
-    /// Its owner.
+    /// The account that owns the mailbox.
     pub owner: AccountId,
-    /// Its special use. RFC 6154
+    /// The mailbox's special use (RFC 6154), such as Sent or Trash.
     pub special_use: Option<SpecialUse>,
-    /// Keeps the layout of the record: subscriptions have their own.
+    /// Unused field that preserves the record's stored layout. Subscriptions are in a separate record.
     pub(crate) unused: bool,
-    /// When it was created.
+    /// When the mailbox was created.
     pub created: Timestamp,
 }
 
 /// The counters of a mailbox, which change with its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailboxState {
-    /// Its owner.
+    /// The account that owns the mailbox.
     pub owner: AccountId,
-    /// Its UIDVALIDITY.
+    /// The mailbox's UIDVALIDITY.
     pub uid_validity: UidValidity,
     /// The UID of the next message.
     pub uid_next: Uid,
-    /// The MODSEQ of its newest change.
+    /// The MODSEQ of the mailbox's newest change.
     pub highest_modseq: ModSeq,
-    /// Octets and messages.
+    /// The total size and number of the mailbox's messages.
     pub usage: Usage,
-    /// Messages without `\Seen`.
+    /// The number of messages without `\Seen`.
     pub unseen: u32,
-    /// Messages with `\Deleted`.
+    /// The number of messages with `\Deleted`.
     pub deleted: u32,
-    /// How many records of expunged messages there are.
+    /// How many [`Vanished`] records of expunged messages the mailbox has.
     pub vanished: u32,
-    /// Records of expunged messages up to this MODSEQ were deleted. A client that synchronised before it is
+    /// The records of expunged messages up to this MODSEQ were deleted. A client that last synchronised before this MODSEQ is
     /// told that all missing messages have vanished.
     pub vanished_floor: ModSeq,
 }
 
-/// A message in a mailbox: what changes, and what is listed of all messages.
+/// A message in a mailbox: its changeable flags, and the fields that are needed to list all messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailboxMessage {
-    /// The id under which it was accepted.
+    /// The id under which the message was accepted.
     pub message: MessageId,
-    /// The id of its data, if that is another one: in stores of format 3 they were different.
+    /// The id of the message's blob, if it differs from the message's id. In stores of format 3 the two ids were different.
     pub other_blob: Option<BlobId>,
-    /// Octets with the header fields of its [summary](MessageSummary::prefix): RFC822.SIZE.
+    /// The message's size in bytes, including the header fields that the delivery [added](MessageSummary::prefix): RFC822.SIZE
+    /// of IMAP.
     pub size: u64,
-    /// Flags and keywords.
+    /// The message's system flags, and the numbers of its keywords in the mailbox's list of keywords.
     pub flags: StoredFlags,
-    /// INTERNALDATE.
+    /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
-    /// The MODSEQ at which it was appended. Above the floor of its mailbox, it grows with the UID.
+    /// The MODSEQ at which the message was appended. Above the mailbox's `vanished_floor`, this MODSEQ grows with the UID.
     pub appended: ModSeq,
-    /// The MODSEQ of its last change. If this is not `appended`, the message is in the index of changed
-    /// messages.
+    /// The MODSEQ of the message's last change. If it differs from `appended`, the message is in the index of changed messages.
     pub modseq: ModSeq,
-    /// Its number in the search index.
+    /// The message's number in the search index.
     pub document: DocumentId,
-    /// Its conversation.
+    /// The thread that the message was stored with. The thread may have been merged into another since.
     pub thread: ThreadId,
-    /// Seconds from the time in its id to its [save date](Self::saved). Must stay the last field: 0 is not stored.
+    /// Seconds from the time in the message's id to its [save date](Self::saved). This must stay the last field, because 0 is
+    /// not stored.
     #[serde(skip_serializing_if = "is_zero", deserialize_with = "empty_at_end")]
     pub saved_after: i64,
 }
@@ -103,78 +104,77 @@ const fn is_zero(number: &i64) -> bool {
 }
 
 impl MailboxMessage {
-    /// When it came into this mailbox, in whole seconds. RFC 8514
+    /// Returns when the message came into this mailbox, in whole seconds: SAVEDATE of RFC 8514.
     #[must_use]
     pub fn saved(&self) -> Timestamp {
         let created = self.message.id().timestamp().as_secs();
         Timestamp::from_secs(created.saturating_add_signed(self.saved_after))
     }
 
-    /// Its data.
+    /// Returns the id of the blob with the message's data.
     #[must_use]
     pub fn blob(&self) -> BlobId {
         self.other_blob.unwrap_or(self.message.id().into())
     }
 }
 
-/// The thread of a message that belongs to no conversation.
+/// Returns the thread id for a message that belongs to no conversation, derived from the message's id.
 pub(crate) const fn own_thread(message: MessageId) -> ThreadId {
     ThreadId::new(message.id().tail())
 }
 
-/// The part of a message's records that is written once.
+/// The immutable part of a message in a mailbox: its added header fields and its parsed structure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageSummary {
     /// Header fields of this delivery, such as Return-Path (RFC 5321 §4.4), which precede the data when the
     /// message is read. The data is shared by all recipients.
     pub prefix: Bytes,
-    /// Whether `summary` is complete.
+    /// How much of the message was parsed for `summary`.
     pub parsed: Parsed,
-    /// Envelope, body structure and header fields, encoded by the crate `imap`. If absent, they are computed
-    /// on request.
+    /// The envelope, body structure and header fields, encoded by the crate `imap`. If absent, they are computed on request.
     pub summary: Option<Bytes>,
 }
 
 /// How much of a message's structure was parsed when it was appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Parsed {
-    /// All of it.
+    /// The whole message was parsed.
     Whole,
-    /// A part: the message exceeds a limit of the parser.
+    /// Only a part was parsed, because the message exceeds a limit of the parser.
     Partly,
-    /// Nothing: parsing crashed repeatedly.
+    /// Nothing was parsed, because parsing crashed repeatedly.
     Not,
 }
 
-/// An entry of the index of changed messages; its key has all the data.
+/// An entry in the index of changed messages. The value is empty, because the key has all the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeMark;
 
-/// The messages that were expunged at one MODSEQ. A record without UIDs names messages instead whose flags were changed
-/// while they had `\Deleted`. JMAP does not show these, and must know for which time.
+/// The messages that were expunged at one MODSEQ. A record with empty `runs` instead lists messages whose flags changed while
+/// they had `\Deleted`. JMAP hides messages with `\Deleted`, and must know during which MODSEQs each was hidden.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vanished {
-    /// When.
+    /// When the messages were expunged or changed.
     pub at: Timestamp,
-    /// First and last UID of each range, ascending.
+    /// The expunged UIDs as ascending ranges, each with its first and last UID.
     pub runs: Vec<(Uid, Uid)>,
-    /// The messages, by UID. Records of earlier versions have none.
+    /// Details of each message, sorted by UID. Empty in records of earlier versions.
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "empty_at_end")]
     pub messages: Vec<VanishedMessage>,
 }
 
-/// What is kept of the [record](MailboxMessage) of an expunged message.
+/// The fields that are kept from the [record](MailboxMessage) of an expunged message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VanishedMessage {
-    /// Its UID.
+    /// The UID that the message had in the mailbox.
     pub uid: Uid,
-    /// Its id.
+    /// The id under which the message was accepted.
     pub message: MessageId,
-    /// Its conversation.
+    /// The thread that the message belonged to.
     pub thread: ThreadId,
-    /// The MODSEQ at which it was appended.
+    /// The MODSEQ at which the message was appended.
     pub appended: ModSeq,
-    /// The MODSEQ of its last change before this one, if it had `\Deleted`.
+    /// If the message had `\Deleted`, the MODSEQ of its previous change.
     pub deleted: Option<ModSeq>,
 }
 
@@ -191,7 +191,7 @@ impl VanishedMessage {
 }
 
 impl Vanished {
-    /// The record of expunged messages with ascending UIDs.
+    /// Creates the record for expunged messages, whose UIDs must be ascending.
     #[must_use]
     pub fn new(at: Timestamp, messages: Vec<VanishedMessage>) -> Self {
         let mut runs: Vec<(Uid, Uid)> = Vec::new();
@@ -205,22 +205,22 @@ impl Vanished {
     }
 }
 
-/// A deleted mailbox whose messages are still there. They are not counted any more.
+/// Marks a deleted mailbox whose messages are not removed yet. These messages no longer count for the quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailboxTombstone {
     /// The account that had the mailbox.
     pub owner: AccountId,
-    /// How many messages are left.
+    /// How many messages remain to be removed.
     pub messages: u64,
-    /// How many records of expunged messages are left.
+    /// How many records of expunged messages remain to be removed.
     pub vanished: u32,
 }
 
-/// A deleted blob whose chunks are still there.
+/// Marks a deleted blob whose chunks are not removed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobTombstone {
-    /// The first chunk that is left.
+    /// The number of the first chunk that remains to be removed.
     pub next: u32,
-    /// How many chunks there were.
+    /// How many chunks the blob had.
     pub chunks: u32,
 }

@@ -1,31 +1,31 @@
-//! The maintenance job that is running: a restart continues it.
+//! The record of a running maintenance job, from which a restarted server continues the job.
 
 use message::{id::ReceiptId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Octets of a line, and of a directory's path.
+/// Maximum size in bytes of a maintenance job's command line, position and directory path.
 pub const MAX_JOB_LINE_OCTETS: usize = 4096;
 
 /// A maintenance job that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaintenanceJob {
-    /// The id of its audit entry.
+    /// The id of the job's entry in the audit log.
     pub receipt: ReceiptId,
-    /// When it was requested.
+    /// When the job was requested.
     pub at: Timestamp,
-    /// Who requested it.
+    /// Who requested the job.
     pub who: String,
-    /// The command line.
+    /// The command line that started the job.
     pub line: String,
     /// The reason that was given.
     pub reason: Option<String>,
     /// The kind of job.
     pub task: MaintenanceTask,
-    /// The key after which it continues.
+    /// The last key that the job has processed. After a restart the job continues behind this key.
     pub position: Option<Vec<u8>>,
-    /// How many messages were checked before that.
+    /// How many messages were checked up to `position`.
     pub done: u64,
-    /// How many problems were found before that.
+    /// How many problems were found up to `position`.
     pub found: u64,
 }
 
@@ -36,9 +36,9 @@ pub enum MaintenanceTask {
     Check,
     /// Takes a backup.
     Backup {
-        /// The directory.
+        /// The directory into which the backup is written.
         dir: String,
-        /// How many backups are kept there; all if absent.
+        /// How many backups are kept in the directory; all if `None`.
         keep: Option<u32>,
     },
     /// Removes deleted data from the disk.

@@ -1,7 +1,9 @@
-//! The marks of a queued message: facts that one part of the server records as a string, and by which another part decides later.
+//! The marks of a queued message: facts that one part of the server records as a string, and that another part later uses for a
+//! decision.
 //!
-//! The strings are in stores and backups, and travel between nodes of different versions. **They are a stored format: never reword
-//! one**, even where it reads like English. Only this module writes and parses them. Other code uses its types.
+//! The strings are in stores and backups, and travel between nodes of different versions. **They are a stored format: never
+//! reword one**, even where it reads like English. Only this module writes and parses the strings. Other code uses the types of
+//! this module.
 //!
 //! | type | stored in |
 //! |---|---|
@@ -27,13 +29,13 @@ const UNPROVEN_AUTHOR: &str =
 const AWAITS_MODERATOR: &str = "it waits for a moderator";
 const REPLIED: &str = " replied: ";
 
-/// How the server has made a message from another one.
+/// How the server has derived a message from another message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Relation {
-    /// A copy for another tenant, or for the members of a list.
+    /// A copy for another tenant, or for the members of a mailing list.
     Copy,
-    /// Mail of a script that has run on the other message.
+    /// Mail that a Sieve script has sent while it ran on the other message.
     Script,
     /// A delivery report, or a notice to moderators.
     Report,
@@ -42,7 +44,7 @@ pub enum Relation {
 impl Relation {
     const ALL: [Self; 3] = [Self::Copy, Self::Script, Self::Report];
 
-    /// The stored code, which exported traces also have.
+    /// Returns the stored code of the relation, which exported traces also use.
     #[must_use]
     pub const fn code(self) -> &'static str {
         match self {
@@ -57,21 +59,22 @@ impl Relation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Mark<'m> {
-    /// The server has made the message from this other one. It must be the first verdict.
+    /// The server has derived the message from the message with this id. This mark must be the first verdict.
     MadeFrom(Relation, MessageId),
-    /// The server has written or redirected the message for this address, whose route it takes. It must be the last verdict.
+    /// The server has written or redirected the message on behalf of this address, and routes it like that address's mail. This
+    /// mark must be the last verdict.
     SentFor(&'m EmailAddress),
-    /// The message was fetched from the connected account with this address. It must be the first verdict.
+    /// The message was fetched from the connected account with this address. This mark must be the first verdict.
     FetchedFrom(&'m str),
     /// The message had this id in the queue of another server.
     Imported(&'m str),
     /// The message is a notice whose link lets a moderator decide on a post.
     ModeratorLink,
-    /// Some recipients are held, because the sender has written to too many new ones.
+    /// Some recipients are held, because the sender has written to too many new recipients.
     TooManyNewRecipients,
     /// The forwarding or a script of this account has redirected the message.
     RedirectedBy(AccountId),
-    /// The account that has redirected the message has stored a copy of it.
+    /// The account that has redirected the message has also stored a copy of the message.
     CopyStored,
     /// The message could not be forwarded, and returns to the account that had redirected it.
     NotForwarded,
@@ -94,7 +97,7 @@ impl fmt::Display for Mark<'_> {
 }
 
 impl Arrival {
-    /// Adds a mark as the last verdict. If there is no room, it replaces the last one.
+    /// Adds a mark as the last verdict. If the list of verdicts is full, the mark replaces the last verdict.
     pub fn add_mark(&mut self, mark: Mark<'_>) {
         self.verdicts.truncate(MAX_VERDICTS - 1);
         self.verdicts.push(mark.to_string());
@@ -106,7 +109,8 @@ impl Arrival {
         !self.verdicts.is_empty() && self.verdicts.contains(&mark.to_string())
     }
 
-    /// Reads [`Mark::MadeFrom`].
+    /// Returns the relation and the original message from [`Mark::MadeFrom`], if the server has derived this message from
+    /// another.
     #[must_use]
     pub fn made_from(&self) -> Option<(Relation, MessageId)> {
         let (code, message) = self.verdicts_without_client().first()?.split_once('=')?;
@@ -116,62 +120,64 @@ impl Arrival {
         Some((relation, message.parse().ok()?))
     }
 
-    /// Reads [`Mark::SentFor`].
+    /// Returns the address from [`Mark::SentFor`], on whose behalf the server has written or redirected the message.
     #[must_use]
     pub fn sent_for(&self) -> Option<EmailAddress> {
         let address = self.verdicts_without_client().last()?.strip_prefix(SENT_FOR)?;
         EmailAddress::parse_utf8(address).ok()
     }
 
-    /// Reads [`Mark::RedirectedBy`].
+    /// Returns the account from [`Mark::RedirectedBy`], whose forwarding or script has redirected the message.
     #[must_use]
     pub fn redirected_by(&self) -> Option<AccountId> {
         let mut verdicts = self.verdicts_without_client().iter();
         verdicts.find_map(|verdict| verdict.strip_prefix(REDIRECTED_BY)?.parse().ok())
     }
 
-    /// Reads [`Mark::FetchedFrom`].
+    /// Returns the address from [`Mark::FetchedFrom`], if the message was fetched from a connected account.
     #[must_use]
     pub fn fetched_from(&self) -> Option<&str> {
         self.verdicts_without_client().first()?.strip_prefix(FETCHED_FROM)
     }
 
-    /// What DMARC has said about a message from a client. `None` if its sender was not checked.
+    /// Returns the DMARC result of a message from a client. `None` if the message's sender was not checked.
     #[must_use]
     pub fn dmarc(&self) -> Option<DmarcMark> {
         let results = self.verdicts.first().filter(|_| self.peer.is_some())?;
         let mut words = results.strip_prefix("spf=")?.split(' ');
-        Some(match words.nth(2)?.strip_prefix("dmarc=")? {
+        let mark = match words.nth(2)?.strip_prefix("dmarc=")? {
             "pass" => DmarcMark::Passed,
             "none" | "temperror" => DmarcMark::Undecided,
             _ => DmarcMark::Failed,
-        })
+        };
+        Some(mark)
     }
 
-    /// The results of the scanners, in the order in which they were asked.
+    /// Returns the results of the spam and virus scanners, in the order in which the scanners were asked.
     pub fn scans(&self) -> impl Iterator<Item = ScanMark<'_>> {
         self.verdicts.iter().filter_map(|verdict| ScanMark::read(verdict))
     }
 
-    /// The verdicts of a message from a client are results of checks, and must not be taken for the server's own marks.
+    /// Returns the verdicts of a message that did not come from a client, or else nothing. The verdicts of a client's message
+    /// are results of checks, and must not be mistaken for the server's own marks.
     fn verdicts_without_client(&self) -> &[String] {
         if self.peer.is_some() { &[] } else { &self.verdicts }
     }
 }
 
-/// The result of DMARC in the first verdict, which the checks of senders write as `spf=pass dkim=none dmarc=pass arc=none`.
+/// The DMARC result in a message's first verdict, which the sender checks write as `spf=pass dkim=none dmarc=pass arc=none`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DmarcMark {
     /// The domain in From has authorised the message.
     Passed,
-    /// The domain has not authorised it, or From is ambiguous.
+    /// The domain in From has not authorised the message, or From is ambiguous.
     Failed,
     /// The domain has no DMARC record, or DNS has not answered.
     Undecided,
 }
 
-/// What a scanner has said about a message.
+/// The result of a spam scanner, virus scanner or milter for a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ScanResult {
@@ -229,17 +235,17 @@ impl ScanResult {
 pub struct ScanMark<'m> {
     /// The name of the scanner in the configuration.
     pub scanner: &'m str,
-    /// What the scanner has said.
+    /// The scanner's result for the message.
     pub result: ScanResult,
-    /// Text for people, which may be empty. A score is at its beginning, after [`Self::SCORE`].
+    /// Text for people, which may be empty. If there is a spam score, the text begins with [`Self::SCORE`] and the score.
     pub detail: &'m str,
 }
 
 impl<'m> ScanMark<'m> {
-    /// Precedes the score of a spam filter in the detail.
+    /// The prefix before a spam filter's score in the field `detail`.
     pub const SCORE: &'static str = "score ";
 
-    /// A verdict to be stored.
+    /// Creates a scanner's verdict, to be stored as text.
     #[must_use]
     pub const fn new(scanner: &'m str, result: ScanResult, detail: &'m str) -> Self {
         Self {
@@ -249,34 +255,28 @@ impl<'m> ScanMark<'m> {
         }
     }
 
-    /// Reads a verdict or the reason for a quarantine. `None` if it is not that of a scanner.
+    /// Parses a stored verdict or the reason for a quarantine. Returns `None` if the text is not a scanner's verdict.
     #[must_use]
     pub fn read(stored: &'m str) -> Option<Self> {
         let (scanner, rest) = stored.split_once('=')?;
-        // Notes such as `junk: …` can quote the sender after their colon.
+        // Notes such as `junk: …` can quote the sender's text after their colon, which must not be parsed as a verdict.
         if scanner.contains(": ") {
             return None;
         }
 
         let (code, detail) = rest.split_once(" (").unwrap_or((rest, ""));
         let result = ScanResult::ALL.into_iter().find(|result| result.code() == code)?;
-        // A long verdict is cut, and then lacks the closing parenthesis.
-        Some(Self::new(
-            scanner,
-            result,
-            detail.strip_suffix(')').unwrap_or(detail),
-        ))
+        // A long verdict is truncated when it is stored, and then lacks the closing parenthesis.
+        let detail = detail.strip_suffix(')').unwrap_or(detail);
+        Some(Self::new(scanner, result, detail))
     }
 
-    /// The points that a spam filter has given.
+    /// Returns the score that a spam filter has given, if the detail has one.
     #[must_use]
     pub fn score(&self) -> Option<f64> {
-        self.detail
-            .strip_prefix(Self::SCORE)?
-            .split(' ')
-            .next()?
-            .parse()
-            .ok()
+        let after_prefix = self.detail.strip_prefix(Self::SCORE)?;
+        let number = after_prefix.split(' ').next()?;
+        number.parse().ok()
     }
 }
 
@@ -294,14 +294,14 @@ impl fmt::Display for ScanMark<'_> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HoldMark {
-    /// Forwarding would make a message pass DMARC whose author is not proven.
+    /// The message's author is not authenticated, and forwarding would make the message pass DMARC for a local domain.
     UnprovenAuthor,
     /// A post waits for a moderator. Text for people may follow this mark.
     AwaitsModerator,
 }
 
 impl HoldMark {
-    /// The mark with which a reason was written, if any.
+    /// Returns the mark that the text of a reason contains, if any.
     #[must_use]
     pub fn read(reason: &Reason) -> Option<Self> {
         if reason.text == UNPROVEN_AUTHOR {
@@ -327,23 +327,24 @@ impl fmt::Display for HoldMark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplyMark<'m> {
-    /// Who has replied. After an attempt of the queue, the first word is the name of the server.
+    /// The server that has replied. After a delivery attempt of the queue, the first word is the server's host name.
     pub server: &'m str,
-    /// The reply, beginning with its code.
+    /// The SMTP reply, beginning with its code.
     pub reply: &'m str,
 }
 
 impl<'m> ReplyMark<'m> {
-    /// Begins the parentheses after the server's address, if that server is the provider of a connected account.
+    /// The text that opens the parentheses after the server's address, if that server is the provider of a connected account.
     pub const PROVIDER: &'static str = "the provider of a connected account; ";
 
-    /// A reply to be stored.
+    /// Creates the mark for another server's reply, to be stored as text.
     #[must_use]
     pub const fn new(server: &'m str, reply: &'m str) -> Self {
         Self { server, reply }
     }
 
-    /// Reads the reply or the reason of a step. `None` if no other server has replied.
+    /// Parses the reply or the reason in a step of a message's history. Returns `None` if the text has no reply of another
+    /// server.
     #[must_use]
     pub fn read(stored: &'m str) -> Option<Self> {
         let (server, reply) = stored.split_once(REPLIED)?;
@@ -357,12 +358,13 @@ impl fmt::Display for ReplyMark<'_> {
     }
 }
 
-/// Ends the reason of a failure that was reported to the sender by this message. The webmail hides everything from this mark on.
+/// A suffix for the reason of a failure, which names the bounce message that reported the failure to the sender. The webmail
+/// hides everything from this mark on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReportMark(MessageId);
 
 impl ReportMark {
-    /// The mark for the report with this id.
+    /// Creates the mark for the bounce message with this id.
     #[must_use]
     pub const fn new(report: MessageId) -> Self {
         Self(report)

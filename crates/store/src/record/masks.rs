@@ -1,4 +1,4 @@
-//! Masked addresses, which a user gives away in place of the real one.
+//! Masked addresses, which a user gives away in place of the real address.
 
 use message::{AccountId, EmailAddress, MessageId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -12,33 +12,33 @@ records! {
     MaskedMessage: "message to a masked address",
 }
 
-/// A masked address.
+/// A masked address ("mask"), with its settings and statistics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mask {
-    /// In lower case.
+    /// The masked address, in lower case.
     pub address: EmailAddress,
-    /// What the owner can change.
+    /// The settings that the mask's owner can change.
     pub settings: MaskSettings,
     /// When the mask was made.
     pub created: Timestamp,
     /// The name of the user or token that made the mask.
     pub created_by: String,
-    /// How many messages have arrived.
+    /// How many messages have arrived for this mask.
     pub messages: u64,
-    /// The latest senders, the newest first.
+    /// The latest senders that have written to this mask, the newest first.
     pub senders: Vec<MaskSender>,
 }
 
-/// What the owner of a mask can change. Texts that are not set are empty.
+/// The settings that the owner of a masked address can change. Texts that are not set are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaskSettings {
-    /// Whether mail is accepted.
+    /// Whether mail for the masked address is accepted.
     pub state: MaskState,
-    /// Who was given the address: a domain or URL, as the client wrote it.
+    /// The site that was given the address: a domain or URL, as the client wrote it.
     pub site: String,
-    /// The owner's note.
+    /// The owner's note about the masked address.
     pub description: String,
-    /// A password manager's link to its entry.
+    /// A link to the entry for this address in the user's password manager.
     pub url: String,
 }
 
@@ -46,19 +46,19 @@ pub struct MaskSettings {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MaskState {
-    /// Mail is accepted.
+    /// Mail for the masked address is accepted.
     #[default]
     Enabled,
     /// Mail is accepted, and the first message enables the mask.
     Pending,
-    /// Mail is refused.
+    /// Mail for the masked address is refused.
     Disabled,
     /// Mail is refused, and JMAP clients hide the mask.
     Deleted,
 }
 
 impl MaskState {
-    /// Whether mail is refused.
+    /// Whether mail for the masked address is refused.
     #[must_use]
     pub const fn is_blocked(self) -> bool {
         matches!(self, Self::Disabled | Self::Deleted)
@@ -70,26 +70,27 @@ impl MaskState {
 pub struct MaskSender {
     /// The address in From, which may be forged.
     pub address: EmailAddress,
-    /// How many messages have arrived.
+    /// How many messages this sender has sent to the mask.
     pub messages: u64,
-    /// When the last message arrived.
+    /// When this sender's last message arrived.
     pub last: Timestamp,
 }
 
-/// The only account that has ever had a mask.
+/// The account that owns or has owned a masked address. No other account ever gets that address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaskOwner(pub AccountId);
 
-/// How many masks an account has made, deleted ones included.
+/// How many masked addresses an account has created, including deleted ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MasksMade(pub u32);
 
-/// A message that came to a mask. With this record, a reply comes from the mask even if the mail program knows nothing of masks.
+/// A message that came to a masked address. With this record, a reply is sent from the mask even if the mail client knows
+/// nothing of masks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaskedMessage {
-    /// The id in the queue, so that a repeated delivery is counted once.
+    /// The message's id in the queue, so that a repeated delivery is counted only once.
     pub message: MessageId,
-    /// The address that the message came to.
+    /// The masked address that the message came to.
     pub mask: EmailAddress,
     /// Hashes of the addresses to which a reply or a read receipt may go.
     pub parties: Vec<[u8; 8]>,

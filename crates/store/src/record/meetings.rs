@@ -1,4 +1,4 @@
-//! What the server knows of a meeting apart from the copy in the calendar, which clients rewrite and delete.
+//! The server's own records about meetings, kept apart from the copy in the calendar, which clients rewrite and delete.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ records! {
     FormerAddress: "former address of an account",
 }
 
-/// The format level of a cluster from which on these records are written.
+/// The cluster format level from which the records of meetings and former addresses are written.
 pub const MEETINGS_FORMAT_LEVEL: u32 = 12;
 
 /// How long the record of a meeting outlives the meeting.
@@ -21,31 +21,32 @@ pub const MEETING_RETENTION: Duration = Duration::from_hours(180 * 24);
 /// One account's record of the event or task with one UID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeetingRecord {
-    /// With the UID, the sweeper finds out whether a calendar still has the meeting.
+    /// The meeting's iCalendar UID, by which the sweeper finds out whether a calendar still has the meeting.
     pub uid: String,
-    /// The newest messages that the account has sent as the organizer.
+    /// The revision of the newest scheduling messages that the account has sent as the organizer.
     pub sent: Option<MeetingRevision>,
-    /// The newest messages that the account has received, and the ORGANIZER that they name.
+    /// The ORGANIZER and the revision of the newest scheduling messages that the account has received.
     pub received: Option<(String, MeetingRevision)>,
-    /// Whether the received messages have cancelled the whole meeting.
+    /// Whether the received scheduling messages have cancelled the whole meeting.
     pub is_cancelled: bool,
     /// DTSTAMP of the last reply that the account has sent as an attendee, in Unix seconds.
     pub replied_at: Option<i64>,
     /// Whether the account has cancelled its own meeting by deleting it.
     pub is_withdrawn: bool,
-    /// Whether the attendees still know the account, as their organizer, by a former address.
+    /// Whether the account, as the organizer, was renamed and the attendees still know it by a former address.
     pub is_organizer_renamed: bool,
     /// The addresses that have organized the meeting, or that the user has confirmed as speaking for its organizer.
     pub organizers: Vec<String>,
-    /// The accounts that addresses in the meeting stand for.
+    /// The local accounts that the addresses in the meeting belong to.
     pub people: Vec<MeetingPerson>,
     /// Whether the meeting is known to be in no calendar.
     pub is_deleted: bool,
-    /// When the sweeper looks for the meeting. It removes the record only if the meeting was already known to be deleted.
+    /// When the sweeper next checks whether a calendar has the meeting. The sweeper removes this record only if the meeting was
+    /// already known to be deleted.
     pub check_at: Timestamp,
 }
 
-/// How far an organizer's messages about a meeting have counted.
+/// The revision of a meeting that an organizer's scheduling messages have reached, as SEQUENCE and DTSTAMP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeetingRevision {
     /// SEQUENCE of the series, or of the only event.
@@ -59,11 +60,11 @@ pub struct MeetingRevision {
 /// An account that takes part in a meeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeetingPerson {
-    /// A hash of the address. A thousand of the longest addresses would not fit into a record.
+    /// A hash of the participant's address. A thousand of the longest addresses would not fit into a record.
     pub address: [u8; 16],
     /// The account that had the address when it became part of the meeting.
     pub account: AccountId,
-    /// Whether the stored copy has another address of the account by now.
+    /// Whether the stored copy of the meeting now has another address of this account.
     pub is_replaced: bool,
 }
 
@@ -76,6 +77,6 @@ pub struct FormerAddress {
     pub account: AccountId,
     /// When the account was renamed.
     pub until: Timestamp,
-    /// Whether the account's own meetings have been given its present address.
+    /// Whether the former address was replaced by the current address in the account's own meetings.
     pub is_replaced: bool,
 }

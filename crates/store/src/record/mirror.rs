@@ -1,4 +1,5 @@
-//! What is known of an account that is a copy of one on another server. These records are written with [`Save`](crate::command::Save).
+//! The state of an account whose mail is copied from another server during a migration. These records are written with
+//! [`Save`](crate::command::Save).
 
 use std::collections::BTreeMap;
 
@@ -16,39 +17,41 @@ records! {
     UniqueIds: "unique-ids of POP3",
 }
 
-/// An account whose mailboxes follow those on another server, or did.
+/// The migration state of an account whose mailboxes mirror, or have mirrored, those on another server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mirror {
-    /// Names the other server.
+    /// The name of the server from which the mail is copied.
     pub source: String,
-    /// Set when users have moved here. From then on, mail is only added.
+    /// Set when the users have moved to this server. From then on, mirroring only adds mail.
     pub is_finished: bool,
-    /// By the name that the folder got here.
+    /// The mirrored folders, by their name on this server.
     pub folders: BTreeMap<MailboxName, MirroredFolder>,
 }
 
-/// A folder of the other server, as it was when it was last copied.
+/// The state of a folder on the other server when the folder was last copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirroredFolder {
-    /// Its copy.
+    /// The local mailbox that is the folder's copy.
     pub mailbox: MailboxId,
-    /// Its UIDVALIDITY there.
+    /// The folder's UIDVALIDITY on the other server.
     pub uid_validity: u32,
-    /// Its UIDNEXT there.
+    /// The folder's UIDNEXT on the other server.
     pub uid_next: u32,
-    /// Its HIGHESTMODSEQ there; 0 if that server has none.
+    /// The folder's HIGHESTMODSEQ on the other server; 0 if that server has none.
     pub modseq: u64,
-    /// How many of its messages the copy has.
+    /// How many of the folder's messages the local copy has.
     pub messages: u32,
-    /// The HIGHESTMODSEQ of the copy, if that was complete.
+    /// The HIGHESTMODSEQ of the local copy at the time when the copy was complete; `None` if it was incomplete.
     pub complete_at: Option<ModSeq>,
 }
 
-/// The answers that another server gave to UIDL, by UID, for at most [`UIDS_PER_RECORD`] messages of an INBOX.
+/// The POP3 unique-ids (UIDL) that messages had on another server, by UID, for at most [`UIDS_PER_RECORD`] messages of an INBOX.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UniqueIds(pub BTreeMap<u32, String>);
 
-/// With unique-ids of [`MAX_UNIQUE_ID_BYTES`], a record still fits one command.
+/// How many UIDs one record of POP3 unique-ids covers. Even with ids of [`MAX_UNIQUE_ID_BYTES`], such a record fits into one
+/// command.
 pub const UIDS_PER_RECORD: u32 = 1024;
-/// RFC 1939 §7 allows 70 bytes, but Dovecot sends whole file names if it is told to.
+/// Maximum size in bytes of a migrated POP3 unique-id. RFC 1939 §7 allows 70 bytes, but Dovecot can be configured to send whole
+/// file names.
 pub const MAX_UNIQUE_ID_BYTES: usize = 240;

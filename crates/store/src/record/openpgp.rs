@@ -10,17 +10,17 @@ records! {
     OpenPgpKey: "OpenPGP key",
 }
 
-/// The key of one address.
+/// The public OpenPGP key that is published for one address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenPgpKey {
-    /// Who has published it. It is served only while the address is theirs.
+    /// The account that has published the key. The key is served only while the address belongs to this account.
     pub account: AccountId,
-    /// That of the account, or an alias.
+    /// The address that the key is for: the account's own address or an alias.
     pub address: EmailAddress,
-    /// Of the primary key, in hexadecimal digits.
+    /// The fingerprint of the primary key, in hexadecimal digits.
     pub fingerprint: String,
-    /// When it was last saved.
+    /// When the key was last saved.
     pub published: Timestamp,
-    /// What is served.
+    /// The OpenPGP packets of the key, as they are served.
     pub packets: Bytes,
 }

@@ -18,22 +18,22 @@ records! {
     SelfServiceRule: "rule about self-service",
 }
 
-/// The longest value of a [`ProfileField`].
+/// Maximum size in bytes of the value of a [`ProfileField`].
 pub const MAX_DETAIL_BYTES: usize = 200;
 
 /// Who in a tenant must have a second factor, and from when.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FactorRule {
-    /// When the requirement was made. `None` while a second factor is optional.
+    /// When the second factor became required. `None` while a second factor is optional.
     pub since: Option<Timestamp>,
-    /// Counted from `since`, or from the creation of a newer account.
+    /// The grace period for setting up a second factor, counted from `since` or from the creation of a newer account.
     pub grace: Duration,
-    /// The exempt accounts, each with the end of its exemption if that has one.
+    /// The exempt accounts, each with the end of its exemption; `None` for a permanent exemption.
     pub exemptions: BTreeMap<AccountId, Option<Timestamp>>,
 }
 
 impl FactorRule {
-    /// From when the password of an account is not enough. `None` if that never happens.
+    /// Returns the time from which an account needs a second factor besides its password; `None` if it never does.
     #[must_use]
     pub fn deadline(&self, account: AccountId) -> Option<Timestamp> {
         let end_of_grace = self.since?.max(account.id().timestamp()) + self.grace;
@@ -55,7 +55,7 @@ impl FactorRule {
 /// The signature of all people of a tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignatureTemplate {
-    /// As the administrator wrote it, with placeholders such as `{name}`. Empty if the template was removed.
+    /// The template as the administrator wrote it, with placeholders such as `{name}`. Empty if the template was removed.
     pub source: String,
     /// Whether the source is HTML, not plain text.
     pub is_html: bool,
@@ -63,7 +63,7 @@ pub struct SignatureTemplate {
     pub allows_own: bool,
 }
 
-/// What a profile has besides the name. No value is empty.
+/// The fields of a person's profile besides the name, such as title and phone number. No value is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProfileDetails(pub BTreeMap<ProfileField, String>);
 
@@ -75,7 +75,7 @@ impl ProfileDetails {
     }
 }
 
-/// A field of [`ProfileDetails`]. Variants are stored by their position, so new ones go to the end.
+/// A field of [`ProfileDetails`]. Variants are stored by their position, so add new variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the names are those on a business card")]
@@ -90,7 +90,7 @@ pub enum ProfileField {
 }
 
 impl ProfileField {
-    /// All fields.
+    /// All profile fields.
     pub const ALL: &[Self] = &[
         Self::Title,
         Self::Department,
@@ -116,15 +116,16 @@ impl ProfileField {
     }
 }
 
-/// What a tenant has turned off for its users. Its tier may turn off more. Written only when all nodes have format level 10.
+/// The self-service features that a tenant has turned off for its users. The tenant's tier may turn off more. This record is
+/// written only when all nodes have format level 10.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SelfServiceRule {
-    /// Empty for a tenant without this record.
+    /// The features that users may not use. Empty for a tenant without this record.
     pub turned_off: BTreeSet<SelfService>,
 }
 
-/// Something that users can do unless their organisation turns it off. Variants are stored by their position, so new ones go to
-/// the end.
+/// A feature that users can use unless their organisation turns it off. Variants are stored by their position, so add new
+/// variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SelfService {
@@ -139,7 +140,7 @@ pub enum SelfService {
 }
 
 impl SelfService {
-    /// All features.
+    /// All self-service features.
     pub const ALL: &[Self] = &[
         Self::Masks,
         Self::ConnectedAccounts,

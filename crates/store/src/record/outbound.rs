@@ -1,4 +1,4 @@
-//! What sending to other servers remembers over a restart. Each of these records has one owner, who writes it with
+//! The state of outbound delivery that survives a restart. Each of these records has one writer, which uses
 //! [`Save`](crate::command::Save).
 
 use std::{net::IpAddr, time::Duration};
@@ -8,93 +8,95 @@ use serde::{Deserialize, Serialize};
 
 use super::reason::{Reason, ReasonKind};
 
-/// An address to which a tenant sends no mail.
+/// An entry of the suppression list: an address to which a tenant sends no mail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suppression {
-    /// Since when.
+    /// When the address was suppressed.
     pub since: Timestamp,
-    /// Until when, if it ends by itself.
+    /// When the suppression expires; `None` if it lasts until it is removed.
     pub until: Option<Timestamp>,
-    /// The bounce, the complaint, or the words of an administrator.
+    /// The cause of the suppression: the bounce, the complaint, or an administrator's words.
     pub why: Reason,
 }
 
 impl Suppression {
-    /// How long it is kept after its end, to recognise a repetition.
-    const MEMORY: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+    /// How long a suppression's record is kept after it has expired, to recognise a repeated cause.
+    const KEPT_AFTER_END: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-    /// How far the clock of the node that has made it may be ahead.
+    /// How far the clock of the node that has created a suppression may be ahead of this node's clock.
     const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
 
-    /// Whether mail is refused because of it. One that the server made by itself while the clock was ahead does not count.
+    /// Whether the suppression is in force. An automatic suppression that is dated in the future, because a clock was ahead,
+    /// does not count.
     #[must_use]
     pub fn holds(&self, now: Timestamp) -> bool {
         let is_misdated = self.why.kind != ReasonKind::Operator && self.since > now + Self::MAX_CLOCK_OFFSET;
         !is_misdated && self.until.is_none_or(|until| now < until)
     }
 
-    /// Whether it ended so long ago that it can be deleted.
+    /// Whether the suppression ended so long ago that its record can be deleted.
     #[must_use]
     pub fn is_forgotten(&self, now: Timestamp) -> bool {
-        self.until.is_some_and(|until| until + Self::MEMORY < now)
+        self.until.is_some_and(|until| until + Self::KEPT_AFTER_END < now)
     }
 }
 
-/// An address of this machine from which mail is sent to other servers.
+/// The warm-up state of a local IP address from which mail is sent to other servers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceAddress {
-    /// When it was used first.
+    /// When the address was first used for sending.
     pub since: Timestamp,
-    /// The last day on which it was used, from 0.
+    /// The last day on which the address was used, counted from 0.
     pub day: u32,
-    /// Messages on that day.
+    /// The number of messages sent from the address on `day`.
     pub sent: u32,
 }
 
-/// What the servers of a site, such as those of a provider, have shown that they take.
+/// The throttling state for a site, such as the servers of one provider: how much traffic the site has shown that it accepts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteLimit {
-    /// Connections at once.
+    /// How many connections to the site may be open at the same time.
     pub connections: u32,
-    /// How often in a row it has wanted less mail, or has not answered.
+    /// How often in a row the site has throttled this server, or has not answered.
     pub failures: u32,
-    /// When that was last.
+    /// When the site last throttled this server or failed to answer.
     pub since: Timestamp,
-    /// No connection is made before.
+    /// No connection to the site is made before this time.
     pub until: Timestamp,
-    /// Its reply, or what happened.
+    /// The site's reply, or a description of the failure.
     pub why: Reason,
 }
 
 /// The MTA-STS policy of a domain. RFC 8461
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StsPolicyText {
-    /// The id in DNS when it was fetched.
+    /// The policy id that was in DNS when the policy was fetched.
     pub id: String,
-    /// When it was fetched.
+    /// When the policy was fetched.
     pub fetched: Timestamp,
-    /// What the web server of the domain has sent.
+    /// The policy text, as the domain's web server has sent it.
     pub text: String,
 }
 
-/// The newest refresh token of OAuth 2.0, which may be valid only once. RFC 6749 §6
+/// The newest OAuth 2.0 refresh token, which is stored because each token may be valid only once. RFC 6749 §6
 #[derive(Clone, Serialize, Deserialize)]
 pub struct RefreshToken(pub String);
 
-/// How connections to the mail servers of a domain were secured on one day, by policy. RFC 8460
+/// One day's counts of successful and failed TLS connections to the mail servers of a domain, by policy, for TLS reports. RFC
+/// 8460
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TlsCounts(pub Vec<PolicyCounts>);
 
-/// How connections under a policy were secured.
+/// The counts of successful and failed TLS connections under one policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyCounts {
-    /// `sts`, `tlsa` or `no-policy-found`.
+    /// The policy type: `sts`, `tlsa` or `no-policy-found`.
     pub policy: String,
     /// The lines of the MTA-STS policy, or the TLSA records.
     pub lines: Vec<String>,
-    /// Connections that met the policy.
+    /// The number of connections that met the policy.
     pub successes: u64,
-    /// Those that did not.
+    /// The connections that did not meet the policy, grouped by reason.
     pub failures: Vec<FailureCount>,
 }
 
@@ -103,10 +105,10 @@ pub struct PolicyCounts {
 pub struct FailureCount {
     /// The result type, such as `certificate-expired`. RFC 8460 §4.3
     pub result: String,
-    /// The mail server.
+    /// The host name of the receiving mail server.
     pub host: String,
-    /// Its address, if there was a connection.
+    /// The IP address of the mail server, if there was a connection.
     pub address: Option<IpAddr>,
-    /// Their number.
+    /// The number of connections that failed in this way.
     pub sessions: u64,
 }

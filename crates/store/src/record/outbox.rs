@@ -1,4 +1,4 @@
-//! What JMAP keeps about the mail that an account sends or has snoozed.
+//! JMAP's records about the mail that an account sends or has snoozed.
 
 use message::{
     id::{MailboxId, MessageId, ThreadId},
@@ -7,52 +7,53 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Submissions of an account that are not released yet.
+/// The most submissions of an account that may wait for their send time.
 pub const MAX_HELD: usize = 500;
-/// Other submissions that are kept, and ids of expired ones.
+/// How many finished submissions are kept for an account, and how many ids of expired submissions.
 pub const MAX_SUBMISSIONS: usize = 100;
-/// Snoozed messages of an account.
+/// The most snoozed messages that an account may have.
 pub const MAX_SNOOZES: usize = 1000;
 
 /// The submissions and snoozes of an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox {
-    /// Counts the changes of submissions.
+    /// A counter that grows with each change of a submission.
     pub revision: u64,
-    /// The oldest first.
+    /// The account's submissions, the oldest first.
     pub submissions: Vec<SubmittedMail>,
-    /// The last submissions that have expired, with the revision of that.
+    /// The submissions that have expired most recently, each with the revision at which it expired.
     pub expired: Vec<(MessageId, u64)>,
-    /// `expired` is complete after this revision.
+    /// The list `expired` has all submissions that expired after this revision.
     pub oldest_revision: u64,
-    /// Messages that will return to the INBOX.
+    /// The snoozed messages, which will return to the INBOX.
     pub snoozes: Vec<Snooze>,
 }
 
-/// An EmailSubmission. RFC 8621 §7
+/// A JMAP EmailSubmission. RFC 8621 §7
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubmittedMail {
-    /// The message in the spool.
+    /// The id of the submitted message in the spool.
     pub message: MessageId,
-    /// The JMAP id of the identity.
+    /// The JMAP id of the identity as which the message is sent.
     pub identity: String,
-    /// The message in the mailboxes.
+    /// The id of the email in the account's mailboxes from which the submission was made.
     pub email: MessageId,
-    /// Its thread.
+    /// The thread of the submitted email.
     pub thread: ThreadId,
-    /// When it is released.
+    /// When the message is released for delivery.
     pub send_at: Timestamp,
-    /// Whether it can be canceled.
+    /// Whether the submission can still be canceled.
     pub status: UndoStatus,
-    /// Whether the email was moved from the drafts with it.
+    /// Whether the submission has moved the email out of the drafts.
     pub has_moved_draft: bool,
-    /// Where the email waits. If it is gone from there, the submission is canceled.
+    /// The mailbox and UID at which a scheduled email waits. If the email is gone from there, the submission is canceled.
     pub scheduled: Option<(MailboxId, Uid)>,
-    /// How many steps its history had at the last revision; `None` when it had left the spool.
+    /// How many steps the message's history had at the submission's last revision; `None` if the message had left the spool by
+    /// then.
     pub steps: Option<u32>,
-    /// The revision that has created it.
+    /// The outbox revision at which the submission was created.
     pub created: u64,
-    /// The last one that has changed it.
+    /// The outbox revision at which the submission was last changed.
     pub modified: u64,
 }
 
@@ -60,38 +61,38 @@ pub struct SubmittedMail {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum UndoStatus {
-    /// The queue does not take it before it is released.
+    /// The submission can be canceled: the queue does not deliver the message before it is released.
     Pending,
-    /// The queue may have taken it.
+    /// The submission cannot be canceled: the queue may have delivered the message.
     Final,
-    /// No recipient gets it.
+    /// The submission was canceled, and no recipient gets the message.
     Canceled,
 }
 
 /// The envelope of a submission, as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubmittedEnvelope {
-    /// The object of RFC 8621 §7.
+    /// The Envelope object of RFC 8621 §7, as JSON.
     pub json: String,
-    /// For each recipient in the spool, the address that the envelope has for it.
+    /// For each recipient in the spool, the address by which the envelope names that recipient.
     pub named: Vec<String>,
 }
 
-/// A snoozed message. If it is gone from its place, the snooze has ended.
+/// A snoozed message. The snooze has ended if the message is no longer at `place`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snooze {
-    /// The message.
+    /// The id of the snoozed email.
     pub email: MessageId,
-    /// Where it waits.
+    /// The mailbox and UID at which the email waits.
     pub place: (MailboxId, Uid),
-    /// When it returns.
+    /// When the email returns to the INBOX.
     pub until: Timestamp,
 }
 
-/// The identities that a user has created or changed, as a JSON array. RFC 8621 §6
+/// The JMAP identities that a user has created or changed, as a JSON array. RFC 8621 §6
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SenderIdentities(pub String);
 
-/// What a user has set in the app, as a JSON object.
+/// A user's settings for the web app, as a JSON object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preferences(pub String);

@@ -8,51 +8,51 @@ use super::{
     mailbox::{ModSeq, Uid, UidValidity},
 };
 
-/// What the caller of a committed command is told.
+/// The answer to the caller of a committed command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Outcome {
-    /// The command is done.
+    /// The command has succeeded, and has no result to report.
     Done,
-    /// The message is in a mailbox, by this command or by an earlier one.
+    /// The message was stored in a mailbox, by this command or by an earlier command that this one repeats.
     Appended(Appended),
-    /// The flags are changed.
+    /// The flags of messages were changed.
     FlagsChanged(FlagsChanged),
-    /// The messages are removed.
+    /// Messages were expunged.
     Expunged(Expunged),
-    /// The mailbox is created.
+    /// The mailbox was created.
     MailboxCreated {
-        /// Its UIDVALIDITY.
+        /// The UIDVALIDITY of the new mailbox.
         uid_validity: UidValidity,
     },
-    /// One step of a removal is done.
+    /// One step of removing a deleted mailbox, collection or blob is done.
     Reaped {
         /// Whether nothing is left to remove.
         finished: bool,
     },
-    /// The messages are copied or moved.
+    /// Messages were copied or moved.
     Copied(Copied),
-    /// The mark for `\Recent` is raised.
+    /// The mailbox's mark for `\Recent` was raised.
     MarkedRecent {
-        /// The mark before: messages above it are recent for the caller alone.
+        /// The mark before the command. Messages with higher UIDs are `\Recent` for the caller's session alone.
         previous: Uid,
     },
-    /// The item is stored or moved.
+    /// An item of a collection was stored or moved.
     ItemWritten(WrittenItem),
 }
 
-/// An item as a command has left it.
+/// The id and version of an item that a command has stored or moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrittenItem {
-    /// Its id.
+    /// The item's id.
     pub id: Uid,
-    /// Its ETag.
+    /// The item's ETag.
     pub etag: Etag,
-    /// Its Schedule-Tag.
+    /// The item's Schedule-Tag.
     pub schedule_tag: Option<Etag>,
     /// The MODSEQ of the change.
     pub modseq: ModSeq,
-    /// Whether it has replaced no other version.
+    /// Whether the item is new under its name, rather than replacing an earlier version.
     pub is_new: bool,
 }
 
@@ -68,7 +68,7 @@ pub struct Copied {
 /// Where a message was appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Appended {
-    /// The mailbox.
+    /// The mailbox that has the message.
     pub mailbox: MailboxId,
     /// The mailbox's UIDVALIDITY.
     pub uid_validity: UidValidity,
@@ -78,14 +78,14 @@ pub struct Appended {
     pub modseq: ModSeq,
 }
 
-/// The messages whose flags were changed, and those that were left alone.
+/// The result of changing flags: the messages that were changed, and those that a condition excluded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FlagsChanged {
     /// The mailbox's highest MODSEQ after the command.
     pub modseq: ModSeq,
     /// Messages whose flags changed.
     pub changed: Vec<Uid>,
-    /// Messages that had changed after `unchanged_since`: MODIFIED of RFC 7162 §3.1.3.
+    /// Messages that were skipped because they had changed after `unchanged_since`: MODIFIED of RFC 7162 §3.1.3.
     pub modified: Vec<Uid>,
 }
 
@@ -94,6 +94,6 @@ pub struct FlagsChanged {
 pub struct Expunged {
     /// The mailbox's highest MODSEQ after the command.
     pub modseq: ModSeq,
-    /// Their UIDs, ascending.
+    /// The UIDs of the expunged messages, ascending.
     pub uids: Vec<Uid>,
 }

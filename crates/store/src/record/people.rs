@@ -1,7 +1,8 @@
-//! What is known of an account besides its login and its mail: its name, its groups, and where it comes from.
+//! The profile of an account, which has its full name, its groups and the directory it is synchronised from; and soft-deleted
+//! accounts.
 //!
-//! A group is an account whose profile says so. So it can have an address, mailboxes and a calendar, and ACLs can name it, in the
-//! same way as any account. Memberships are in the profiles of the members, which keeps every record small.
+//! A group is an account whose profile marks it as a group. So a group can have an address, mailboxes and a calendar, and ACLs
+//! can name it, in the same way as any account. Memberships are in the profiles of the members, which keeps every record small.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +15,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{Record, directory::Account, list::ListMember, mailbox::Rights, records};
 
-/// Stands in an ACL for every account of the tenant. No account has this id.
+/// The grantee in an ACL that stands for every account of the tenant. No account has this id.
 pub const ANYONE: AccountId = AccountId::from_bytes([u8::MAX; ID_LENGTH]);
 
-/// What members may do in the mailboxes of their group: everything but granting rights.
+/// The rights of a group's members in the group's mailboxes: everything but granting rights.
 pub const MEMBER_RIGHTS: Rights = Rights::ALL.without(Rights::ADMINISTER);
 
-/// Bytes of a full name.
+/// Maximum size in bytes of a full name.
 pub const MAX_FULL_NAME_BYTES: usize = 256;
 /// How many groups an account may be in. Active Directory allows 1,015.
 pub const MAX_GROUPS: usize = 1024;
@@ -32,113 +33,116 @@ records! {
     DeletedAccount: "deleted account",
 }
 
-/// The profile of an account. One without a record has the default.
+/// The profile of an account. An account without this record has the default profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Profile {
     /// The full name; empty if there is none.
     pub name: String,
-    /// The groups that it is directly in. Some may have been deleted.
+    /// The groups of which the account is a direct member. Some of these groups may have been deleted.
     pub groups: BTreeSet<AccountId>,
     /// Set if the account is a group.
     pub group: Option<Group>,
-    /// Set if it is synchronised from elsewhere.
+    /// Set if the account is synchronised from an LDAP directory or through SCIM.
     pub origin: Option<Origin>,
-    /// Earlier addresses, which log in for as long as they are its aliases.
+    /// The account's earlier addresses, which work as login names for as long as they are its aliases.
     pub former_logins: Vec<EmailAddress>,
-    /// Lets somebody choose the password, once.
+    /// A pending invitation, which lets its holder choose the account's password once.
     pub invitation: Option<Invitation>,
-    /// What it may send although it is suspended.
+    /// The forwarding and replies that the account may send although it is suspended.
     pub absence: Option<Absence>,
-    /// The percentage of its quota at which the owner was last warned; 0 if there is no warning.
+    /// The percentage of the account's quota at which its owner was last warned; 0 if there is no warning.
     pub quota_warning: u8,
 }
 
-/// What a group has.
+/// The settings of an account that is a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
-    /// Where mail for its address goes.
+    /// Where mail for the group's address goes.
     pub mail: GroupMail,
-    /// Whether its members share its mailboxes.
+    /// Whether the members share the group's mailboxes.
     pub has_mailbox: bool,
-    /// Whether each reader of these has their own `\Seen`.
+    /// Whether each reader of the group's mailboxes has a private `\Seen` flag.
     pub has_own_seen: bool,
-    /// Whether its members share its calendars.
+    /// Whether the members share the group's calendars.
     pub has_calendar: bool,
-    /// Whether its members may send from its address.
+    /// Whether the members may send from the group's address.
     pub may_send_as: bool,
-    /// Whether its mailboxes are the public folders of its tenant.
+    /// Whether the group's mailboxes are the public folders of its tenant.
     pub is_public: bool,
-    /// Members without an account in the tenant. They only get mail.
+    /// Members without an account in the tenant. These members only receive the group's mail.
     pub guests: BTreeSet<EmailAddress>,
 }
 
 /// Where mail for the address of a group goes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GroupMail {
-    /// To each member.
+    /// Each member gets a copy of the mail.
     #[default]
     Members,
-    /// Into the shared mailbox.
+    /// The mail goes into the group's shared mailbox.
     Mailbox,
-    /// Into the shared mailbox, and to each member.
+    /// The mail goes into the group's shared mailbox, and each member gets a copy.
     Both,
-    /// It is refused like mail for an unknown address.
+    /// The mail is refused like mail for an unknown address.
     Refused,
 }
 
 /// Where an account is synchronised from.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
-    /// The name of the directory in the configuration, or `scim`.
+    /// The name of the LDAP directory in the configuration, or `scim`.
     pub source: String,
-    /// Identifies it there, also after a change of its address.
+    /// The account's id in the source directory, which stays the same when its address changes.
     pub key: String,
-    /// Set if its password is checked by a bind to that directory.
+    /// The account's LDAP DN. Set if its password is checked by a bind to the directory.
     pub distinguished_name: Option<String>,
     /// The `userName` of SCIM, which need not be an address.
     pub user_name: Option<String>,
-    /// The aliases, and the guests of a group, that the source has named. It removes no others.
+    /// The aliases, and the guests of a group, that came from the source directory. Synchronisation removes no other aliases or
+    /// guests.
     pub aliases: BTreeSet<EmailAddress>,
-    /// Whether the source has suspended it. It does not resume what an administrator has suspended.
+    /// Whether synchronisation has suspended the account. Synchronisation does not resume an account that an administrator has
+    /// suspended.
     pub has_suspended: bool,
 }
 
 /// An invitation to choose a password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
-    /// The hash of its code, which is long and random.
+    /// The hash of the invitation's code, which is long and random.
     pub hash: [u8; 32],
-    /// When it ends.
+    /// When the invitation expires.
     pub expires: Timestamp,
 }
 
-/// What an administrator has set up for a suspended account. Its own scripts send nothing: a thief may have written them.
+/// The forwarding and automatic replies that an administrator has allowed for a suspended account. The account's own scripts
+/// send nothing else, because an intruder may have written them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Absence {
-    /// The address to which its mail may be forwarded.
+    /// The address to which the suspended account's mail may be forwarded.
     pub forwards_to: Option<EmailAddress>,
-    /// Whether it may answer the sender of a message.
+    /// Whether the suspended account may send automatic replies.
     pub replies: bool,
 }
 
-/// An account that was deleted and can come back. Its address is free, and all its other records are unchanged.
+/// An account that was soft-deleted and can be restored. Its address is free, and all its other records are unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeletedAccount {
-    /// Its record.
+    /// The directory record that the account had.
     pub account: Account,
-    /// When it was deleted.
+    /// When the account was deleted.
     pub at: Timestamp,
-    /// The mailing lists that it has left.
+    /// The mailing lists that the account has left by its deletion.
     pub lists: Vec<FormerMembership>,
 }
 
-/// What a deleted account was in a mailing list.
+/// The membership or moderator role that a deleted account had in a mailing list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerMembership {
     /// The address of the list.
     pub list: EmailAddress,
-    /// Set if it was a member.
+    /// The account's member record, if it was a member of the list.
     pub member: Option<ListMember>,
-    /// Whether it was a moderator.
+    /// Whether the account was a moderator of the list.
     pub is_moderator: bool,
 }

@@ -1,4 +1,5 @@
-//! Rules for the addresses and the mail of many accounts. They are written with [`Save`](crate::command::Save).
+//! Rules that apply to many accounts: alias domains, allowlists and denylists of senders, and global Sieve scripts. They are
+//! written with [`Save`](crate::command::Save).
 
 use std::collections::BTreeMap;
 
@@ -13,42 +14,42 @@ records! {
     GlobalScript: "global script",
 }
 
-/// Makes each address of a domain stand for the same one in another domain of the tenant.
+/// An alias domain: each of its addresses stands for the same local part in another domain of the tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AliasDomain {
-    /// The other domain.
+    /// The domain that receives the alias domain's mail.
     pub of: DomainName,
 }
 
-/// Verdicts by the lookup key of an address, or by a domain, which includes its subdomains.
+/// The allowlist and denylist of senders. A key is the lookup key of an address, or a domain, which includes its subdomains.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SenderRules(pub BTreeMap<String, SenderVerdict>);
 
 /// What becomes of the mail of a sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SenderVerdict {
-    /// It is not junk.
+    /// The sender is on the allowlist: its mail is not treated as junk.
     Allow,
-    /// It is refused.
+    /// The sender is on the denylist: its mail is refused.
     Deny,
 }
 
-/// A Sieve script of the server.
+/// A server-wide Sieve script.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GlobalScript {
-    /// Its text.
+    /// The script's Sieve source.
     pub source: String,
-    /// When it runs.
+    /// When the script runs during a delivery.
     pub stage: ScriptStage,
 }
 
-/// When a script of the server runs.
+/// When a server-wide Sieve script runs during a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScriptStage {
-    /// Before the rules and the script of each account.
+    /// The script runs before the rules and the script of each account.
     Before,
-    /// After them.
+    /// After the rules and the script of each account.
     After,
-    /// Only where a script includes it.
+    /// Only when another script includes the script.
     Included,
 }

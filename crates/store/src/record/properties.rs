@@ -1,9 +1,9 @@
 //! Subscriptions, access control lists, metadata and the mark for `\Recent`.
 //!
-//! Each record is deleted with its mailbox or account. Entries that name another one may outlive that: reads
-//! leave them out, and later commands remove them. Ids are never used twice.
+//! Each record is deleted with its mailbox or account. An entry that names another mailbox or account may outlive it: reads
+//! leave such entries out, and later commands remove them. This is safe because ids are never reused.
 //!
-//! Removing them with an account could take more writes than one command may make.
+//! Removing these entries together with an account could take more writes than one command may make.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,18 +13,18 @@ use serde::{Deserialize, Serialize};
 
 use super::mailbox::{FIRST_MAILBOXES, MailboxName, Rights, Uid};
 
-/// How many names an account may subscribe to.
+/// How many mailbox names an account may subscribe to.
 pub const MAX_SUBSCRIPTIONS: usize = 2000;
 /// How many accounts a mailbox may be shared with.
 pub const MAX_GRANTEES: usize = 100;
 /// How many mailboxes may be shared with an account.
 pub const MAX_SHARED: usize = 2000;
-/// How many shared entries, and how many private entries of each user, a mailbox or an account may have.
+/// How many shared metadata entries, and how many private entries of each user, a mailbox or an account may have.
 pub const MAX_METADATA_ENTRIES: usize = 64;
-/// Octets of the names and values of these entries together.
+/// Maximum total size in bytes of the names and values of the shared metadata entries, and of each user's private entries.
 pub const MAX_METADATA_OCTETS: usize = 64 << 10;
 
-/// The names that an account is subscribed to. They need not exist. RFC 9051 §6.3.7
+/// The mailbox names that an account is subscribed to. The mailboxes need not exist. RFC 9051 §6.3.7
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscriptions(pub BTreeSet<MailboxName>);
 
@@ -38,7 +38,7 @@ impl Default for Subscriptions {
     }
 }
 
-/// The rights of other accounts to a mailbox. Its owner has all rights. RFC 4314
+/// The rights of other accounts to a mailbox. The mailbox's owner always has all rights. RFC 4314
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acl(pub BTreeMap<AccountId, Rights>);
 
@@ -46,7 +46,7 @@ pub struct Acl(pub BTreeMap<AccountId, Rights>);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedMailboxes(pub BTreeSet<(AccountId, MailboxId)>);
 
-/// Entries by name: shared ones under `None`, private ones under their user. RFC 5464
+/// IMAP metadata entries by name (RFC 5464): shared entries under `None`, and private entries under their user.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata(pub BTreeMap<Option<AccountId>, BTreeMap<String, Bytes>>);
 

@@ -15,13 +15,13 @@ macro_rules! kinds {
         )+}
 
         impl ReasonKind {
-            /// All kinds.
+            /// All kinds of reasons.
             pub const ALL: &[Self] = &[$(Self::$kind),+];
 
-            /// Their names.
+            /// The names of all kinds, in the order of [`Self::ALL`].
             pub const NAMES: &[&'static str] = &[$($name),+];
 
-            /// The name that operators see.
+            /// Returns the kind's name, which operators see in filters and metrics.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -32,14 +32,15 @@ macro_rules! kinds {
     };
 }
 
-// The numbers are stored. They are below those of printable characters, and never given to another kind.
+// The number of a kind is stored as the first character of a reason. Numbers must stay below those of printable characters (32),
+// and are never reused.
 kinds! {
-    /// None of the others.
+    /// A reason that fits no other kind.
     #[default]
     Other = 0, "other";
     /// Another server has refused the message or the recipient.
     Refused = 1, "refused";
-    /// DNS gives no answer, or a forged one.
+    /// DNS gives no answer, or a forged answer.
     Dns = 2, "dns";
     /// No mail server accepts connections.
     Unreachable = 3, "unreachable";
@@ -47,15 +48,15 @@ kinds! {
     ConnectionLost = 4, "connection-lost";
     /// TLS does not meet what DANE, MTA-STS, REQUIRETLS or a setting requires.
     Tls = 5, "tls";
-    /// A smart host has refused the log-in.
+    /// A smart host has refused the login.
     Login = 6, "login";
-    /// The next server wants less mail for a while.
+    /// The next server is throttling this server for a while.
     Throttled = 7, "throttled";
-    /// The account or the tenant has sent what it may.
+    /// The account or the tenant has reached its sending limit.
     RateLimit = 8, "rate-limit";
-    /// A new source address sends little at first.
+    /// A new source IP address is in its warm-up period, and has sent its allowance.
     WarmUp = 9, "warm-up";
-    /// Deliveries have crashed on the message.
+    /// Delivery attempts for the message have crashed.
     Crashed = 10, "crashed";
     /// The mailbox is full.
     MailboxFull = 11, "mailbox-full";
@@ -65,7 +66,7 @@ kinds! {
     Disabled = 13, "disabled";
     /// An error of this server.
     LocalError = 14, "local-error";
-    /// An administrator wanted it.
+    /// An administrator has caused the change, for example by holding, releasing or bouncing the recipient.
     Operator = 15, "operator";
     /// The address is on the suppression list.
     Suppressed = 16, "suppressed";
@@ -75,7 +76,7 @@ kinds! {
     Loop = 18, "loop";
     /// A route of the configuration refuses the mail.
     Rejected = 19, "rejected";
-    /// A webhook has not taken an event.
+    /// A webhook has not accepted an event.
     Webhook = 20, "webhook";
     /// The message has failed a check before it was accepted.
     Quarantined = 21, "quarantined";
@@ -83,25 +84,25 @@ kinds! {
 
 /// Why a recipient waits, is held or cannot be delivered.
 ///
-/// It is stored as one string, whose first character is the number of the kind; without one the kind is
-/// [`ReasonKind::Other`].
+/// A reason is stored as one string, whose first character is the number of the kind. A string without that character has the
+/// kind [`ReasonKind::Other`].
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Reason {
-    /// The kind.
+    /// The category of the reason, for filters and metrics.
     pub kind: ReasonKind,
-    /// What happened, for people; at most [`MAX_FACT_OCTETS`](super::spool::MAX_FACT_OCTETS).
+    /// A description of the reason for people: at most [`MAX_FACT_OCTETS`](super::spool::MAX_FACT_OCTETS) bytes.
     pub text: String,
 }
 
 impl Reason {
-    /// A reason of a kind.
+    /// Creates a reason with this kind and text.
     #[must_use]
     pub fn new(kind: ReasonKind, text: impl Into<String>) -> Self {
         let text = text.into();
         Self { kind, text }
     }
 
-    /// Adds to the text.
+    /// Appends `more` to the reason's text, after a semicolon.
     #[must_use]
     pub fn and(mut self, more: impl fmt::Display) -> Self {
         self.text += &format!("; {more}");
@@ -139,7 +140,7 @@ impl fmt::Debug for Reason {
 impl Serialize for Reason {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.kind {
-            // A control character would be read as a kind.
+            // The kind `Other` is omitted, unless the text begins with a control character, which would be misread as a kind.
             ReasonKind::Other if !self.text.starts_with(char::is_control) => {
                 serializer.serialize_str(&self.text)
             }
@@ -152,12 +153,10 @@ impl<'de> Deserialize<'de> for Reason {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut text = String::deserialize(deserializer)?;
         let number = text.as_bytes().first().copied().unwrap_or_default();
-        let mut kinds = ReasonKind::ALL.iter();
-        let kind = kinds
-            .find(|kind| **kind as u8 == number)
-            .copied()
-            .unwrap_or_default();
-        // A later version may know more kinds.
+        let known_kind = ReasonKind::ALL.iter().find(|kind| **kind as u8 == number);
+        let kind = known_kind.copied().unwrap_or_default();
+
+        // The kind's character is removed even if the kind is unknown, because a later version may have written the record.
         if number < b' ' && !text.is_empty() {
             text.remove(0);
         }

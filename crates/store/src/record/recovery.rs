@@ -10,54 +10,56 @@ records! {
     DailyCount: "count of recovery links",
 }
 
-/// The protocol in the trail of a message that has a link. Archives and webhooks never get the text of such a message, because
-/// their readers may have fewer rights than the account. Its Message-ID begins with this word, so that no connected
-/// account brings the message back.
+/// The protocol name recorded in the history of a message that carries a recovery link. Archives and webhooks never get the text
+/// of such a message, because their readers may have fewer rights than the account. The message's Message-ID begins with this
+/// name, so that no connected account fetches the message back.
 pub const LINK_PROTOCOL: &str = "recovery-link";
 
-/// How the owner of an account gets a new password.
+/// The recovery address and links with which the owner of an account resets a forgotten password.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Where reset links go.
+    /// The confirmed recovery address, to which reset links are mailed.
     pub confirmed: Option<RecoveryAddress>,
-    /// Replaces the confirmed address when its link is used.
+    /// A new recovery address, which replaces the confirmed address when its confirmation link is used.
     pub pending: Option<PendingAddress>,
-    /// Several links work at a time, so that a stranger's request does not end the owner's link.
+    /// The valid reset links. Several work at a time, so that a stranger's request does not invalidate the owner's link.
     pub reset_links: Vec<MailedLink>,
-    /// Outlasts the addresses, so that removing one does not lift the limit.
+    /// Today's count of mailed confirmation links. The count outlasts the addresses, so that removing an address does not lift
+    /// the limit.
     pub confirmations: DailyCount,
-    /// The reset links that were mailed.
+    /// Today's count of mailed reset links.
     pub resets: DailyCount,
 }
 
-/// An address on another server.
+/// A recovery address, which is on another server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryAddress {
-    /// As it was typed.
+    /// The address as it was entered.
     pub address: EmailAddress,
-    /// The account's role when the address was set. Whoever set the address may lack the rights of a later role.
+    /// The account's role when the recovery address was set. It is recorded because whoever set the address may lack the rights
+    /// of a role that the account gets later.
     pub role: Option<Grant>,
-    /// Whose session or token has set the address, so that `account secure` of an administrator finds it.
+    /// The account whose session or token has set the address, so that `account secure` of an administrator finds the address.
     pub set_by: Option<AccountId>,
 }
 
-/// An address whose reader has not confirmed it yet.
+/// A recovery address that is not confirmed yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingAddress {
-    /// Where the link went.
+    /// The address to which the confirmation link was mailed.
     pub to: RecoveryAddress,
-    /// Confirms the address.
+    /// The link that confirms the address.
     pub link: MailedLink,
 }
 
-/// A link that works once.
+/// A confirmation or reset link, which works once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailedLink {
     /// The hash of the link's code, which is long and random.
     pub hash: [u8; 32],
-    /// A digest of the password's hash at that time. Any new password ends the link.
+    /// A digest of the account's password hash when the link was mailed. Any new password invalidates the link.
     pub password: [u8; 32],
-    /// When the link ends.
+    /// When the link expires.
     pub expires: Timestamp,
 }
 
@@ -69,7 +71,7 @@ pub struct DailyCount {
 }
 
 impl DailyCount {
-    /// The count with one more, or `None` if today's limit is reached.
+    /// Returns the count increased by one, or `None` if today's `limit` is reached.
     #[must_use]
     pub fn incremented(self, now: Timestamp, limit: u32) -> Option<Self> {
         let day = Day::of(now);

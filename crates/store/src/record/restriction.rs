@@ -1,8 +1,8 @@
-//! What restricted app passwords and tokens may do, and when app passwords were last used.
+//! The rights of restricted app passwords and tokens, and when app passwords were last used.
 //!
-//! The record of a restricted credential grants nothing by itself: an app password has an empty list of protocols, and a token has
-//! only [`RESTRICTED_SCOPE`]. Its rights stand here, and are committed in the same batch. So a build that does not know this
-//! module, or a node that cannot read the record, refuses the credential.
+//! The record of a restricted credential grants nothing by itself: an app password has an empty list of protocols, and a token
+//! has only [`RESTRICTED_SCOPE`]. The credential's rights are in a record of this module, which is committed in the same batch.
+//! So a build that does not know this module, or a node that cannot read the record, refuses the credential.
 
 use message::{EmailAddress, MailboxId, Timestamp, mailbox::Rights};
 use serde::{Deserialize, Serialize};
@@ -15,10 +15,10 @@ use super::{
     records,
 };
 
-/// The format level of a cluster whose nodes all know the records of this module.
+/// The cluster format level from which all nodes know the records of this module.
 pub const RESTRICTIONS_FORMAT_LEVEL: u32 = 14;
 
-/// The only scope in the record of a restricted token. No route has it.
+/// The only scope in the record of a restricted token. No API route accepts this scope.
 pub const RESTRICTED_SCOPE: &str = "restricted";
 
 records! {
@@ -26,37 +26,38 @@ records! {
     AppPasswordUses: "last uses of app passwords",
 }
 
-/// The restricted credentials of one account. Those that were removed stay until the next one is added.
+/// The restricted credentials of one account. Removed credentials stay listed until the next credential is added.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestrictedCredentials(pub Vec<RestrictedCredential>);
 
-/// An app password or a token with its restriction. It is never changed.
+/// An app password or a token with its restriction. The entry is never changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestrictedCredential {
-    /// The app password or the token.
+    /// Identifies the app password or the token.
     pub source: CredentialSource,
     /// The protocols to which an app password logs in. Empty for a token.
     pub protocols: Vec<Protocol>,
-    /// What it may do there.
+    /// The rights that the credential has.
     pub restriction: Restriction,
 }
 
-/// All that a restricted credential may do, if its account may do that too. The default allows nothing.
+/// All that a restricted credential may do, provided that its account may do that too. The default allows nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restriction {
-    /// Whether it reads every folder, including later ones and those that others share with the account.
+    /// Whether the credential may read every folder, including folders that are created later or shared with the account.
     pub reads_all_folders: bool,
-    /// Its rights to single folders. They are ids, so a rename changes nothing, and a new folder with an old name is not opened.
+    /// The credential's rights to single folders. Folders are named by id, so a rename changes nothing, and a new folder with an
+    /// old name is not accessible.
     pub folders: Vec<(MailboxId, Rights)>,
-    /// The folder to which it adds drafts. This alone does not let it read that folder.
+    /// The folder to which the credential may add drafts. This alone gives no right to read that folder.
     pub drafts: Option<MailboxId>,
-    /// The addresses from which it sends.
+    /// The addresses from which the credential may send.
     pub senders: Vec<EmailAddress>,
-    /// Its highest access to calendars, task lists and notes.
+    /// The credential's highest access level for calendars, task lists and notes.
     pub calendars: Option<AccessLevel>,
-    /// Its highest access to address books.
+    /// The credential's highest access level for address books.
     pub contacts: Option<AccessLevel>,
-    /// A token with any of these scopes opens the MCP endpoint, and nothing else.
+    /// The groups of MCP tools that a token may use. A token with any of these scopes works only at the MCP endpoint.
     pub mcp: Vec<McpScope>,
 }
 
@@ -76,7 +77,7 @@ pub enum McpScope {
 }
 
 impl McpScope {
-    /// Its name in requests and answers.
+    /// Returns the scope's name in requests and answers.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -89,6 +90,7 @@ impl McpScope {
     }
 }
 
-/// The last login with each app password of an account, by the fingerprint of its hash. A password's time is written once an hour.
+/// The last login with each app password of an account, by the fingerprint of the password's hash. Each time is written at most
+/// once an hour.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppPasswordUses(pub Vec<(Fingerprint, Timestamp)>);

@@ -1,7 +1,8 @@
 //! How long a tenant keeps mail: its policy, its legal holds, its archive, and the erasures of its accounts.
 //!
-//! The commands that delete accounts, tenants and archived mail read the holds, so that no caller can forget them.
-//! `Expunge` does not, because users may delete their mail; the sweeper checks holds when it reads.
+//! The commands that delete accounts, tenants and archived mail check the legal holds themselves, so that no caller can forget
+//! the check. `Expunge` does not, because users may delete their mail; the sweeper checks the holds before it proposes
+//! deletions.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{mailbox::Mailbox, records, state::Usage};
 use crate::record::Record;
 
-/// The name in [`RetentionPolicy::folders`] for all folders that have no other retention.
+/// The key in [`RetentionPolicy::folders`] that stands for all folders without a retention of their own.
 pub const OTHER_FOLDERS: &str = "*";
 
 records! {
@@ -25,52 +26,55 @@ records! {
     AccountErasure: "erasure of an account",
 }
 
-/// What a tenant keeps, and for how long.
+/// A tenant's retention policy: which mail is kept, and for how long.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetentionPolicy {
-    /// How long messages stay in folders, by name. Zero is for ever.
+    /// How long messages stay in folders, by folder name. Zero means forever.
     pub folders: BTreeMap<String, Duration>,
     /// Whether new mail enters the internal archive.
     pub is_archiving: bool,
-    /// How long it stays there. It still applies when archiving has stopped.
+    /// How long mail stays in the internal archive. This limit still applies after archiving was turned off.
     pub archive: Option<Duration>,
-    /// The address of an external archive.
+    /// The address of an external archive, which gets a copy of each message.
     pub copy_to: Option<EmailAddress>,
 }
 
 impl RetentionPolicy {
-    /// The retention for the name of a mailbox, else for its special use, else for the nearest folder above it.
+    /// Returns the retention for the name of a mailbox, or else for its special use, or else for the nearest parent folder.
     #[must_use]
     pub fn of_mailbox(&self, mailbox: &Mailbox) -> Option<Duration> {
         let name = mailbox.name.as_str();
-        // A client must not make the INBOX expire by calling it Trash.
+        // The special use of the INBOX is ignored, so that a client cannot make the INBOX expire by marking it as Trash.
         let special_use = mailbox.special_use.filter(|_| !mailbox.name.is_inbox());
-        let special_use = special_use.map(|it| format!("{it:?}"));
+        let special_use = special_use.map(|special_use| format!("{special_use:?}"));
+
         let parents = name.rmatch_indices(super::mailbox::SEPARATOR);
-        // Clients delete a folder by moving it into Trash, and its messages keep their age.
-        let parents = parents.filter_map(|(end, _)| name.get(..end).filter(|it| *it != "Trash"));
+        // Subfolders do not inherit the retention of Trash. Clients delete a folder by moving it into Trash, and its messages
+        // keep their age, so they would expire at once.
+        let parents = parents.filter_map(|(end, _)| name.get(..end).filter(|parent| *parent != "Trash"));
+
         let mut names = [name].into_iter().chain(special_use.as_deref()).chain(parents);
         names.find_map(|name| self.folders.get(name)).copied()
     }
 }
 
-/// The legal holds of a tenant. They are one record, because commands read no ranges.
+/// The legal holds of a tenant. They are one record, because commands cannot read ranges of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LegalHolds(pub Vec<LegalHold>);
 
-/// Stops expiry and erasure.
+/// A legal hold, which stops the expiry and erasure of mail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LegalHold {
     /// The name of the case, which several holds may have.
     pub name: String,
-    /// The account, with its address at that time; none for the whole tenant.
+    /// The held account, with its address when the hold was added; `None` for a hold on the whole tenant.
     pub account: Option<(AccountId, EmailAddress)>,
-    /// When it was added.
+    /// When the hold was added.
     pub since: Timestamp,
 }
 
 impl LegalHolds {
-    /// A hold on one of these accounts, or on the whole tenant.
+    /// Finds a hold that applies to one of these accounts, or to the whole tenant.
     #[must_use]
     pub fn on(&self, accounts: &[AccountId]) -> Option<&LegalHold> {
         let applies = |hold: &&LegalHold| hold.account.as_ref().is_none_or(|(id, _)| accounts.contains(id));
@@ -81,24 +85,24 @@ impl LegalHolds {
 /// A message in the internal archive: its envelope, and a reference to its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchivedMessage {
-    /// When it was accepted.
+    /// When the message was accepted.
     pub at: Timestamp,
     /// The envelope sender.
     pub from: ReversePath,
-    /// The recipients as the sender has named them, and those to which aliases have led.
+    /// The recipients as the sender has named them, and the addresses to which aliases were resolved.
     pub to: Vec<EmailAddress>,
-    /// The accounts that have sent or received it.
+    /// The accounts that have sent or received the message.
     pub accounts: Vec<AccountId>,
-    /// Its data.
+    /// The blob with the message's data.
     pub blob: BlobId,
-    /// Octets of its data.
+    /// Size in bytes of the message's data.
     pub octets: u64,
 }
 
-/// A copy on its way to an external archive.
+/// The route of a message's copy to an external archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchiveRoute {
-    /// The domain to whose servers it goes.
+    /// The domain of the external archive, to whose mail servers the copy is delivered.
     pub domain: DomainName,
     /// Header fields with the envelope, which precede the message.
     pub fields: String,
@@ -109,14 +113,14 @@ pub struct ArchiveRoute {
 pub struct AccountErasure {
     /// The address of the account.
     pub address: EmailAddress,
-    /// When it was requested.
+    /// When the erasure was requested.
     pub requested: Timestamp,
-    /// When nothing was left to remove.
+    /// When the erasure was finished; `None` while data remains.
     pub finished: Option<Timestamp>,
-    /// What the account stored.
+    /// The size and number of the messages that the account stored.
     pub usage: Usage,
-    /// Its mailboxes.
+    /// How many mailboxes the account had.
     pub mailboxes: u32,
-    /// Some aliases that lead to its address.
+    /// Some of the aliases that point to the account's address.
     pub aliases: Vec<EmailAddress>,
 }

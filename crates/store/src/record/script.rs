@@ -7,29 +7,29 @@ use serde::{Deserialize, Serialize};
 
 use super::empty_at_end;
 
-/// Scripts of an account.
+/// The most Sieve scripts that an account may have.
 pub const MAX_SCRIPTS: usize = 32;
-/// Octets of a script, also of the one that is made of the rules.
+/// Maximum size in bytes of a Sieve script, including the script that is generated from the mail rules.
 pub const MAX_SCRIPT_OCTETS: usize = 256 << 10;
-/// Octets of the name of a script: 128 characters. RFC 5804 §1.6
+/// Maximum size in bytes of a script's name, enough for 128 characters. RFC 5804 §1.6
 pub const MAX_NAME_OCTETS: usize = 512;
-/// Rules of an account.
+/// The most mail rules that an account may have.
 pub const MAX_RULES: usize = 200;
 
 /// The names of the scripts of an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptList {
-    /// All names.
+    /// The names of all the account's scripts.
     pub names: BTreeSet<String>,
-    /// The one of them that runs at delivery.
+    /// The name of the active script, which runs at delivery.
     pub active: Option<String>,
-    /// The ids that are not the checksum of the name.
+    /// The ids of those scripts whose id is not the default, the CRC-32 of the name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "empty_at_end")]
     ids: BTreeMap<String, u32>,
 }
 
 impl ScriptList {
-    /// The id of a script, which stays the same when it is renamed. RFC 9661 §2.1
+    /// Returns the id of a script, which stays the same when the script is renamed. RFC 9661 §2.1
     #[must_use]
     pub fn id(&self, name: &str) -> u32 {
         self.ids
@@ -38,7 +38,7 @@ impl ScriptList {
             .unwrap_or_else(|| crc32fast::hash(name.as_bytes()))
     }
 
-    /// Adds a name with this id, or with the next that is free.
+    /// Adds a script name with this id, or with the next free id if this id is taken.
     pub(crate) fn add(&mut self, name: &str, mut id: u32) {
         while self.names.iter().any(|other| self.id(other) == id) {
             id = id.wrapping_add(1);
@@ -59,26 +59,27 @@ impl ScriptList {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptSource(pub String);
 
-/// The rules of an account. They run before its active script.
+/// The mail rules of an account. They run before the account's active Sieve script.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailRules {
-    /// The first one that matches decides.
+    /// The filter rules in order. The first rule that matches decides.
     pub rules: Vec<MailRule>,
-    /// The automatic reply.
+    /// The automatic reply (out of office), if it is turned on.
     pub vacation: Option<VacationReply>,
-    /// Both as a Sieve script.
+    /// The rules and the automatic reply, translated into a Sieve script.
     pub source: String,
-    /// A reply that is kept while it is turned off. RFC 8621 §8
+    /// An automatic reply that is kept while it is turned off. RFC 8621 §8
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "empty_at_end")]
     pub disabled_vacation: Option<VacationReply>,
 }
 
 impl MailRules {
-    /// The [annotation](Self::annotation) with the rules that are searches.
+    /// The name of the [annotation](Self::annotation) that holds the rules defined by a search.
     pub const SEARCH_RULES: &str = "search-rules";
 
-    /// What the record has no field for is a comment `# NAME VALUE` at the top of the script. So the record stays readable for
-    /// every version that shares a store or a cluster. Later lines do not count: they may be the text of a reply.
+    /// Returns the name and value of each annotation. Data that the record has no field for is stored as a comment `# NAME
+    /// VALUE` at the top of the script, so that the record stays readable for every version that shares a store or a cluster.
+    /// Comments further down do not count, because they may be the text of a reply.
     pub fn annotations(&self) -> impl Iterator<Item = (&str, &str)> {
         let lines = self.source.lines();
         lines.map_while(|line| line.strip_prefix("# ")?.split_once(' '))
@@ -91,7 +92,7 @@ impl MailRules {
         found.map(|(_, value)| value)
     }
 
-    /// Whether there is nothing to store.
+    /// Whether there are no rules and no automatic reply, so that the record need not be stored.
     pub(crate) fn is_empty(&self) -> bool {
         self.rules.is_empty()
             && self.vacation.is_none()
@@ -100,77 +101,84 @@ impl MailRules {
     }
 }
 
-/// Where certain messages go.
+/// A filter rule: a condition on one field of a message, and an action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailRule {
-    /// Stays the same when other rules are added or deleted.
+    /// The rule's id, which stays the same when other rules are added or deleted.
     pub id: u32,
-    /// What is compared.
+    /// The part of the message that is compared with `value`.
     pub field: RuleField,
-    /// What it is compared with.
+    /// The address, domain or text that `field` must match.
     pub value: String,
-    /// Where the message goes.
+    /// What is done with a matching message.
     pub action: RuleAction,
 }
 
-/// What a rule compares.
+/// The part of a message that a mail rule compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RuleField {
     /// The address in From, or its domain.
     From,
     /// The addresses in To and Cc, or their domains.
     To,
-    /// A part of the subject.
+    /// The rule's value must be a part of the subject.
     Subject,
-    /// A part of List-Id.
+    /// The rule's value must be a part of the List-Id header field.
     List,
-    /// Nothing: all messages match but junk.
+    /// No field is compared: all messages match except junk.
     NotJunk,
 }
 
-/// Where a rule puts a message.
+/// What a mail rule does with a matching message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RuleAction {
-    /// Into Junk.
+    /// Files the message into Junk.
     Junk,
-    /// Into the INBOX, also if it looks like junk.
+    /// Files the message into the INBOX, even if it looks like junk.
     NeverJunk,
-    /// Into the mailbox with this name.
+    /// Files the message into the mailbox with this name.
     Folder(String),
-    /// To another address.
+    /// Forwards the message to another address.
     Forward {
-        /// That address.
+        /// The address to which the message is forwarded.
         to: String,
-        /// Whether the account gets the message, too. The next rules then decide where.
+        /// Whether the account also keeps the message. The following rules then decide into which mailbox it goes.
         keep: bool,
     },
 }
 
-/// An automatic reply.
+/// An automatic reply (out of office).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VacationReply {
-    /// Its subject, if it is not made of that of the message.
+    /// The subject of the reply. With `None`, it is derived from the subject of the incoming message.
     pub subject: Option<String>,
-    /// Its text.
+    /// The body text of the reply.
     pub text: String,
-    /// The first day on which it is sent, such as `2027-07-01`, or a time in UTC, such as `2027-07-01T08:00:00Z`.
+    /// The first day on which the reply is sent, such as `2027-07-01`, or a time in UTC, such as `2027-07-01T08:00:00Z`.
     pub first_day: Option<String>,
-    /// The last day, or the time from which it is not sent any more.
+    /// The last day on which the reply is sent, or the time in UTC from which it is no longer sent.
     pub last_day: Option<String>,
-    /// The offset of these days from UTC, such as `+0200`.
+    /// The offset from UTC in which `first_day` and `last_day` are meant, such as `+0200`.
     pub zone: String,
 }
 
 impl VacationReply {
-    /// When it begins and when it ends.
+    /// Returns the times at which the automatic reply begins and ends. `None` means no limit on that side.
     #[must_use]
     pub fn period(&self) -> [Option<Timestamp>; 2] {
+        [
+            self.parse_boundary(self.first_day.as_deref(), 0),
+            self.parse_boundary(self.last_day.as_deref(), 24 * 3600),
+        ]
+    }
+
+    /// Parses `first_day` or `last_day`. A date means `seconds` after its local midnight, and a time means exactly that time.
+    fn parse_boundary(&self, day: Option<&str>, seconds: u64) -> Option<Timestamp> {
+        let day = day?;
         let (hours, minutes) = self.zone.split_at_checked(3).unwrap_or_default();
-        [(&self.first_day, 0), (&self.last_day, 24 * 3600)].map(|(day, seconds)| {
-            let day = day.as_deref()?;
-            let midnight = Timestamp::parse_rfc3339(&format!("{day}T00:00:00{hours}:{minutes}"));
-            let end = midnight.map(|time| Timestamp::from_secs(time.as_secs() + seconds));
-            end.or_else(|| Timestamp::parse_rfc3339(day))
-        })
+        match Timestamp::parse_rfc3339(&format!("{day}T00:00:00{hours}:{minutes}")) {
+            Some(midnight) => Some(Timestamp::from_secs(midnight.as_secs() + seconds)),
+            None => Timestamp::parse_rfc3339(day),
+        }
     }
 }

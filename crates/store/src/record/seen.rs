@@ -1,6 +1,7 @@
-//! The `\Seen` of one reader in the mailboxes of a group.
+//! One reader's private `\Seen` flags in the mailboxes of a group.
 //!
-//! It is kept by the document id of a message, which stays the same when the message is moved to another of these mailboxes.
+//! The flags are stored by the document id of each message, which stays the same when the message moves to another mailbox of
+//! the group.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,8 @@ records! {
     OwnSeen: "messages that a reader has seen",
 }
 
-/// Where the `\Seen` of a reader replaces the stored flag. Messages that the reader has not touched have that flag.
+/// The messages for which a reader's private `\Seen` overrides the shared flag. Messages that the reader has not touched show
+/// the shared flag.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnSeen {
     seen: Runs,
@@ -24,7 +26,7 @@ pub struct OwnSeen {
 }
 
 impl OwnSeen {
-    /// The flags of a message for this reader.
+    /// Returns a message's flags as this reader sees them: `stored`, with the reader's private `\Seen` applied.
     #[must_use]
     pub fn flags(&self, document: DocumentId, stored: SystemFlags) -> SystemFlags {
         if self.seen.contains(document.get()) {
@@ -47,32 +49,32 @@ impl OwnSeen {
     }
 }
 
-/// A set of numbers: the last of each run by its first.
+/// A set of numbers, stored as runs of consecutive numbers. The map leads from the first number of each run to its last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Runs(BTreeMap<u32, u32>);
 
 impl Runs {
-    fn run_with(&self, number: u32) -> Option<(u32, u32)> {
+    fn find_run(&self, number: u32) -> Option<(u32, u32)> {
         let (&first, &last) = self.0.range(..=number).next_back()?;
         (number <= last).then_some((first, last))
     }
 
     fn contains(&self, number: u32) -> bool {
-        self.run_with(number).is_some()
+        self.find_run(number).is_some()
     }
 
     fn insert(&mut self, number: u32) {
         if self.contains(number) {
             return;
         }
-        let before = number.checked_sub(1).and_then(|previous| self.run_with(previous));
+        let before = number.checked_sub(1).and_then(|previous| self.find_run(previous));
         let after = number.checked_add(1).and_then(|next| self.0.remove(&next));
         self.0
             .insert(before.map_or(number, |(first, _)| first), after.unwrap_or(number));
     }
 
     fn remove(&mut self, number: u32) {
-        let Some((first, last)) = self.run_with(number) else {
+        let Some((first, last)) = self.find_run(number) else {
             return;
         };
         self.0.remove(&first);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::reason::Reason;
 
 /// How an attempt to deliver a message to a recipient ended. Reasons have at most
-/// [`MAX_FACT_OCTETS`](super::spool::MAX_FACT_OCTETS).
+/// [`MAX_FACT_OCTETS`](super::spool::MAX_FACT_OCTETS) bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Settlement {
     /// The message was delivered.
@@ -14,27 +14,27 @@ pub enum Settlement {
         /// The reply of the next server.
         reply: String,
     },
-    /// There will be another attempt.
+    /// The delivery will be retried.
     Deferred {
-        /// When.
+        /// When the next attempt is due.
         next_due: Timestamp,
-        /// The reason.
+        /// Why the delivery was deferred.
         why: Reason,
     },
-    /// The message cannot be delivered.
+    /// The message cannot be delivered, and there will be no retry.
     Bounced {
-        /// The reason.
+        /// Why the delivery has failed permanently.
         why: Reason,
     },
-    /// The recipient waits for an administrator.
+    /// The recipient is on hold, and waits for an administrator.
     Held {
-        /// The reason.
+        /// Why the recipient is held.
         why: Reason,
     },
 }
 
 impl Settlement {
-    /// The reply or the reason.
+    /// Returns the next server's reply for a delivery, or else the text of the reason.
     #[must_use]
     pub fn text(&self) -> &str {
         match self {

@@ -1,4 +1,4 @@
-//! Messages that are not delivered yet, and their recipients.
+//! The spool: messages that are not delivered yet, and their recipients.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -19,45 +19,48 @@ use super::{
     webhook::WebhookRoute,
 };
 
-/// Octets of the signatures of a message: two have less than 3000.
+/// Maximum total size in bytes of a message's DKIM signatures. Two signatures take less than 3000 bytes.
 pub const MAX_SIGNATURES_OCTETS: usize = 16 << 10;
-/// Octets of the header fields of a [`Screening`].
+/// Maximum size in bytes of the header fields of a [`Screening`].
 pub const MAX_SCREENING_OCTETS: usize = 16 << 10;
-/// Octets of a fact, a reply or a reason.
+/// Maximum size in bytes of a stored text about a message, such as a HELO name, an SMTP reply or a reason.
 pub const MAX_FACT_OCTETS: usize = 1024;
-/// How many verdicts are kept.
+/// The most entries in [`Arrival::verdicts`].
 pub const MAX_VERDICTS: usize = 16;
 /// How many recipients a message may have. RFC 5321 §4.5.3.1.8 asks for at least 100.
 pub const MAX_RECIPIENTS: usize = 1000;
-/// The due time of a message that waits for [`OutboxChange::Release`](crate::command::OutboxChange::Release): the year 9999.
+/// The due time of a scheduled message that waits for [`OutboxChange::Release`](crate::command::OutboxChange::Release): the year
+/// 9999.
 pub const ON_RELEASE: Timestamp = Timestamp::from_millis(253_370_764_800_000);
 
-/// A message in the spool. It is deleted with its last pending recipient.
+/// A message in the spool. The record is deleted with the message's last pending recipient.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpoolMessage {
     /// The envelope sender.
     pub reverse_path: ReversePath,
-    /// The BODY parameter of MAIL.
+    /// The BODY parameter of the SMTP command MAIL.
     pub body: BodyKind,
-    /// The id of its data, if that is not the message's: in stores of format 3 they were different.
+    /// The id of the message's blob, if it differs from the message's id. In stores of format 3 the two ids were different.
     pub other_blob: Option<BlobId>,
-    /// Octets of its data.
+    /// Size in bytes of the message's data.
     pub octets: u64,
-    /// When it came; the first step of its history says from where.
+    /// When the message arrived. The first step of its history says from where.
     pub arrived: Timestamp,
-    /// The account that submitted it: then the envelope sender is known to be true, and gets reports.
+    /// The account that submitted the message, if any. In that case the envelope sender is known to be genuine, and gets
+    /// delivery reports.
     pub login: Option<AccountId>,
-    /// Its place in the queue.
+    /// The message's priority in the queue.
     pub priority: Priority,
-    /// How many recipients it had; they are numbered from 0.
+    /// How many recipients the message has had in total; they are numbered from 0.
     pub recipients: u16,
-    /// How many of them are pending.
+    /// How many recipients are still in the spool.
     pub pending: u16,
-    /// The other parameters of MAIL, which are passed on to the next server.
+    /// The parameters of MAIL other than BODY, which are passed on to the next server.
     pub options: MailOptions,
-    /// DKIM-Signature fields, which are sent to other servers before the data. Empty for most mail that stays here.
+    /// DKIM-Signature fields, which are sent to other servers before the data. Empty for most mail that stays on this server.
     pub signatures: Bytes,
-    /// The result of the checks before it was accepted. It takes no octet if it is empty, so older records have none.
+    /// The result of the checks before the message was accepted. An empty result is not encoded, so older records without this
+    /// field stay readable.
     #[serde(
         skip_serializing_if = "Screening::is_empty",
         deserialize_with = "empty_at_end"
@@ -65,10 +68,10 @@ pub struct SpoolMessage {
     pub screening: Screening,
 }
 
-/// The result of the checks of a message before it was accepted. Reasons have at most [`MAX_FACT_OCTETS`].
+/// The result of the checks of a message before it was accepted. Reasons have at most [`MAX_FACT_OCTETS`] bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Screening {
-    /// Header fields that precede the data wherever it is delivered: at most [`MAX_SCREENING_OCTETS`].
+    /// Header fields that precede the message's data wherever it is delivered: at most [`MAX_SCREENING_OCTETS`] bytes.
     pub fields: Bytes,
     /// Whether SPF, DKIM and DMARC were evaluated.
     pub is_checked: bool,
@@ -76,9 +79,9 @@ pub struct Screening {
     pub is_sender_proven: bool,
     /// Whether DMARC has passed.
     pub is_author_proven: bool,
-    /// Why it belongs into Junk.
+    /// The reason for filing the message into Junk; `None` if it is not junk.
     pub junk: Option<String>,
-    /// Why all its recipients are held when it is accepted.
+    /// The reason for holding all recipients in quarantine when the message is accepted; `None` for no quarantine.
     pub quarantine: Option<String>,
 }
 
@@ -89,7 +92,7 @@ impl Screening {
 }
 
 impl SpoolMessage {
-    /// When it was due first: its sender may have held it back.
+    /// Returns when the message was first due. That is later than its arrival if the sender has asked to hold it back.
     #[must_use]
     pub fn first_due(&self) -> Timestamp {
         self.options
@@ -97,19 +100,19 @@ impl SpoolMessage {
             .map_or(self.arrived, |hold| hold.due(self.arrived))
     }
 
-    /// The data of the message, which has this id.
+    /// Returns the id of the message's blob. `message` is the id of this message, which is stored only in the record's key.
     #[must_use]
     pub fn blob(&self, message: MessageId) -> BlobId {
         self.other_blob.unwrap_or(message.id().into())
     }
 }
 
-/// When and from whom a message came. Strings are printable and have at most [`MAX_FACT_OCTETS`].
+/// When and from whom a message came. Strings are printable and have at most [`MAX_FACT_OCTETS`] bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arrival {
-    /// When.
+    /// When the message arrived.
     pub at: Timestamp,
-    /// The connection; none for a message that the server wrote itself.
+    /// The connection on which the message arrived; `None` for a message that the server wrote itself.
     pub connection: Option<ConnectionId>,
     /// The address of the client.
     pub peer: Option<SocketAddr>,
@@ -121,13 +124,13 @@ pub struct Arrival {
     pub tls: Option<String>,
     /// The account that had logged in.
     pub login: Option<AccountId>,
-    /// Results of checks, such as `spf=pass`, and the server's own marks: at most [`MAX_VERDICTS`]. Programs write and read marks
-    /// only through [`marks`](super::marks).
+    /// Results of checks, such as `spf=pass`, and the server's own marks: at most [`MAX_VERDICTS`] entries. Code writes and
+    /// reads marks only through [`marks`](super::marks).
     pub verdicts: Vec<String>,
 }
 
 impl Arrival {
-    /// An arrival of which only the time is known.
+    /// Creates an arrival of which only the time is known.
     #[must_use]
     pub const fn new(at: Timestamp) -> Self {
         Self {
@@ -149,48 +152,48 @@ impl Arrival {
 pub struct RecipientNumber(u16);
 
 impl RecipientNumber {
-    /// The recipient with this number.
+    /// Wraps the number of a recipient, counted from 0.
     #[must_use]
     pub const fn new(number: u16) -> Self {
         Self(number)
     }
 
-    /// The number.
+    /// Returns the recipient's number, counted from 0.
     #[must_use]
     pub const fn get(self) -> u16 {
         self.0
     }
 }
 
-/// A pending recipient.
+/// A recipient in the spool, to which the message is not delivered yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpoolRecipient {
-    /// The address.
+    /// The address to which the message is delivered.
     pub address: EmailAddress,
-    /// The path as the client wrote it, for reports.
+    /// The recipient's address as the client wrote it in RCPT, for delivery reports.
     pub original: String,
-    /// How the message gets there.
+    /// How the message gets to this recipient.
     pub route: Route,
-    /// What the recipient waits for.
+    /// Whether the recipient is scheduled for an attempt, or held.
     pub state: RecipientState,
     /// How many attempts have failed.
     pub attempts: u32,
     /// The last failed attempt.
     pub last: Option<Attempt>,
-    /// The parameters of RCPT.
+    /// The parameters of the SMTP command RCPT, such as NOTIFY.
     pub options: RecipientOptions,
     /// Whether the sender was told that the message is delayed.
     pub warned: bool,
 }
 
 impl SpoolRecipient {
-    /// Whether it is due [`ON_RELEASE`], so that the queue cannot have taken it.
+    /// Whether the recipient is due at [`ON_RELEASE`], so that the queue cannot have started to deliver to it.
     #[must_use]
     pub fn awaits_release(&self) -> bool {
         self.state == RecipientState::Due(ON_RELEASE)
     }
 
-    /// Whether it is in quarantine.
+    /// Whether the recipient is held in quarantine.
     #[must_use]
     pub fn is_quarantined(&self) -> bool {
         matches!(&self.state, RecipientState::Held { why, .. } if why.kind == ReasonKind::Quarantined)
@@ -206,31 +209,31 @@ pub enum Route {
     Remote(DomainName),
     /// The message is discarded: for measuring how fast mail is accepted.
     Discard,
-    /// Into the spool of another tenant of this server, where its address is resolved.
+    /// Into the spool of another tenant of this server, where the recipient's address is resolved.
     Tenant(TenantId),
-    /// To the mail exchangers of this domain, with another return path than the message has: an SRS address for forwarded mail,
-    /// so that SPF passes, or one that names the recipient (VERP).
+    /// To the mail exchangers of this domain, with a return path other than the message's own: an SRS address for forwarded
+    /// mail, so that SPF passes, or an address that names the recipient (VERP).
     Forward {
-        /// The domain.
+        /// The domain to whose mail exchangers the message is delivered.
         domain: DomainName,
-        /// The return path.
+        /// The envelope sender to use in place of the message's own.
         return_path: EmailAddress,
     },
-    /// Not the message, but an event goes to a webhook.
+    /// The recipient is a webhook, which gets an event instead of the message.
     Webhook(Box<WebhookRoute>),
-    /// To the mailing list of the address: a post, a bounce or a request to unsubscribe.
+    /// To the mailing list that has the recipient's address: a post, a bounce or a request to unsubscribe.
     List,
-    /// To the members of the mailing list of the address: a post that the list has taken.
+    /// To the members of the mailing list that has the recipient's address: a post that the list has accepted.
     Members {
-        /// The number of the last member that has its copy.
+        /// The number of the last member who has got a copy, after whom distribution continues.
         after: Option<u64>,
     },
-    /// To an external archive, with the envelope in header fields and the return path `<>`. It is never given up.
+    /// To an external archive, with the envelope in header fields and the return path `<>`. The delivery is retried forever.
     Archive(Box<ArchiveRoute>),
 }
 
 impl Route {
-    /// The domain on other servers to which the message goes, or the queue of the webhook.
+    /// Returns the remote domain to which the message goes, or the pseudo-domain that names a webhook's queue.
     #[must_use]
     pub const fn remote_domain(&self) -> Option<&DomainName> {
         match self {
@@ -241,7 +244,7 @@ impl Route {
         }
     }
 
-    /// The queue of the recipient.
+    /// Returns the delivery queue that serves this route.
     #[must_use]
     pub fn destination(&self) -> Destination {
         match self {
@@ -255,17 +258,17 @@ impl Route {
     }
 }
 
-/// A queue.
+/// A delivery queue: the local queue, or the queue for one remote domain.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Destination {
-    /// Mailboxes and other tenants of this server.
+    /// The queue for mailboxes and other tenants of this server.
     Local,
-    /// Another domain.
+    /// The queue for this remote domain.
     Remote(DomainName),
 }
 
 impl Destination {
-    /// The domain; empty for the local queue.
+    /// Returns the remote domain's name; empty for the local queue.
     #[must_use]
     pub fn as_str(&self) -> &str {
         match self {
@@ -286,12 +289,12 @@ impl Destination {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum Priority {
-    /// Before all others.
+    /// Delivered before all other messages.
     High = 0,
-    /// In the order of their arrival.
+    /// Delivered in the order of arrival.
     #[default]
     Normal = 1,
-    /// When no others are due.
+    /// Delivered only when no other messages are due.
     Low = 2,
 }
 
@@ -304,16 +307,16 @@ impl Priority {
     }
 }
 
-/// What a pending recipient waits for.
+/// Whether a pending recipient is scheduled for delivery or held.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecipientState {
-    /// The time of its next attempt.
+    /// The recipient's next delivery attempt is due at this time.
     Due(Timestamp),
-    /// An administrator.
+    /// The recipient is on hold, and waits for an administrator.
     Held {
-        /// Since when.
+        /// When the recipient was put on hold.
         since: Timestamp,
-        /// The reason.
+        /// Why the recipient is held.
         why: Reason,
     },
 }
@@ -321,89 +324,89 @@ pub enum RecipientState {
 /// A failed attempt to deliver a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// When it ended.
+    /// When the attempt ended.
     pub at: Timestamp,
-    /// The reason.
+    /// Why the attempt failed.
     pub why: Reason,
 }
 
-/// An entry of the due index; its key has all the data.
+/// An entry of the due index. The value is empty, because the key has all the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Due;
 
-/// No connections are made to the servers of a domain for a while. Its recipients stay due.
+/// A backoff for a remote domain: no connections are made to its servers for a while. The domain's recipients stay due.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pause {
-    /// When the first of these attempts failed.
+    /// When the first of the consecutive connection failures happened.
     pub since: Timestamp,
-    /// When the next one is made.
+    /// When the next connection is attempted.
     pub until: Timestamp,
-    /// What happened.
+    /// The failure that caused the pause.
     pub why: Reason,
     /// How many attempts have failed in a row.
     pub failures: u32,
 }
 
 impl Pause {
-    /// No pause is planned for longer: the longest wait in `queue.retry` is a day, and waits vary by a tenth.
-    const LONGEST: Duration = Duration::from_hours(27);
+    /// The longest pause that is ever planned: the longest wait in `queue.retry` is a day, and jitter adds up to a tenth.
+    const MAX_DURATION: Duration = Duration::from_hours(27);
 
-    /// Whether it is over later than now. One that was written while the clock was ahead does not count.
+    /// Whether the pause is in force at `now`. A pause that was written while the clock was ahead does not count.
     #[must_use]
     pub fn holds(&self, now: Timestamp) -> bool {
-        self.since <= now && now < self.until && self.until <= now + Self::LONGEST
+        self.since <= now && now < self.until && self.until <= now + Self::MAX_DURATION
     }
 }
 
-/// A message as it enters the spool.
+/// A message that is entering the spool, with its envelope and recipients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spooled {
     /// The message's tenant.
     pub tenant: TenantId,
-    /// A new id.
+    /// The id for the message, which must be unused.
     pub message: MessageId,
     /// The envelope sender.
     pub reverse_path: ReversePath,
-    /// The BODY parameter of MAIL.
+    /// The BODY parameter of the SMTP command MAIL.
     pub body: BodyKind,
     /// The message's data.
     pub blob: BlobRef,
-    /// When and from whom it came.
+    /// When and from whom the message came.
     pub arrival: Arrival,
-    /// Its place in the queue.
+    /// The message's priority in the queue.
     pub priority: Priority,
-    /// When its delivery may begin.
+    /// When the message's delivery may begin.
     pub due: Timestamp,
-    /// The other parameters of MAIL.
+    /// The parameters of MAIL other than BODY.
     pub options: MailOptions,
-    /// DKIM-Signature fields, which are sent to other servers before the data: at most [`MAX_SIGNATURES_OCTETS`].
+    /// DKIM-Signature fields, which are sent to other servers before the data: at most [`MAX_SIGNATURES_OCTETS`] bytes.
     pub signatures: Bytes,
-    /// The result of its checks.
+    /// The result of the checks before the message was accepted.
     pub screening: Screening,
     /// 1 to [`MAX_RECIPIENTS`] recipients, numbered from 0 in this order.
     pub recipients: Vec<Addressee>,
 }
 
-/// A recipient of a message that is accepted.
+/// A recipient of a message that is entering the spool.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addressee {
-    /// The address.
+    /// The address to which the message is delivered.
     pub address: EmailAddress,
-    /// The path as the client wrote it.
+    /// The recipient's address as the client wrote it in RCPT.
     pub original: String,
-    /// How the message gets there.
+    /// How the message gets to this recipient.
     pub route: Route,
-    /// The parameters of RCPT.
+    /// The parameters of the SMTP command RCPT, such as NOTIFY.
     pub options: RecipientOptions,
 }
 
-/// A recipient and its message.
+/// A pending recipient together with its message: all that a delivery attempt needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpoolView {
-    /// The message.
+    /// The spool record of the message.
     pub message: SpoolMessage,
     /// The message's data.
     pub blob: BlobRef,
-    /// The recipient.
+    /// The spool record of the recipient.
     pub recipient: SpoolRecipient,
 }

@@ -3,23 +3,23 @@
 use message::mailbox::{DocumentId, ModSeq, UidValidity};
 use serde::{Deserialize, Serialize};
 
-/// What a mailbox, an account or a tenant stores. A message in two mailboxes counts twice.
+/// The amount of mail that a mailbox, an account or a tenant stores. A message in two mailboxes counts twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// Octets of all messages as clients read them.
+    /// Size in bytes of all messages as clients read them.
     pub octets: u64,
-    /// How many messages.
+    /// The number of messages.
     pub messages: u64,
 }
 
 impl Usage {
-    /// One message.
+    /// Returns the usage of one message of this size in bytes.
     #[must_use]
     pub const fn of_message(octets: u64) -> Self {
         Self { octets, messages: 1 }
     }
 
-    /// The sum.
+    /// Adds two usages, saturating at the maximum.
     #[must_use]
     pub const fn plus(self, more: Self) -> Self {
         Self {
@@ -28,7 +28,7 @@ impl Usage {
         }
     }
 
-    /// The difference.
+    /// Subtracts a usage, saturating at zero.
     #[must_use]
     pub const fn minus(self, less: Self) -> Self {
         Self {
@@ -38,12 +38,12 @@ impl Usage {
     }
 }
 
-/// A quota; what is absent is unlimited.
+/// A storage quota. A limit of `None` means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// Octets of all messages.
+    /// The maximum total size of all messages, in bytes.
     pub octets: Option<u64>,
-    /// How many messages.
+    /// The maximum number of messages.
     pub messages: Option<u64>,
 }
 
@@ -59,15 +59,15 @@ impl Limits {
 /// Usage, limits and counters of a tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantState {
-    /// The sum over its accounts.
+    /// The sum of the usage of the tenant's accounts.
     pub usage: Usage,
-    /// Its quota.
+    /// The tenant's storage quota.
     pub limits: Limits,
-    /// How many accounts it may have; unlimited if absent.
+    /// How many accounts the tenant may have; unlimited if absent.
     pub max_accounts: Option<u32>,
-    /// How many accounts it has.
+    /// How many accounts the tenant has.
     pub accounts: u32,
-    /// How many domains it has.
+    /// How many domains the tenant has.
     pub domains: u32,
     /// New accounts start at this UIDVALIDITY or above, so that clients never confuse the mailboxes of an
     /// account that was deleted and created again.
@@ -77,19 +77,19 @@ pub struct TenantState {
 /// Usage, limits and counters of an account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountState {
-    /// The sum over its mailboxes.
+    /// The sum of the usage of the account's mailboxes and collections.
     pub usage: Usage,
-    /// Its quota.
+    /// The account's storage quota.
     pub limits: Limits,
-    /// The MODSEQ of its newest change. One counter for all mailboxes is enough for RFC 7162 §3.1, and is the
-    /// state that JMAP needs.
+    /// The MODSEQ of the account's newest change. One counter for all mailboxes is enough for RFC 7162 §3.1, and is the state
+    /// that JMAP needs.
     pub modseq: ModSeq,
-    /// The UIDVALIDITY of its next mailbox.
+    /// The UIDVALIDITY of the account's next mailbox.
     pub next_uid_validity: UidValidity,
     /// The MODSEQ at which a mailbox was last created, renamed or deleted.
     pub list_modseq: ModSeq,
-    /// How many mailboxes it has.
+    /// How many mailboxes the account has.
     pub mailboxes: u32,
-    /// The number of its next message in the search index.
+    /// The document id that the account's next new message gets in the search index.
     pub next_document: DocumentId,
 }

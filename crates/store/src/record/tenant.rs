@@ -1,4 +1,4 @@
-//! Tier, status and daily usage of tenants, and what their domains have besides mail.
+//! The tier, status and daily usage of tenants, and their pending domains and branding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,29 +8,29 @@ use serde::{Deserialize, Serialize};
 
 use super::state::{Limits, TenantState, Usage};
 
-/// What a tenant may do. Without this record it is active and has no tier.
+/// A tenant's limits, features and status. A tenant without this record is active and has no tier.
 ///
 /// The values of the tier are copied here, because commands cannot read the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantPlan {
-    /// The name of its tier.
+    /// The name of the tenant's tier.
     pub tier: Option<String>,
-    /// Its limits. Accounts and storage are enforced by those in its [`TenantState`].
+    /// The tenant's limits. The limits on accounts and storage are enforced through their copies in [`TenantState`].
     pub limits: BTreeMap<Resource, u64>,
-    /// The limits that do not follow the tier.
+    /// The limits that were set individually, and so do not follow the tier.
     pub adjusted: BTreeSet<Resource>,
-    /// Its features; `None` for all.
+    /// The features that the tenant may use; `None` for all.
     pub features: Option<BTreeSet<String>>,
-    /// Whether the features do not follow the tier.
+    /// Whether the features were set individually, and so do not follow the tier.
     pub has_adjusted_features: bool,
-    /// Its status while it is not deleted.
+    /// The tenant's status, which applies as long as the tenant is not deleted.
     pub standing: Status,
-    /// When it was deleted.
+    /// When the tenant was deleted.
     pub deleted: Option<Timestamp>,
 }
 
 impl TenantPlan {
-    /// The plan of a tenant without this record, which may have a quota.
+    /// Derives a plan from the quota in a tenant's state, for a tenant that has no stored plan.
     #[must_use]
     pub fn of_state(state: &TenantState) -> Self {
         let mut plan = Self::default();
@@ -41,7 +41,7 @@ impl TenantPlan {
         plan
     }
 
-    /// The status.
+    /// Returns the tenant's effective status: `Deleted` if it was deleted, or else `standing`.
     #[must_use]
     pub fn status(&self) -> Status {
         self.deleted.map_or(self.standing, |_| Status::Deleted)
@@ -53,23 +53,25 @@ impl TenantPlan {
         self.features.as_ref().is_none_or(|all| all.contains(feature))
     }
 
-    /// A limit, if there is one.
+    /// Returns the tenant's limit for a resource; `None` if it is unlimited.
     #[must_use]
     pub fn limit(&self, resource: Resource) -> Option<u64> {
         self.limits.get(&resource).copied()
     }
 
-    /// Sets or removes a limit.
+    /// Sets the tenant's limit for a resource. `None` removes the limit.
     pub fn set_limit(&mut self, resource: Resource, limit: Option<u64>) {
-        self.limits.remove(&resource);
-        self.limits.extend(limit.map(|limit| (resource, limit)));
+        match limit {
+            Some(limit) => self.limits.insert(resource, limit),
+            None => self.limits.remove(&resource),
+        };
     }
 }
 
 /// The status of a tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Status {
-    /// Everything works.
+    /// The tenant can use everything in its plan.
     #[default]
     Active,
     /// Mail is received and can be read; nothing can be sent or added.
@@ -84,7 +86,7 @@ pub enum Status {
 }
 
 impl Status {
-    /// Its name.
+    /// Returns the status's name in lower case.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -108,25 +110,25 @@ impl Status {
     }
 }
 
-/// What can be limited for a tenant.
+/// A resource that a tenant's plan can limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Resource {
-    /// Accounts.
+    /// The number of accounts.
     Accounts,
-    /// Domains.
+    /// The number of domains.
     Domains,
-    /// Octets of stored messages.
+    /// The total size of stored messages, in bytes.
     Size,
-    /// Stored messages.
+    /// The number of stored messages.
     Messages,
-    /// Messages submitted in a day.
+    /// The number of messages submitted in a day.
     Sent,
-    /// Deliveries to mailboxes at the same time.
+    /// The number of concurrent deliveries to mailboxes.
     Deliveries,
 }
 
 impl Resource {
-    /// All resources.
+    /// All resources that a plan can limit.
     pub const ALL: [Self; 6] = [
         Self::Accounts,
         Self::Domains,
@@ -136,7 +138,7 @@ impl Resource {
         Self::Deliveries,
     ];
 
-    /// Its name in options and settings.
+    /// Returns the resource's name in options and settings.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -150,24 +152,23 @@ impl Resource {
     }
 }
 
-/// Seconds of a day.
-const DAY: u64 = 24 * 60 * 60;
+const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
 /// A day in UTC, counted from 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Day(pub u32);
 
 impl Day {
-    /// The day of a time.
+    /// Returns the day (UTC) that contains a time.
     #[must_use]
     pub const fn of(time: Timestamp) -> Self {
-        Self((time.as_secs() / DAY) as u32)
+        Self((time.as_secs() / SECONDS_PER_DAY) as u32)
     }
 
-    /// Its first moment.
+    /// Returns the first moment of the day.
     #[must_use]
     pub const fn begin(self) -> Timestamp {
-        Timestamp::from_secs(self.0 as u64 * DAY)
+        Timestamp::from_secs(self.0 as u64 * SECONDS_PER_DAY)
     }
 
     /// The first moment of the next day.
@@ -180,22 +181,22 @@ impl Day {
 /// What a tenant used on one day.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DayUsage {
-    /// Its accounts when they were last counted.
+    /// The number of the tenant's accounts when they were last counted on this day.
     pub accounts: u32,
-    /// Its domains at that time.
+    /// The number of the tenant's domains when they were last counted on this day.
     pub domains: u32,
-    /// Octets of its mail at that time.
+    /// The size in bytes of the tenant's mail when it was last counted on this day.
     pub octets: u64,
-    /// Requests with its tokens.
+    /// The number of API requests made with the tenant's tokens.
     pub api_calls: u64,
-    /// Messages for it, by hour.
+    /// The number of messages that the tenant received, by hour (UTC).
     pub received: [u32; 24],
-    /// Messages that its accounts submitted, by hour.
+    /// The number of messages that the tenant's accounts submitted, by hour (UTC).
     pub sent: [u32; 24],
 }
 
 impl DayUsage {
-    /// The same with the current accounts, domains and octets.
+    /// Returns this usage with the numbers of accounts, domains and bytes replaced by those in `state`.
     #[must_use]
     pub const fn with(&self, state: &TenantState) -> Self {
         Self {
@@ -206,40 +207,41 @@ impl DayUsage {
         }
     }
 
-    /// Messages received in all hours.
+    /// Returns the number of messages received on the whole day.
     #[must_use]
     pub fn all_received(&self) -> u64 {
         self.received.into_iter().map(u64::from).sum()
     }
 
-    /// Messages submitted in all hours.
+    /// Returns the number of messages submitted on the whole day.
     #[must_use]
     pub fn all_sent(&self) -> u64 {
         self.sent.into_iter().map(u64::from).sum()
     }
 }
 
-/// What a tenant was told about its limits.
+/// The last warning that a tenant got about each of its limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notices(pub BTreeMap<Resource, Notice>);
 
 /// The last notice about a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
-    /// The threshold that was reached.
+    /// The threshold that the usage had reached, in percent of the limit.
     pub percent: u64,
-    /// When.
+    /// The day on which the notice was sent.
     pub day: Day,
 }
 
-/// The first refusal of mail for a full tenant. It is out of date when usage or quota have changed.
+/// Records when mail for a tenant was first refused because its storage was full. The record is out of date once usage or quota
+/// have changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageFull {
-    /// When it happened.
+    /// When mail was first refused.
     pub since: Timestamp,
-    /// What the tenant stored.
+    /// The tenant's usage at the first refusal.
     pub usage: Usage,
-    /// Its quota.
+    /// The tenant's quota at the first refusal.
     pub limits: Limits,
 }
 
@@ -248,26 +250,26 @@ pub struct StorageFull {
 pub struct Erasure {
     /// The name of the tenant.
     pub name: String,
-    /// When it was deleted.
+    /// When the tenant was deleted.
     pub deleted: Timestamp,
     /// When the erasure began.
     pub begun: Timestamp,
-    /// When nothing was left.
+    /// When the erasure was finished; `None` while data remains.
     pub finished: Option<Timestamp>,
-    /// Its domains.
+    /// How many domains the tenant had when the erasure began.
     pub domains: u32,
-    /// Its accounts.
+    /// How many accounts the tenant had when the erasure began.
     pub accounts: u32,
-    /// Its mail.
+    /// The size and number of the tenant's messages when the erasure began.
     pub usage: Usage,
 }
 
-/// A domain that a tenant has yet to prove. It does not claim the name.
+/// A domain whose ownership a tenant has yet to prove. The record does not reserve the domain's name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingDomain {
-    /// What the TXT record must contain.
+    /// The token that the tenant must publish in a TXT record to prove its ownership.
     pub token: u128,
-    /// When it was added.
+    /// When the domain was added.
     pub created: Timestamp,
 }
 
@@ -278,6 +280,6 @@ pub struct Branding {
     pub name: Option<String>,
     /// Red, green and blue of the accent colour.
     pub accent: Option<[u8; 3]>,
-    /// A PNG image.
+    /// The logo as a PNG image.
     pub logo: Option<Bytes>,
 }

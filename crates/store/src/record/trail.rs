@@ -1,4 +1,4 @@
-//! The history of a message, kept longer than the message.
+//! The history ("trail") of a message, which is kept longer than the message.
 
 use bytes::Bytes;
 use message::{
@@ -13,61 +13,63 @@ use serde::{Deserialize, Serialize};
 pub use super::settlement::Settlement;
 use super::{empty_at_end, mailbox::Parsed, outcome::Appended, spool::Arrival};
 
-/// Octets of an actor's path.
+/// Maximum size in bytes of the actor's path in a step of a message's history.
 pub const MAX_ACTOR_OCTETS: usize = 256;
-/// How many recipients the first step names.
+/// How many recipients the first step of a message's history lists at most.
 pub const MAX_TRAIL_RECIPIENTS: usize = 100;
-/// Octets of the note on what filters and scripts did.
+/// Maximum size in bytes of the note on what filters and scripts did.
 pub const MAX_NOTE_OCTETS: usize = 4096;
 
-/// A Sieve script has answered a sender or seen a message; the key says which.
+/// Records that a Sieve script has answered a sender (`vacation`) or seen a message (`duplicate`). The key says which.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tracked {
-    /// When it is forgotten.
+    /// When the record expires.
     pub expires: Timestamp,
 }
 
-/// Where the export of traces continues after a restart or a change of leader.
+/// Where the export of message histories as OTLP traces continues after a restart or a change of the cluster's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OtlpPosition {
-    /// Steps from this time on may not have been sent.
+    /// Steps of message histories from this time on may not have been exported yet.
     pub since: Timestamp,
-    /// No message with an older id has such a step, or can get one.
+    /// No message whose id is older than this time has an unexported step, or can get one.
     pub oldest: Timestamp,
 }
 
 /// A step in the history of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailStep {
-    /// When it happened.
+    /// When the step happened.
     pub at: Timestamp,
-    /// The [`Settle`](crate::command::Settle) that wrote it: a repetition is recognised by this.
+    /// The id of the [`Settle`](crate::command::Settle) command that wrote the step, by which a repetition of that command is
+    /// recognised.
     pub command: Option<CommandId>,
-    /// The path of the actor that proposed the command, at most [`MAX_ACTOR_OCTETS`]; empty for a local delivery.
+    /// The path of the actor that proposed the command, at most [`MAX_ACTOR_OCTETS`] bytes; empty for a local delivery.
     pub actor: String,
-    /// What happened.
+    /// What happened to the message or its recipient in this step.
     pub event: TrailEvent,
-    /// Only in the first step. It takes no octet if it is empty, so older records have none.
+    /// The message's subject and Message-ID, only in the first step. An empty headline is not encoded, so older records without
+    /// this field stay readable.
     #[serde(skip_serializing_if = "Headline::is_empty", deserialize_with = "empty_at_end")]
     pub headline: Headline,
 }
 
-/// Octets of each field of a [`Headline`].
+/// Maximum size in bytes of each field of a [`Headline`].
 pub const MAX_HEADLINE_OCTETS: usize = 512;
 
-/// What administrators find a message by, besides its envelope. Header fields are not decoded.
+/// The data by which administrators search for a message, besides its envelope. Header fields are not decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Headline {
-    /// The value of Subject.
+    /// The value of the Subject header field.
     pub subject: Bytes,
-    /// The value of Message-ID.
+    /// The value of the Message-ID header field.
     pub message_id: Bytes,
-    /// The numbers of the recipients that the sender has named by another address, with that address and their own.
+    /// For each recipient that the sender has named by an alias: its number, the alias, and its own address.
     pub aliases: Vec<(u16, EmailAddress, EmailAddress)>,
 }
 
 impl Headline {
-    /// Reads it from the beginning of a message.
+    /// Extracts Subject and Message-ID from the first bytes of a message, each truncated to [`MAX_HEADLINE_OCTETS`].
     #[must_use]
     pub fn of(beginning: &[u8]) -> Self {
         let mut headline = Self::default();
@@ -93,27 +95,27 @@ impl Headline {
     }
 }
 
-/// Stands for an id at the end of a text of the first step. Replies end with the message's id, and paths of actors
-/// with the connection's, which are known anyway: this saves 50 octets for each message.
-const OWN_ID: &str = "\0";
+/// Placeholder for an id at the end of a text in the first step of a message's history. Replies end with the message's id, and
+/// paths of actors with the connection's id. Both ids are known anyway, so this saves 50 bytes for each message.
+const ID_PLACEHOLDER: &str = "\0";
 
-/// Replaces an id at the end of a text.
+/// Replaces `id` at the end of a text by a one-byte placeholder, to save space.
 pub(crate) fn without_id(text: &str, id: Option<Id>) -> String {
     match id.and_then(|id| text.strip_suffix(&*id.to_string())) {
-        Some(rest) => [rest, OWN_ID].concat(),
+        Some(rest) => [rest, ID_PLACEHOLDER].concat(),
         None => text.to_owned(),
     }
 }
 
 fn restore_id(text: &mut String, id: Option<Id>) {
-    if let Some(id) = id.filter(|_| text.ends_with(OWN_ID)) {
+    if let Some(id) = id.filter(|_| text.ends_with(ID_PLACEHOLDER)) {
         text.pop();
         text.push_str(&id.to_string());
     }
 }
 
 impl TrailStep {
-    /// The step with the texts as they were before it was stored.
+    /// Restores the ids in the step's texts that were replaced by a placeholder when the step was stored.
     pub(crate) fn with_ids(mut self, message: MessageId) -> Self {
         if let TrailEvent::Accepted { arrival, reply, .. } = &mut self.event {
             restore_id(reply, Some(message.id()));
@@ -128,44 +130,44 @@ impl TrailStep {
 pub enum TrailEvent {
     /// The message was accepted.
     Accepted {
-        /// When and from whom it came.
+        /// When and from whom the message came.
         arrival: Box<Arrival>,
         /// The envelope sender.
         reverse_path: ReversePath,
-        /// The other parameters of MAIL.
+        /// The parameters of MAIL other than BODY.
         options: Box<MailOptions>,
         /// The first [`MAX_TRAIL_RECIPIENTS`] recipients.
         recipients: Vec<TrailRecipient>,
-        /// Octets of the message.
+        /// Size in bytes of the message.
         octets: u64,
         /// The reply to the client.
         reply: String,
     },
     /// The message was stored in a mailbox.
     Appended {
-        /// The account.
+        /// The account that got the message.
         account: AccountId,
-        /// Where it is. A repetition of the command is answered with this.
+        /// The mailbox and UID of the stored message. A repeated command is answered with this value.
         appended: Appended,
-        /// Whether its summary is complete.
+        /// Whether the message's summary is complete.
         parsed: Parsed,
     },
-    /// An attempt to deliver it ended.
+    /// A delivery attempt ended, other than by storing the message in a mailbox.
     Settled(Settlement),
     /// An administrator removed the recipient from the spool.
     Removed {
-        /// The reason.
+        /// The reason that was given for the removal.
         why: String,
     },
-    /// Filters or scripts have decided on the delivery, which is the next step.
+    /// Filters or scripts have decided how the message is delivered. The delivery itself is the next step.
     Filtered {
-        /// What they did, and why.
+        /// What the filters and scripts did, and why.
         note: String,
     },
 }
 
 impl TrailEvent {
-    /// Whether a recipient has left the spool with it.
+    /// Whether this event is the last for its recipient, which has thereby left the spool.
     #[must_use]
     pub const fn is_last(&self) -> bool {
         match self {
@@ -181,12 +183,12 @@ impl TrailEvent {
     }
 }
 
-/// A recipient as the first step names it.
+/// A recipient as it is listed in the first step of a message's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailRecipient {
-    /// The address.
+    /// The address to which the message is delivered.
     pub address: EmailAddress,
-    /// The parameters of RCPT.
+    /// The parameters of the SMTP command RCPT, such as NOTIFY.
     pub options: RecipientOptions,
 }
 

@@ -11,40 +11,41 @@ use serde::{Deserialize, Serialize};
 
 use super::event::{Event, EventType};
 
-/// Webhooks of a tenant, and of the server.
+/// The most webhooks that a tenant, or the server as a whole, may have.
 pub const MAX_WEBHOOKS: usize = 10;
 
-/// The queue of a webhook is named like a domain: its id and this, which is never in the DNS. RFC 6761 §6.4
+/// A webhook's delivery queue is named like a domain: the webhook's id plus this suffix, which never exists in DNS. RFC 6761
+/// §6.4
 pub const QUEUE_SUFFIX: &str = ".webhook.invalid";
 
-/// The webhooks of a tenant. They are one record, because commands read no ranges.
+/// The webhooks of a tenant. They are one record, because commands cannot read ranges of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhooks(pub Vec<Webhook>);
 
 /// A URL to which events are sent.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhook {
-    /// Its id: lower-case letters and digits.
+    /// The webhook's id: lower-case letters and digits.
     pub id: String,
-    /// The URL.
+    /// The URL to which events are posted.
     pub url: String,
-    /// Whether the URL may have http and a private address.
+    /// Whether the URL may use plain HTTP and point to a private IP address.
     pub is_private: bool,
-    /// The events that it gets.
+    /// The event types that the webhook subscribes to.
     pub events: Vec<EventType>,
-    /// Whether it gets the text of messages.
+    /// Whether the webhook's events include the text of messages.
     pub has_text: bool,
-    /// The key of signatures.
+    /// The key with which requests to the webhook are signed.
     pub secret: Vec<u8>,
-    /// The key before, and until when it signs, too.
+    /// The previous signing key, and the time until which requests are also signed with it.
     pub old_secret: Option<(Vec<u8>, Timestamp)>,
-    /// Why it gets no events.
+    /// The reason for which the webhook is disabled; `None` while it gets events.
     pub disabled: Option<String>,
-    /// When it was added.
+    /// When the webhook was added.
     pub created: Timestamp,
 }
 
-/// Without the keys and the URL, which a panic would put into a crash report.
+/// Omits the keys and the URL, which a panic would otherwise put into a crash report.
 impl std::fmt::Debug for Webhook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Webhook({})", self.id)
@@ -57,7 +58,7 @@ pub fn queue_of(webhook: &str) -> Option<DomainName> {
     DomainName::parse(format!("{webhook}{QUEUE_SUFFIX}").as_bytes()).ok()
 }
 
-/// The id of the webhook, if this is the queue of one.
+/// Returns the webhook's id if `queue` is the queue of a webhook.
 #[must_use]
 pub fn webhook_of(queue: &DomainName) -> Option<&str> {
     queue.as_str().strip_suffix(QUEUE_SUFFIX)
@@ -66,27 +67,27 @@ pub fn webhook_of(queue: &DomainName) -> Option<&str> {
 /// An event on its way to a webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WebhookRoute {
-    /// The tenant of the webhook; [`SYSTEM_TENANT`](crate::key::SYSTEM_TENANT) for one of the server.
+    /// The tenant of the webhook; [`SYSTEM_TENANT`](crate::key::SYSTEM_TENANT) for a server-wide webhook.
     pub owner: TenantId,
-    /// The queue of the webhook.
+    /// The pseudo-domain that names the webhook's delivery queue.
     pub queue: DomainName,
-    /// The event.
+    /// The event to send to the webhook.
     pub event: Event,
 }
 
 /// An attempt to call a webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WebhookAttempt {
-    /// Its id, which has its time.
+    /// The attempt's id, which contains the time of the attempt.
     pub id: Id,
-    /// What was sent, so that it can be sent again.
+    /// The event that was sent, kept so that it can be sent again.
     pub event: Event,
     /// The message in the spool of which the webhook was a recipient.
     pub message: MessageId,
     /// The HTTP status, if there was a response.
     pub status: Option<u16>,
-    /// The beginning of the response, or why there was none.
+    /// The beginning of the response body, or the error if there was no response.
     pub response: String,
-    /// How long it took.
+    /// How long the HTTP request took.
     pub took: Duration,
 }

@@ -1,4 +1,4 @@
-//! What a local domain asks of other servers, and summaries of their reports about TLS (RFC 8460).
+//! The DNS records and mail policies that are published for local domains, and summaries of received TLS reports (RFC 8460).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,79 +8,79 @@ use serde::{Deserialize, Serialize};
 /// The policies that `domain enforce` has made strict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enforcement {
-    /// When the domain was created: the record does not apply to a later one of the same name.
+    /// When the domain was created. The record does not apply to a later domain of the same name.
     pub domain_created: Timestamp,
-    /// Whether the mode is `enforce`.
+    /// Whether the domain's MTA-STS mode is `enforce`.
     pub mta_sts: bool,
-    /// Whether the policy is to be `reject`.
+    /// Whether the domain's DMARC policy is to be `reject`.
     pub dmarc: bool,
 }
 
-/// The reports about a local domain that begin on the same day.
+/// The received TLS reports about a local domain whose periods begin on the same day.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TlsDay {
-    /// When they are deleted.
+    /// When these reports are deleted.
     pub expires: Timestamp,
-    /// In the order of arrival.
+    /// The summaries of the reports, in the order of arrival.
     pub reports: Vec<TlsSummary>,
 }
 
-/// What is kept of a report.
+/// The stored summary of a received TLS report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TlsSummary {
-    /// The domain in From of the mail that carried it.
+    /// The domain in the From field of the mail that carried the report.
     pub reporter: String,
-    /// The id that the reporter gave it.
+    /// The id that the reporter gave the report.
     pub id: String,
-    /// Sessions that succeeded.
+    /// The number of TLS sessions that succeeded.
     pub passed: u64,
-    /// Those of them that were measured against the MTA-STS policy.
+    /// The number of successful sessions that were checked against the MTA-STS policy.
     pub passed_mta_sts: u64,
-    /// Sessions that failed.
+    /// The number of TLS sessions that failed.
     pub failed: u64,
     /// Failed sessions by result type and mail server.
     pub failures: BTreeMap<(String, String), u64>,
 }
 
-/// A domain whose DNS records the server keeps.
+/// The state of a domain whose DNS records the server maintains at a DNS provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publication {
-    /// When the domain was created: the record does not apply to a later one of the same name.
+    /// When the domain was created. The record does not apply to a later domain of the same name.
     pub domain_created: Timestamp,
-    /// The names of the server when the operator last published it.
+    /// The server's host names when the operator last published the domain's records.
     pub hostnames: Vec<String>,
-    /// Whether its mail came here then.
+    /// Whether the domain's mail came to this server when the operator last published its records.
     pub has_mail: bool,
-    /// The foreign DMARC record that `domain enforce` has made strict.
+    /// The DMARC record, not written by this server, that `domain enforce` has made strict.
     pub replaced_dmarc: Option<String>,
-    /// The records that the server may replace and delete. Each is stored before it is published.
+    /// The DNS records that the server may replace and delete. Each is stored here before it is published.
     pub own: Vec<OwnRecord>,
-    /// By selector: since when the name servers have had a DKIM key that is to sign next.
+    /// For the selector of each DKIM key that is to sign next: since when the name servers have had its public key.
     pub keys_seen: BTreeMap<String, Timestamp>,
-    /// Why the last attempt failed.
+    /// The error of the last failed attempt to publish the records.
     pub error: Option<String>,
 }
 
 /// The host names under which the server has been reached, so that a change of the configuration can be noticed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostNameHistory {
-    /// The configured names that are ready for MX records.
+    /// The configured host names that are ready to be used in MX records.
     pub live: BTreeSet<DomainName>,
     /// Names that have left the configuration, each with the last time at which the name was known to be in use.
     pub earlier: BTreeMap<DomainName, Timestamp>,
-    /// When the last MTA-STS policy that lacked one of the live names expires at its senders.
+    /// When the last MTA-STS policy that lacked one of the live host names expires from the caches of senders.
     pub earlier_mx_until: Timestamp,
 }
 
-/// A DNS record of this server.
+/// A DNS record that this server has published and maintains.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnRecord {
-    /// Without a dot at its end.
+    /// The record's name, without a trailing dot.
     pub name: String,
-    /// Its type, such as `MX`.
+    /// The record's type, such as `MX`.
     pub kind: String,
-    /// As in a zone file, but a text has no quotes.
+    /// The record's value as in a zone file, but a TXT value has no quotes.
     pub value: String,
-    /// The record of a key stays for a while after that.
+    /// Since when the record is no longer needed. The record of a key stays published for a while after this time.
     pub unneeded_since: Option<Timestamp>,
 }

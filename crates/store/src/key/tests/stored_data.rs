@@ -12,11 +12,11 @@ use serde::{
 
 use crate::{
     backup::restore,
+    format::{FORMAT, FORMAT_4},
     key::{
         Key, KeyPart, KeyRange, Keyspace, Table, TableId, access, all_tables, blob, collection, credential,
         directory, filter, once, outbound, outbox, spool, tenant, trail, webhook,
     },
-    open::format::{FORMAT, FORMAT_4},
     options::Options,
     record::{Record, trail::TrailEvent},
     store::Store,
@@ -34,7 +34,7 @@ static STORED: LazyLock<StoredData> = LazyLock::new(|| {
         swept_uploads: 0,
     };
 
-    // These have the same records.
+    // All formats from 4 on have the same records.
     for format in FORMAT_4..=FORMAT {
         let directory = format!(
             "{}/../../tests/stored/format-{format}",
@@ -146,19 +146,20 @@ fn every_variant_has_stored_data() {
     ];
 
     let not_stored = [
-        // Only a login at an OpenID provider writes it, and the script has none. It has no fields.
+        // Only a login at an OpenID provider writes this variant, and the generating script has no provider. The variant has no
+        // fields.
         "CredentialKind::ProviderUser",
-        // The script has neither an authority for client certificates nor an OpenID provider.
+        // The script that generates the stored data has neither an authority for client certificates nor an OpenID provider.
         "CredentialSource::Certificate",
         "CredentialSource::External",
         // A server that continued this job would write to the stored path, outside of the test's directory.
         "MaintenanceTask::Backup",
-        // In a small store it ends at once.
+        // In a small store, this job ends before the data can be saved.
         "MaintenanceTask::Reclaim",
-        // Their commands keep no outcome.
+        // The commands with these outcomes do not store them.
         "Outcome::FlagsChanged",
         "Outcome::Reaped",
-        // A plan has the time of the deletion instead.
+        // A plan stores the time of the deletion instead of this status.
         "Status::Deleted",
     ];
     assert_eq!(missing.concat(), not_stored);
