@@ -1,8 +1,8 @@
 //! The transaction in which a command is applied, and its results.
 //!
-//! A command reads single records, never ranges, and depends on nothing but these and the proposal: it knows
-//! no clock and no random numbers. A command that concerns a range, such as all mailboxes of an account,
-//! lists its members and is rejected as [`Stale`](Rejected::Stale) when they have changed since.
+//! A command reads single records, never ranges, and depends only on these records and on its proposal: it uses no clock and no
+//! random numbers. A command that concerns a range, such as all mailboxes of an account, lists the members of the range, and is
+//! rejected as [`Stale`](Rejected::Stale) if they have changed since they were listed.
 
 pub mod change;
 pub mod rejected;
@@ -23,40 +23,41 @@ pub use rejected::Rejected;
 
 /// The most keys that one command may write; larger work is left to [`Reap`](crate::command::Reap).
 pub const MAX_WRITES: usize = 9216;
-/// The most octets of keys and values that one command may write.
+/// The maximum total size, in bytes, of the keys and values that one command may write.
 pub const MAX_WRITE_OCTETS: usize = 8 << 20;
-/// Keys that most commands write.
+/// Initial capacity of a transaction's map of writes. Most commands write no more keys than this.
 pub(crate) const USUAL_WRITES: usize = 12;
 
-/// Reads the newest value of a key.
+/// Callback through which a command reads the newest value of a key.
 pub type Read<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, Rejected> + 'r;
 
 /// The new values of keys; `None` deletes the key.
 pub type Writes = HashMap<Key, Option<Bytes>, RandomState>;
 
-/// What a command does.
+/// The result of applying a command, before anything is committed.
 #[derive(Clone, Debug)]
 pub struct Applied {
-    /// What it writes.
+    /// The keys to write or delete.
     pub writes: Writes,
-    /// What its caller is told.
+    /// The answer for the caller that proposed the command.
     pub outcome: Outcome,
-    /// What the subscribers of the change feed are told.
+    /// The notifications to publish on the change feed after the commit.
     pub changes: Vec<Change>,
 }
 
-/// Octets of a key and its new value.
+/// Returns the size in bytes of a key plus its new value.
 pub(crate) fn octets_of((key, value): (&Key, &Option<Bytes>)) -> usize {
     key.bytes.len() + value.as_ref().map_or(0, Bytes::len)
 }
 
-/// A command while it is applied: it sees what is stored and what it has written itself.
+/// The state of a command while it is applied. Reads see the stored records, overlaid with the command's own writes.
 pub(crate) struct Transaction<'r> {
-    /// The id of the command.
+    /// The id of the command that is being applied.
     pub(crate) id: CommandId,
-    /// When the command was proposed.
+    /// When the command was proposed. Commands use this time in place of a clock.
     pub(crate) at: Timestamp,
-    /// See [`Proposal::has_events`](crate::command::Proposal::has_events).
+    /// Whether the command publishes events for webhooks and event streams. See
+    /// [`Proposal::has_events`](crate::command::Proposal::has_events).
     pub(crate) has_events: bool,
     read: &'r Read<'r>,
     writes: Writes,
@@ -78,10 +79,12 @@ impl<'r> Transaction<'r> {
     }
 
     pub(crate) fn check_size(&self) -> Result<(), Rejected> {
-        // Whoever divides work into commands cannot know how many ids are new to an account.
+        // Writes to the thread tables are not counted: a caller that splits work into commands cannot know how many Message-IDs
+        // are new to an account.
         let counted = self.writes.iter().filter(|(key, _)| !is_of_threads(key));
         let keys = counted.clone().count();
         let octets: usize = counted.map(octets_of).sum();
+
         if keys > MAX_WRITES || octets > MAX_WRITE_OCTETS {
             return Err(Rejected::Broken(format!(
                 "it writes {keys} keys and {octets} octets"
@@ -114,12 +117,12 @@ impl<'r> Transaction<'r> {
         Ok(value.map(|value| Damaged::check(key, &value)).transpose()?)
     }
 
-    /// The record at a key; if there is none, the command is rejected with `absent`.
+    /// Reads the record at a key. If there is no record, the command is rejected with `absent`.
     pub(crate) fn get<R: Record>(&self, key: &Key, absent: Rejected) -> Result<R, Rejected> {
         self.find(key)?.ok_or(absent)
     }
 
-    /// The record at a key; a damaged one counts as absent, where it must not block the command.
+    /// Reads the record at a key, and treats a damaged record as absent. Use this where damage must not block the command.
     pub(crate) fn find_undamaged<R: Record>(&self, key: &Key) -> Result<Option<R>, Rejected> {
         Ok(self.value(key)?.and_then(|value| record::decode(&value).ok()))
     }
@@ -146,14 +149,14 @@ impl<'r> Transaction<'r> {
         &self.changes
     }
 
-    /// How many keys it has written so far.
+    /// Returns how many keys the transaction has written or deleted so far.
     pub(crate) fn written(&self) -> usize {
         self.writes.len()
     }
 }
 
-/// Rejects what is larger than its limit.
-pub(crate) fn bounded(what: &'static str, size: usize, limit: usize) -> Result<(), Rejected> {
+/// Rejects the command with [`Rejected::TooLarge`] if `size` exceeds `limit`. `what` names the quantity in the error text.
+pub(crate) fn check_limit(what: &'static str, size: usize, limit: usize) -> Result<(), Rejected> {
     if size > limit {
         return Err(Rejected::TooLarge { what, limit });
     }

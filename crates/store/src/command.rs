@@ -1,5 +1,5 @@
-//! Commands: the only way in which durable state changes. Each type has its fields and, in `apply`, its
-//! effect.
+//! Commands: the only way in which durable state changes. Each command is a struct or enum whose `apply` method reads records
+//! and decides what to write.
 
 pub mod account;
 pub mod bulk;
@@ -15,6 +15,7 @@ pub mod expunged;
 pub mod filter;
 pub mod import;
 pub mod items;
+mod limits;
 pub mod list;
 pub mod mailbox;
 pub mod messages;
@@ -25,6 +26,7 @@ pub mod outbox;
 pub mod people;
 pub mod plan;
 pub mod properties;
+mod protocols;
 mod references;
 pub mod retention;
 pub mod save;
@@ -34,6 +36,7 @@ pub mod spool;
 mod subject;
 pub mod tenant;
 mod threads;
+mod undelete;
 pub mod uploads;
 
 use message::{
@@ -43,7 +46,7 @@ use message::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    apply::{Applied, Outcome, Read, Rejected, Transaction, bounded},
+    apply::{Applied, Outcome, Read, Rejected, Transaction, check_limit},
     key::mailbox::{MailboxKey, account_state},
     record::mailbox::MailboxState,
 };
@@ -94,18 +97,19 @@ pub use crate::record::spool::{Addressee, Spooled};
 /// A command with its id and time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Proposing a command again under the same id gives the first outcome, as long as that is kept.
+    /// Proposing a command again under the same id returns the first outcome, as long as that outcome is still stored.
     pub id: CommandId,
-    /// When it was proposed: the store reads no clock.
+    /// When the command was proposed. Commands use this time, because the store reads no clock.
     pub at: Timestamp,
-    /// The change.
+    /// The change to apply.
     pub command: Command,
-    /// Whether the command makes [`events`]. The store sets it while there are webhooks or event streams.
+    /// Whether the command publishes [`events`]. The store sets this flag while there are webhooks or event streams.
     pub has_events: bool,
 }
 
 impl Proposal {
-    /// Encodes the records of an accepted message here, in the caller's thread, so that the committer need not.
+    /// Creates a proposal. The records of an accepted message are encoded here, in the caller's thread, to save the committer
+    /// that work.
     #[must_use]
     pub fn new(id: CommandId, at: Timestamp, mut command: Command) -> Self {
         command.encode(at);
@@ -117,23 +121,26 @@ impl Proposal {
         }
     }
 
-    /// Says what the command changes, given the newest values of keys.
+    /// Computes the command's writes, outcome and notifications, without committing them. `read` returns the newest value of a
+    /// key.
     pub fn apply(&self, read: &Read<'_>) -> Result<Applied, Rejected> {
         let mut tx = Transaction::new(self.id, self.at, self.has_events, read);
         let outcome = self.command.apply(&mut tx)?;
         tx.check_size()?;
-        // After the check: webhooks must not make a command too large.
+
+        // Events are published after the size check, because webhooks must not make a command too large.
         if self.has_events {
-            events::mailboxes_changed(&mut tx)?;
-            events::collections_changed(&mut tx)?;
+            events::publish_mailbox_changes(&mut tx)?;
+            events::publish_collection_changes(&mut tx)?;
         }
+
         Ok(tx.finish(outcome))
     }
 }
 
 macro_rules! commands {
     ($($name:ident($command:ty),)+) => {
-        /// A durable change.
+        /// Any durable change of the store.
         #[derive(Clone, Debug, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum Command {$(
@@ -151,7 +158,7 @@ macro_rules! commands {
     };
 }
 
-// Commands travel between the nodes of a cluster by their place in this list: add new ones at the end.
+// A command is serialised between the nodes of a cluster by its position in this list, so add new commands at the end.
 commands! {
     CreateTenant(CreateTenant),
     DeleteTenant(DeleteTenant),
@@ -239,14 +246,15 @@ commands! {
 /// How many commands a [`Batch`] may have.
 pub const MAX_BATCH: usize = 1000;
 
-/// Commands that are applied in order, all or none. The outcome is the first that is not [`Outcome::Done`].
-/// Batches cannot be nested.
+/// Commands that are applied in order, all or none. The batch returns the first outcome that is not [`Outcome::Done`]. Batches
+/// cannot be nested.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Batch(pub Vec<Command>);
 
 impl Batch {
     fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("commands", self.0.len(), MAX_BATCH)?;
+        check_limit("commands", self.0.len(), MAX_BATCH)?;
+
         let mut first = Outcome::Done;
         for command in &self.0 {
             if matches!(command, Command::Batch(_) | Command::IfUnchanged(_)) {
@@ -262,26 +270,35 @@ impl Batch {
 }
 
 impl Command {
-    /// Encodes the records of the messages that it accepts.
+    /// Encodes the spool records of every message that this command accepts.
     pub(crate) fn encode(&mut self, at: Timestamp) {
-        let accept = match self {
-            Self::Accept(accept) => Some(accept),
-            Self::Settle(settle) => settle.accept.as_mut(),
-            Self::Append(append) => append.accept.as_deref_mut(),
-            Self::Deliver(deliver) => return deliver.sent.iter_mut().for_each(|(it, _)| it.encode(at)),
-            Self::IfUnchanged(it) => return it.command.encode(at),
-            Self::Batch(Batch(commands)) => return commands.iter_mut().for_each(|it| it.encode(at)),
-            _ => None,
-        };
-        if let Some(accept) = accept {
-            accept.encode(at);
+        match self {
+            Self::Accept(accept) => accept.encode(at),
+            Self::Settle(Settle {
+                accept: Some(accept), ..
+            }) => accept.encode(at),
+            Self::Append(Append {
+                accept: Some(accept), ..
+            }) => accept.encode(at),
+            Self::Deliver(deliver) => {
+                for (accept, _) in &mut deliver.sent {
+                    accept.encode(at);
+                }
+            }
+            Self::IfUnchanged(conditional) => conditional.command.encode(at),
+            Self::Batch(Batch(commands)) => {
+                for command in commands {
+                    command.encode(at);
+                }
+            }
+            _ => {}
         }
     }
 
-    /// Whether the outcome is kept under the command's id, so that a repetition returns it.
+    /// Whether the outcome is stored under the command's id, so that a repeated command returns the first outcome.
     ///
-    /// `Accept`, `Append` and `Settle` recognise a repetition by the history of the message, which saves two
-    /// records for each message; the other exceptions are applied again.
+    /// `Accept`, `Append` and `Settle` recognise a repetition by the history of the message, which saves two records for each
+    /// message. The other commands that store no outcome are simply applied again.
     #[must_use]
     pub const fn keeps_result(&self) -> bool {
         !matches!(
@@ -315,7 +332,7 @@ impl Command {
         }
     }
 
-    /// Octets of records and message data that the command brings along.
+    /// Returns the approximate size in bytes of the records and message data that the command carries.
     #[must_use]
     pub fn payload_octets(&self) -> usize {
         let appended = match self {
@@ -343,17 +360,18 @@ impl Command {
                 .sum(),
             Self::Batch(Batch(commands)) => commands.iter().map(Self::payload_octets).sum(),
             Self::Bulk(bulk) => bulk.octets(),
-            Self::IfUnchanged(it) => it.octets(),
+            Self::IfUnchanged(conditional) => conditional.octets(),
             Self::PutItem(put) => put.octets(),
             Self::ChangeUploads(change) => change.octets(),
             Self::Save(save) => save.octets(),
             _ => 0,
         };
+
         appended + self.accepted().map_or(0, Accept::octets)
     }
 }
 
-/// The counters of a mailbox, if it belongs to the account that its key names.
+/// Reads the counters of a mailbox. Fails with `NoSuchMailbox` unless the mailbox belongs to the account that `key` names.
 fn mailbox_state(key: &MailboxKey, tx: &Transaction<'_>) -> Result<MailboxState, Rejected> {
     let state: Option<MailboxState> = tx.find(&key.state())?;
     let state = state.filter(|state| state.owner == key.account);
@@ -361,8 +379,10 @@ fn mailbox_state(key: &MailboxKey, tx: &Transaction<'_>) -> Result<MailboxState,
 }
 
 fn require_account(tenant: TenantId, account: AccountId, tx: &Transaction<'_>) -> Result<(), Rejected> {
-    let exists = tx.exists(&account_state(tenant, account))?;
-    exists.then_some(()).ok_or(Rejected::NoSuchAccount)
+    if !tx.exists(&account_state(tenant, account))? {
+        return Err(Rejected::NoSuchAccount);
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
-//! Reads of a [`View`]. They may touch the disk and block.
+//! Queries on a [`View`]. They may touch the disk and block.
 //!
-//! Lists leave damaged records out and report them; a read of one record returns [`ReadError::Damaged`].
+//! A query for a list leaves damaged records out and reports them. A query for one record returns [`ReadError::Damaged`].
 
 pub mod access;
 pub mod audit;
@@ -42,10 +42,10 @@ use crate::{
     view::View,
 };
 
-/// Why something cannot be read.
+/// The error of reading a single record.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The engine cannot read.
+    /// The storage engine has failed to read.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The record is damaged.
@@ -53,16 +53,16 @@ pub enum ReadError {
     Damaged(#[from] Damaged),
 }
 
-/// A part of a list.
+/// One page of a list that is read in parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T, Cursor = Vec<u8>> {
-    /// The rows, without damaged ones.
+    /// The rows of this page. Damaged rows are left out.
     pub rows: Vec<T>,
-    /// The position after which the list continues; `None` at its end.
+    /// The position after which the next page begins; `None` on the last page.
     pub next: Option<Cursor>,
 }
 
-/// The record at a key.
+/// Reads the record at a key. A damaged record is reported to the view, and returned as an error.
 pub fn record<R: Record>(view: &View, key: &Key) -> Result<Option<R>, ReadError> {
     let Some(octets) = view.get(key)? else {
         return Ok(None);
@@ -71,7 +71,8 @@ pub fn record<R: Record>(view: &View, key: &Key) -> Result<Option<R>, ReadError>
     Ok(Some(record))
 }
 
-/// The data of a message, to read it with [`blob_reader`](crate::store::Store::blob_reader).
+/// Reads the reference to a message's data, for use with [`blob_reader`](crate::store::Store::blob_reader). A missing blob
+/// counts as damage.
 pub fn blob(view: &View, tenant: TenantId, id: BlobId) -> Result<BlobRef, ReadError> {
     let key = blob_key(tenant, id);
     match record::<BlobRow>(view, &key)? {
@@ -83,7 +84,7 @@ pub fn blob(view: &View, tenant: TenantId, id: BlobId) -> Result<BlobRef, ReadEr
     }
 }
 
-/// The record at a key; a damaged one is reported and counts as absent.
+/// Reads the record at a key. A damaged record is reported, and counts as absent.
 pub(crate) fn undamaged<R: Record>(view: &View, key: &Key) -> Result<Option<R>, StoreError> {
     match record(view, key) {
         Ok(record) => Ok(record),

@@ -1,4 +1,5 @@
-//! Changes that subscribers are told. They are hints: a subscriber that has missed some reads the store again.
+//! Notifications of committed changes, for the subscribers of the change feed. They are only hints: a subscriber that has missed
+//! some notifications reads the store again.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::{
     },
 };
 
-/// A committed change.
+/// A notification on the change feed about a committed change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the fields are named after their types")]
@@ -35,9 +36,9 @@ pub enum Change {
     Address(TenantId, EmailAddress),
     /// A role, token, session or second factor was saved or deleted.
     Access(Key),
-    /// A message was accepted into the spool. All its recipients are due.
+    /// A message was accepted into the spool. All its recipients are scheduled for delivery.
     Accepted(Arc<Spooled>),
-    /// A recipient waits for its next attempt.
+    /// A recipient was scheduled for its next delivery attempt.
     Deferred {
         tenant: TenantId,
         message: MessageId,
@@ -46,19 +47,19 @@ pub enum Change {
         priority: Priority,
         due: Timestamp,
     },
-    /// No connections are made to a domain until this time. It is past if a pause has ended.
+    /// Deliveries to a remote domain are paused until `until`. That time is not in the future if the pause has ended.
     Paused {
         tenant: TenantId,
         domain: DomainName,
         until: Timestamp,
     },
-    /// A recipient waits for an administrator.
+    /// A recipient was put on hold, and waits for an administrator.
     Held {
         tenant: TenantId,
         message: MessageId,
         recipient: RecipientNumber,
     },
-    /// A recipient has left the spool. The message leaves it when no recipients are pending.
+    /// A recipient has left the spool. The message leaves the spool when `pending`, the number of remaining recipients, is 0.
     RecipientDone {
         tenant: TenantId,
         message: MessageId,
@@ -67,22 +68,22 @@ pub enum Change {
     },
     /// An administrator removed recipients of a message from the spool.
     Removed { tenant: TenantId, message: MessageId },
-    /// An event for event streams.
+    /// An event was published for the event streams.
     Event(Arc<Event>),
     /// The messages of a mailbox changed.
     Mailbox(MailboxChange),
-    /// Mailboxes that an account owns or has rights to were created, deleted or renamed, or their ACL or
-    /// metadata changed; or the account's subscriptions or metadata did.
+    /// An account's list of mailboxes changed: a mailbox that the account owns or has rights to was created, deleted or renamed,
+    /// or got another ACL or other metadata; or the account's own subscriptions or metadata changed.
     MailboxList { tenant: TenantId, account: AccountId },
     /// A network was banned, or is not banned any more.
     Ban(Network, Option<Ban>),
     /// The training of a model of the spam filter changed.
     Training(ModelKey, Box<Training>),
-    /// A deletion left something to remove.
+    /// A deletion in this tenant left a tombstone, whose remaining records the sweeper has to remove.
     Tombstone(TenantId),
-    /// A collection or its items changed, or it was deleted.
+    /// A collection or its items changed, or the collection was deleted.
     Collection(MailboxKey),
-    /// Collections that an account owns or has access to were created, deleted or changed; or its devices were.
+    /// Collections that an account owns or has access to were created, deleted or changed; or the account's devices were.
     CollectionList { tenant: TenantId, account: AccountId },
     /// The submissions, snoozes or identities of an account changed.
     Outbox { tenant: TenantId, account: AccountId },
@@ -93,13 +94,13 @@ pub enum Change {
 /// A change of the messages of a mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailboxChange {
-    /// The tenant.
+    /// The tenant that the mailbox belongs to.
     pub tenant: TenantId,
-    /// The mailbox.
+    /// The mailbox whose messages changed.
     pub mailbox: MailboxId,
-    /// Its state after the change.
+    /// The mailbox's counters after the change.
     pub state: MailboxState,
-    /// What happened, at the highest MODSEQ of the state.
+    /// The kind of change. Its MODSEQ is `state.highest_modseq`.
     pub what: MailboxEvent,
 }
 

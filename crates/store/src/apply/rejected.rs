@@ -1,4 +1,4 @@
-//! Why a command is rejected.
+//! The reasons for which a command is rejected.
 
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use crate::{
     record::RecordError,
 };
 
-/// Why a command is rejected. It changes nothing.
+/// The reason for rejecting a command. A rejected command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Rejected {
@@ -34,7 +34,7 @@ pub enum Rejected {
     /// The message is not in the spool, or not in the mailbox.
     #[error("no such message")]
     NoSuchMessage,
-    /// The recipient is not pending.
+    /// The recipient is not waiting in the spool.
     #[error("no such recipient")]
     NoSuchRecipient,
     /// The domain has no such DKIM key.
@@ -55,10 +55,10 @@ pub enum Rejected {
     /// The account is not suspended.
     #[error("the account is not suspended")]
     NotSuspended,
-    /// It exists already.
+    /// The object to create exists already.
     #[error("{0} exists")]
     Exists(Noun),
-    /// It still contains something.
+    /// The object to delete still contains something.
     #[error("{0} is not empty")]
     NotEmpty(Noun),
     /// The command is invalid.
@@ -67,7 +67,7 @@ pub enum Rejected {
     /// A quota would be exceeded.
     #[error("over the quota of the {whose}")]
     OverQuota {
-        /// Whose quota.
+        /// The owner of the quota: the account or the tenant.
         whose: Noun,
     },
     /// The tenant has as many accounts or domains as it may have.
@@ -75,33 +75,33 @@ pub enum Rejected {
         "over the quota of the tenant: its limit of {what} is {limit}; the operator of this server can raise it"
     )]
     TenantLimit {
-        /// What is limited.
+        /// The name of the limited resource, such as "accounts".
         #[serde(deserialize_with = "intern")]
         what: Literal,
-        /// The limit.
+        /// The maximum that the tenant's plan allows.
         limit: u64,
     },
-    /// The tenant has this status, in which nothing is sent or added.
+    /// The tenant has this status, such as "suspended", which forbids sending mail and adding anything.
     #[error("the tenant is {0}: nothing can be sent or added; ask the operator of this server")]
     TenantInactive(#[serde(deserialize_with = "intern")] Literal),
     /// The tenant has submitted as many messages as it may in a day.
     #[error("the daily limit of {limit} messages is used up; sending resumes at {resumes}")]
     DailyLimit {
-        /// The limit.
+        /// The number of messages that the tenant may submit in a day.
         limit: u64,
-        /// When the next day begins.
+        /// The start of the next day (UTC), when sending is allowed again.
         resumes: Timestamp,
     },
-    /// The records have changed since the proposer read them.
+    /// The records have changed since the caller read them to build the command.
     #[error("out of date: {0}")]
     Stale(#[serde(deserialize_with = "intern")] Literal),
-    /// A limit is exceeded.
+    /// A size or a count in the command exceeds its limit.
     #[error("{what} is more than {limit}")]
     TooLarge {
-        /// What is too large.
+        /// The name of the quantity that is too large, for the error text.
         #[serde(deserialize_with = "intern")]
         what: Literal,
-        /// The limit, in octets or items.
+        /// The limit, in bytes or items.
         limit: usize,
     },
     /// A required record is damaged.
@@ -116,20 +116,20 @@ pub enum Rejected {
     /// There is no such collection, or it belongs to another account.
     #[error("no such collection")]
     NoSuchCollection,
-    /// The condition of [`IfUnchanged`](crate::command::IfUnchanged) does not hold. Unlike after `Stale`, trying again is useless.
+    /// The condition of [`IfUnchanged`](crate::command::IfUnchanged) does not hold. Unlike after `Stale`, a retry is useless.
     #[error("another client has changed the state")]
     StateChanged,
 }
 
 impl Rejected {
-    /// Records contradict each other.
-    pub(crate) fn broken(why: &str) -> Self {
-        Self::Broken(why.to_owned())
+    /// Creates the rejection for records that contradict each other, which indicates a bug.
+    pub(crate) fn broken(reason: &str) -> Self {
+        Self::Broken(reason.to_owned())
     }
 }
 
 impl From<RecordError> for Rejected {
-    /// For records that cannot be encoded.
+    /// Treats a record that cannot be encoded as a bug.
     fn from(error: RecordError) -> Self {
         Self::Broken(error.to_string())
     }
@@ -137,7 +137,7 @@ impl From<RecordError> for Rejected {
 
 macro_rules! nouns {
     ($($name:ident: $text:literal,)+) => {
-        /// What a rejection is about.
+        /// The kind of object that a rejection is about.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum Noun {$(

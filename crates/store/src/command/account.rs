@@ -1,4 +1,4 @@
-//! Commands on accounts: creation, deletion, limits, address.
+//! Commands that create, delete and rename accounts, and change their quota.
 
 use std::collections::BTreeSet;
 
@@ -10,15 +10,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     credential::check_password,
-    domain::count_address,
+    domain::adjust_address_count,
     mailbox::{MAX_MAILBOXES, NewMailbox, add_mailbox, delete_mailbox},
     people::release_address,
-    plan::plan,
+    plan::read_plan,
     properties::notify_grantees,
-    retention::{HELD, holds},
+    retention::{UNDER_LEGAL_HOLD, read_legal_holds},
 };
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::{
         access::{ACCESS_HISTORIES, PASSKEYS, ROLES, SECOND_FACTORS},
         directory::{account, address, domain},
@@ -46,34 +46,27 @@ const MAX_FIRST_MAILBOXES: usize = 100;
 pub struct CreateAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// A new id.
+    /// The id for the new account, which must be unused.
     pub account: AccountId,
-    /// Its login and first address, in a domain of the tenant.
+    /// The account's login name and first address, in a domain of the tenant.
     pub address: EmailAddress,
-    /// Its password.
+    /// The account's password. Without one, only application passwords are accepted.
     pub password: Option<Password>,
-    /// What it may store.
+    /// The account's storage quota.
     pub limits: Limits,
-    /// Its first mailboxes, the INBOX among them; see [`NewMailbox::first`].
+    /// The account's initial mailboxes, which must include the INBOX; see [`NewMailbox::first`].
     pub mailboxes: Vec<NewMailbox>,
 }
 
 impl CreateAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         check_password(self.password.as_ref())?;
-        bounded("mailboxes", self.mailboxes.len(), MAX_FIRST_MAILBOXES)?;
-        if !self.mailboxes.iter().any(|mailbox| mailbox.name.is_inbox()) {
-            return Err(Rejected::NotPermitted("an account needs an INBOX"));
-        }
-        let names: BTreeSet<_> = self.mailboxes.iter().map(|mailbox| &mailbox.name).collect();
-        let ids: BTreeSet<_> = self.mailboxes.iter().map(|mailbox| mailbox.id).collect();
-        if names.len() != self.mailboxes.len() || ids.len() != self.mailboxes.len() {
-            return Err(Rejected::Exists(Noun::Mailbox));
-        }
+        self.check_mailboxes()?;
 
         let mut tenant: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
-        plan(self.tenant, tx)?.check_active()?;
+        read_plan(self.tenant, tx)?.check_active()?;
         TenantPlan::of_state(&tenant).check_room(Resource::Accounts, tenant.accounts)?;
+
         let address_key = address(self.tenant, &self.address.lookup_key());
         if tx.exists(&address_key)? {
             return Err(Rejected::Exists(Noun::Address));
@@ -82,9 +75,11 @@ impl CreateAccount {
         if tx.exists(&key)? {
             return Err(Rejected::Exists(Noun::Account));
         }
-        count_address(self.tenant, &self.address, 1, tx)?;
+
+        adjust_address_count(self.tenant, &self.address, 1, tx)?;
         tenant.accounts = tenant.accounts.saturating_add(1);
         tx.put(tenant_state(self.tenant), &tenant)?;
+
         let row = Account {
             address: self.address.clone(),
             password: self.password.clone(),
@@ -94,14 +89,38 @@ impl CreateAccount {
             suspended: None,
         };
         tx.put(key, &row)?;
+
         let row = Address {
             address: self.address.clone(),
             owner: AddressOwner::Account(self.account),
         };
         tx.put(address_key, &row)?;
 
-        // UIDVALIDITY starts at the time in seconds, so that it grows even if the tenant was deleted and
-        // created again. Until 2106 it fits.
+        self.create_mailboxes(&tenant, tx)?;
+
+        tx.notify(Change::Account(self.tenant, self.account));
+        tx.notify(Change::Address(self.tenant, self.address.clone()));
+        Ok(Outcome::Done)
+    }
+
+    fn check_mailboxes(&self) -> Result<(), Rejected> {
+        check_limit("mailboxes", self.mailboxes.len(), MAX_FIRST_MAILBOXES)?;
+        if !self.mailboxes.iter().any(|mailbox| mailbox.name.is_inbox()) {
+            return Err(Rejected::NotPermitted("an account needs an INBOX"));
+        }
+
+        let names: BTreeSet<_> = self.mailboxes.iter().map(|mailbox| &mailbox.name).collect();
+        let ids: BTreeSet<_> = self.mailboxes.iter().map(|mailbox| mailbox.id).collect();
+        if names.len() != self.mailboxes.len() || ids.len() != self.mailboxes.len() {
+            return Err(Rejected::Exists(Noun::Mailbox));
+        }
+        Ok(())
+    }
+
+    /// Writes the new account's mailboxes, subscriptions and counters.
+    fn create_mailboxes(&self, tenant: &TenantState, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+        // UIDVALIDITY starts at the Unix time in seconds, so that it grows even if the tenant was deleted and created again.
+        // That time fits into 32 bits until 2106.
         let seconds = UidValidity::new(u32::try_from(tx.at.as_secs()).unwrap_or(u32::MAX));
         let mut state = AccountState {
             usage: Usage::default(),
@@ -115,26 +134,25 @@ impl CreateAccount {
         for mailbox in &self.mailboxes {
             add_mailbox(self.tenant, self.account, &mut state, mailbox, tx)?;
         }
+
         let subscribed = self.mailboxes.iter().filter(|mailbox| mailbox.subscribed);
         let subscribed = Subscriptions(subscribed.map(|mailbox| mailbox.name.clone()).collect());
         tx.put(subscriptions(self.tenant, self.account), &subscribed)?;
-        tx.put(account_state(self.tenant, self.account), &state)?;
-        tx.notify(Change::Account(self.tenant, self.account));
-        tx.notify(Change::Address(self.tenant, self.address.clone()));
-        Ok(Outcome::Done)
+        tx.put(account_state(self.tenant, self.account), &state)
     }
 }
 
-/// Deletes an account for good, also a [retired](super::RetireAccount) one, with its mailboxes and collections. Their contents are removed later, by [`Reap`](super::Reap).
+/// Permanently deletes an account, even a [retired](super::RetireAccount) one, with its mailboxes and collections. Their
+/// contents are removed later, by [`Reap`](super::Reap).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account to delete.
     pub account: AccountId,
-    /// Its address.
+    /// The account's address as the caller has read it. The command is `Stale` if the account was renamed since.
     pub address: EmailAddress,
-    /// All its mailboxes.
+    /// All mailboxes of the account. The caller lists them, because a command cannot read a range.
     pub mailboxes: Vec<(MailboxId, MailboxName)>,
     /// The account's `list_modseq` when the mailboxes were listed.
     pub list_modseq: ModSeq,
@@ -142,10 +160,11 @@ pub struct DeleteAccount {
 
 impl DeleteAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("mailboxes", self.mailboxes.len(), MAX_MAILBOXES)?;
-        if holds(self.tenant, tx)?.on(&[self.account]).is_some() {
-            return Err(HELD);
+        check_limit("mailboxes", self.mailboxes.len(), MAX_MAILBOXES)?;
+        if read_legal_holds(self.tenant, tx)?.on(&[self.account]).is_some() {
+            return Err(UNDER_LEGAL_HOLD);
         }
+
         let state_key = account_state(self.tenant, self.account);
         let retired: Option<DeletedAccount> = tx.find(&deleted_account(self.tenant, self.account))?;
         let row: Account = match &retired {
@@ -159,6 +178,7 @@ impl DeleteAccount {
         if state.list_modseq != self.list_modseq || self.mailboxes.len() != state.mailboxes as usize {
             return Err(Rejected::Stale("the list of mailboxes has changed"));
         }
+
         let ids = self.mailboxes.iter().map(|(id, _)| *id);
         notify_grantees(self.tenant, self.account, ids, tx)?;
         for (mailbox, text) in &self.mailboxes {
@@ -170,12 +190,26 @@ impl DeleteAccount {
             let key = MailboxKey::new(self.tenant, self.account, *mailbox);
             delete_mailbox(&key, text, state.modseq, tx)?;
         }
+
         let tenant_key = tenant_state(self.tenant);
         let mut tenant: TenantState = tx.get(&tenant_key, Rejected::NoSuchTenant)?;
         tenant.usage = tenant.usage.minus(state.usage);
         tenant.next_uid_validity = tenant.next_uid_validity.max(state.next_uid_validity);
         tx.put(tenant_key, &tenant)?;
         tx.delete(state_key);
+
+        self.delete_dependent_records(tx)?;
+
+        if retired.is_some() {
+            tx.delete(deleted_account(self.tenant, self.account));
+        } else {
+            release_address(self.tenant, self.account, &self.address, tx)?;
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// Deletes the account's scripts, collections, credentials and other records besides its mail.
+    fn delete_dependent_records(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         super::script::delete_all(self.tenant, self.account, tx)?;
         super::outbox::delete_all(self.tenant, self.account, tx)?;
         super::correspondents::delete_all(self.tenant, self.account, tx)?;
@@ -183,8 +217,11 @@ impl DeleteAccount {
         tx.delete(subscriptions(self.tenant, self.account));
         tx.delete(shared(self.tenant, self.account));
         tx.delete(metadata(self.tenant, self.account, None));
+
         let id = self.account.to_string();
         tx.delete(ACCESS_HISTORIES.named(self.tenant, &id));
+
+        // The directory caches these records in memory, so their deletion is published on the change feed.
         for key in [
             ROLES.named(self.tenant, &id),
             SECOND_FACTORS.named(self.tenant, &id),
@@ -198,6 +235,7 @@ impl DeleteAccount {
                 tx.delete(key);
             }
         }
+
         for key in [
             profile(self.tenant, self.account),
             RECOVERIES.named(self.tenant, &id),
@@ -207,24 +245,18 @@ impl DeleteAccount {
                 tx.delete(key);
             }
         }
-
-        if retired.is_some() {
-            tx.delete(deleted_account(self.tenant, self.account));
-        } else {
-            release_address(self.tenant, self.account, &self.address, tx)?;
-        }
-        Ok(Outcome::Done)
+        Ok(())
     }
 }
 
-/// Changes the quota of an account. What it has already stays.
+/// Changes the quota of an account. Stored mail is kept, even if it exceeds the new quota.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LimitAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account whose quota changes.
     pub account: AccountId,
-    /// What it may store.
+    /// The new storage quota.
     pub limits: Limits,
 }
 
@@ -239,17 +271,17 @@ impl LimitAccount {
     }
 }
 
-/// Gives an account another address. Its id, mail, passwords and identities stay; aliases and catch-all
-/// addresses that pointed to the old address are changed in the same transaction.
+/// Gives an account another address. The account keeps its id, mail, passwords and identities. Aliases and catch-all addresses
+/// that pointed to the old address are changed in the same transaction.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RenameAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account to rename.
     pub account: AccountId,
-    /// Its address.
+    /// The account's current address. The command is `Stale` if the account has another address.
     pub from: EmailAddress,
-    /// Its new address in a domain of the tenant: unused, or an alias of this account alone.
+    /// The new address, in a domain of the tenant. It must be unused, or an alias that points only to this account.
     pub to: EmailAddress,
     /// Whether the old address becomes an alias of the new one.
     pub keeps_alias: bool,
@@ -262,25 +294,27 @@ pub struct RenameAccount {
 /// An alias that is changed together with the address of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowingAlias {
-    /// The alias.
+    /// The address of the alias.
     pub address: EmailAddress,
-    /// Its targets.
+    /// The alias's current targets. The rename is `Stale` if they differ.
     pub before: Vec<EmailAddress>,
-    /// Its new targets.
+    /// The alias's targets after the rename.
     pub after: Vec<EmailAddress>,
 }
 
 /// How many aliases, and how many domains, one [`RenameAccount`] may change.
 pub const MAX_FOLLOWING: usize = 200;
-/// How many targets these aliases may have together, so that the longest addresses fit into one write.
+/// How many targets the aliases in one [`RenameAccount`] may have together, so that the command stays within the write limit
+/// even with the longest addresses.
 pub const MAX_FOLLOWING_TARGETS: usize = 30_000;
 
 impl RenameAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("following aliases", self.aliases.len(), MAX_FOLLOWING)?;
+        check_limit("following aliases", self.aliases.len(), MAX_FOLLOWING)?;
         let targets = self.aliases.iter().map(|alias| alias.after.len()).sum();
-        bounded("targets of following aliases", targets, MAX_FOLLOWING_TARGETS)?;
-        bounded("following domains", self.domains.len(), MAX_FOLLOWING)?;
+        check_limit("targets of following aliases", targets, MAX_FOLLOWING_TARGETS)?;
+        check_limit("following domains", self.domains.len(), MAX_FOLLOWING)?;
+
         let key = account(self.tenant, self.account);
         let mut row: Account = tx.get(&key, Rejected::NoSuchAccount)?;
         if row.address != self.from {
@@ -289,6 +323,7 @@ impl RenameAccount {
         if self.from == self.to {
             return Err(Rejected::Exists(Noun::Address));
         }
+
         self.move_address(tx)?;
         for name in &self.domains {
             self.change_catch_all(name, tx)?;
@@ -296,6 +331,7 @@ impl RenameAccount {
         for alias in &self.aliases {
             self.change_alias(alias, tx)?;
         }
+
         row.address.clone_from(&self.to);
         tx.put(key, &row)?;
         tx.notify(Change::Account(self.tenant, self.account));
@@ -305,14 +341,19 @@ impl RenameAccount {
         Ok(Outcome::Done)
     }
 
+    /// Points the new address to the account, and deletes the old address or turns it into an alias.
     fn move_address(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-        let (from, to) = (self.from.lookup_key(), self.to.lookup_key());
-        let (from_key, to_key) = (address(self.tenant, &from), address(self.tenant, &to));
+        let from = self.from.lookup_key();
+        let to = self.to.lookup_key();
+        let from_key = address(self.tenant, &from);
+        let to_key = address(self.tenant, &to);
+
         let known: Option<Address> = tx.find(&to_key)?;
         let is_new = from != to && known.is_none();
-        count_address(self.tenant, &self.to, is_new.into(), tx)?;
+        adjust_address_count(self.tenant, &self.to, is_new.into(), tx)?;
+
         if from == to {
-            // Only its capitals change.
+            // The old and the new address differ only in upper and lower case.
             if self.keeps_alias {
                 return Err(Rejected::NotPermitted("an account cannot be an alias of itself"));
             }
@@ -327,10 +368,11 @@ impl RenameAccount {
                 };
                 tx.put(from_key, &alias)?;
             } else {
-                count_address(self.tenant, &self.from, -1, tx)?;
+                adjust_address_count(self.tenant, &self.from, -1, tx)?;
                 tx.delete(from_key);
             }
         }
+
         let row = Address {
             address: self.to.clone(),
             owner: AddressOwner::Account(self.account),
@@ -351,7 +393,7 @@ impl RenameAccount {
     }
 
     fn change_alias(&self, alias: &FollowingAlias, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-        bounded("targets", alias.after.len(), MAX_ALIAS_TARGETS)?;
+        check_limit("targets", alias.after.len(), MAX_ALIAS_TARGETS)?;
         if alias.after.is_empty() {
             return Err(Rejected::NotPermitted("an alias needs a target"));
         }
@@ -361,11 +403,13 @@ impl RenameAccount {
                 "the account's own address is not one of its aliases",
             ));
         }
+
         let key = address(self.tenant, &lookup_key);
         let mut row: Address = tx.get(&key, Rejected::Stale("an alias was deleted"))?;
         if row.owner != AddressOwner::Alias(alias.before.clone()) {
             return Err(Rejected::Stale("an alias has other targets"));
         }
+
         row.owner = AddressOwner::Alias(alias.after.clone());
         tx.put(key, &row)?;
         tx.notify(Change::Address(self.tenant, row.address));
@@ -373,7 +417,7 @@ impl RenameAccount {
     }
 }
 
-/// Whether it is an alias whose only target is this address.
+/// Whether `owner` is an alias whose only target is the address with this lookup key.
 fn is_alias_of(owner: &AddressOwner, lookup_key: &str) -> bool {
     match owner {
         AddressOwner::Alias(targets) => {

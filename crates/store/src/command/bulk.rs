@@ -1,8 +1,9 @@
-//! Changes of more messages than one command can write.
+//! Jobs that copy, move or delete more messages than one command can write.
 //!
-//! The stored steps of a job always lead to a state in which it is done wholly or not at all, whoever runs them. A move or a
-//! deletion stores all its steps first, so it is completed. A copy stores the steps that undo it, and forgets them with its last
-//! command: a client without an answer copies again, which must not double the messages.
+//! Running the stored steps of a job always leaves the job either completely done or completely undone, whichever node runs
+//! them. A move or a deletion stores all its steps first, so an interrupted job is completed. A copy stores the steps that undo
+//! it, and deletes these steps with its last command. An interrupted copy is undone because a client that got no answer copies
+//! again, which must not duplicate the messages.
 
 use std::ops::Range;
 
@@ -11,40 +12,40 @@ use serde::{Deserialize, Serialize};
 
 use super::{CopyMessages, Expunge, MAX_COPIED, import::USUAL_COPY_OCTETS};
 use crate::{
-    apply::{Outcome, Rejected, Transaction, bounded},
+    apply::{Outcome, Rejected, Transaction, check_limit},
     key::{bulk::step as step_key, mailbox::MailboxKey},
     record::bulk::{BulkRemoval, BulkStep},
 };
 
-/// The steps of a job must fit into one transaction, with five bytes for each UID.
+/// The most steps that a bulk job may have. All steps must fit into one transaction, with five bytes for each UID.
 pub const MAX_BULK_STEPS: usize = 3000;
 
-/// One command of a job.
+/// One command of a bulk job, which copies, moves or deletes many messages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Bulk {
-    /// An id that the proposer has made for the job.
+    /// The id of the job, chosen by the caller and shared by all commands of the job.
     pub job: CommandId,
-    /// What the command does.
+    /// What this command does with the job's steps.
     pub action: BulkAction,
 }
 
-/// What a command of a job does. Steps are numbered from 0.
+/// The action of one command of a bulk job. A job's steps are numbered from 0.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum BulkAction {
-    /// Stores steps.
+    /// Stores the steps of the job without running them.
     Plan(Vec<BulkStep>),
-    /// Runs a step and forgets it. `Stale` if it is not stored.
+    /// Runs the step with this number and deletes it. `Stale` if the step is not stored.
     Run(u32),
-    /// Copies messages, and stores the step that undoes that. `Stale` once the first step has been run.
+    /// Copies messages, and stores a step with this number that undoes the copy. `Stale` once undoing has begun with step 0.
     Copy(u32, CopyMessages),
-    /// Forgets steps without running them.
+    /// Deletes the steps with these numbers without running them.
     Forget(Range<u32>),
 }
 
 impl Bulk {
     pub(super) fn octets(&self) -> usize {
         match &self.action {
-            BulkAction::Plan(steps) => steps.iter().map(|it| size_of_val(it.uids.as_slice())).sum(),
+            BulkAction::Plan(steps) => steps.iter().map(|step| size_of_val(step.uids.as_slice())).sum(),
             BulkAction::Run(_) | BulkAction::Copy(..) => MAX_COPIED * USUAL_COPY_OCTETS,
             BulkAction::Forget(_) => 0,
         }
@@ -53,9 +54,9 @@ impl Bulk {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         match &self.action {
             BulkAction::Plan(steps) => {
-                bounded("steps", steps.len(), MAX_BULK_STEPS)?;
+                check_limit("steps", steps.len(), MAX_BULK_STEPS)?;
                 for (number, step) in (0..).zip(steps) {
-                    bounded("messages", step.uids.len(), MAX_COPIED)?;
+                    check_limit("messages", step.uids.len(), MAX_COPIED)?;
                     tx.put(step_key(self.job, number), step)?;
                 }
                 Ok(Outcome::Done)
@@ -64,11 +65,11 @@ impl Bulk {
                 let key = step_key(self.job, *number);
                 let step = tx.get(&key, Rejected::Stale("the change was taken over"))?;
                 tx.delete(key);
-                run(step, tx)
+                run_step(step, tx)
             }
             BulkAction::Copy(number, copy) => self.copy(*number, copy, tx),
             BulkAction::Forget(numbers) => {
-                bounded("steps", numbers.len(), MAX_BULK_STEPS)?;
+                check_limit("steps", numbers.len(), MAX_BULK_STEPS)?;
                 for number in numbers.clone() {
                     tx.delete(step_key(self.job, number));
                 }
@@ -78,7 +79,7 @@ impl Bulk {
     }
 
     fn copy(&self, number: u32, copy: &CopyMessages, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        // The leader of a cluster may have taken the proposer for dead.
+        // The cluster's leader may have considered the proposing node dead, and begun to undo the copy by running step 0.
         if number > 0 && !tx.exists(&step_key(self.job, 0))? {
             return Err(Rejected::Stale("the copy is being undone"));
         }
@@ -97,40 +98,43 @@ impl Bulk {
     }
 }
 
-fn run(step: BulkStep, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+fn run_step(step: BulkStep, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
     let BulkStep {
         mailbox,
         uids,
         removal,
     } = step;
+
     let uids = match removal {
         BulkRemoval::MoveTo(to, rights) => {
-            let moving = CopyMessages {
+            let move_messages = CopyMessages {
                 from: mailbox,
                 to,
                 uids,
                 remove: true,
                 rights,
             };
-            return moving.apply(tx);
+            return move_messages.apply(tx);
         }
-        BulkRemoval::Expunge => return expunge(mailbox, uids).apply(tx),
+        BulkRemoval::Expunge => return build_expunge(mailbox, uids).apply(tx),
         BulkRemoval::UndoCopyOf(source, originals) => {
-            // The messages of a deleted mailbox are removed later than its state.
+            // A copy is deleted only if its original still exists. The source mailbox is checked too, because the messages of a
+            // deleted mailbox are removed later than its state record.
             let has_source = tx.exists(&source.state())?;
-            let mut spare = Vec::new();
+            let mut redundant_copies = Vec::new();
             for (copy, original) in uids.into_iter().zip(originals) {
                 if has_source && tx.exists(&source.message(original))? {
-                    spare.push(copy);
+                    redundant_copies.push(copy);
                 }
             }
-            spare
+            redundant_copies
         }
     };
-    expunge(mailbox, uids).for_good(tx)
+
+    build_expunge(mailbox, uids).apply_permanently(tx)
 }
 
-const fn expunge(mailbox: MailboxKey, uids: Vec<Uid>) -> Expunge {
+const fn build_expunge(mailbox: MailboxKey, uids: Vec<Uid>) -> Expunge {
     Expunge {
         mailbox,
         uids,

@@ -1,4 +1,5 @@
-//! Commands that remove, in bounded steps, what deletions left and what is older than its retention time.
+//! Garbage collection in bounded steps: [`Reap`] removes the contents of deleted mailboxes, collections and blobs, and [`Sweep`]
+//! removes records that are older than their retention time.
 
 use std::collections::BTreeSet;
 
@@ -8,14 +9,15 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use super::limits::MAX_SWEEP;
 use super::{
     collection,
-    expunged::keeping_of_deleted,
     messages::{MAX_EXPUNGED, remove_message},
     references::delete_chunks,
+    undelete::find_kept_deleted_mailbox,
 };
 use crate::{
-    apply::{Outcome, Rejected, Transaction, bounded},
+    apply::{Outcome, Rejected, Transaction, check_limit},
     key::{
         Key,
         directory::ban as ban_key,
@@ -34,19 +36,16 @@ use crate::{
     },
 };
 
-/// How many records one step removes.
-pub const MAX_SWEEP: usize = 1000;
-
-/// Removes a part of what a deletion left. The outcome says whether it was the last.
+/// Removes some of the records that remain of a deleted mailbox, collection or blob. The outcome says whether all are gone.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Reap {
-    /// The tenant.
+    /// The tenant that owned the deleted object.
     pub tenant: TenantId,
-    /// The part.
+    /// The records to remove.
     pub step: ReapStep,
 }
 
-/// What one step removes. Records that are gone already are skipped.
+/// The records that one [`Reap`] command removes. Records that are already gone are skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReapStep {
     /// At most [`MAX_EXPUNGED`] messages of a deleted mailbox.
@@ -55,7 +54,7 @@ pub enum ReapStep {
         account: AccountId,
         /// The deleted mailbox.
         mailbox: MailboxId,
-        /// The messages.
+        /// The UIDs of the messages to remove.
         uids: Vec<Uid>,
     },
     /// At most [`MAX_SWEEP`] records of expunged messages of a deleted mailbox.
@@ -64,12 +63,12 @@ pub enum ReapStep {
         account: AccountId,
         /// The deleted mailbox.
         mailbox: MailboxId,
-        /// The records.
+        /// The MODSEQs under which the records of expunged messages are stored.
         modseqs: Vec<ModSeq>,
     },
     /// At most [`MAX_SWEEP`] chunks of a deleted blob.
     Chunks(BlobId),
-    /// At most [`MAX_SWEEP`] records of a deleted collection; with none, its tombstone.
+    /// At most [`MAX_SWEEP`] records of a deleted collection. An empty list removes the collection's tombstone.
     Collection(MailboxId, Vec<Key>),
 }
 
@@ -81,9 +80,9 @@ impl Reap {
                 mailbox,
                 uids,
             } => {
-                bounded("messages", uids.len(), MAX_EXPUNGED)?;
+                check_limit("messages", uids.len(), MAX_EXPUNGED)?;
                 self.reap_mailbox(*account, *mailbox, tx, |key, rest, tx| {
-                    let kept = keeping_of_deleted(key, tx)?;
+                    let kept = find_kept_deleted_mailbox(key, tx)?;
                     for &uid in uids {
                         let reaped = reap_message(key, uid, kept.as_ref(), tx)?;
                         rest.messages = rest.messages.saturating_sub(reaped.into());
@@ -96,7 +95,7 @@ impl Reap {
                 mailbox,
                 modseqs,
             } => {
-                bounded("records", modseqs.len(), MAX_SWEEP)?;
+                check_limit("records", modseqs.len(), MAX_SWEEP)?;
                 self.reap_mailbox(*account, *mailbox, tx, |key, rest, tx| {
                     for &modseq in modseqs {
                         if tx.exists(&key.vanished(modseq))? {
@@ -109,14 +108,15 @@ impl Reap {
             }
             ReapStep::Chunks(blob) => self.reap_chunks(*blob, tx)?,
             ReapStep::Collection(id, records) => {
-                bounded("records", records.len(), MAX_SWEEP)?;
+                check_limit("records", records.len(), MAX_SWEEP)?;
                 collection::reap(self.tenant, *id, records, tx)?
             }
         };
         Ok(Outcome::Reaped { finished })
     }
 
-    /// Removes records of a deleted mailbox, and the tombstone when nothing is left; says whether that is so.
+    /// Calls `reap` to remove records of a deleted mailbox, and deletes the tombstone when no record is left. Returns whether
+    /// the mailbox is completely gone.
     fn reap_mailbox(
         &self,
         account: AccountId,
@@ -131,6 +131,7 @@ impl Reap {
         if rest.owner != account {
             return Err(Rejected::Stale("the mailbox belonged to another account"));
         }
+
         reap(&key, &mut rest, tx)?;
         if rest.messages == 0 && rest.vanished == 0 {
             tx.delete(key.tombstone());
@@ -139,19 +140,23 @@ impl Reap {
             }
             return Ok(true);
         }
+
         tx.put(key.tombstone(), &rest)?;
         Ok(false)
     }
 
+    /// Deletes the next chunks of a deleted blob. Returns whether the blob is completely gone.
     fn reap_chunks(&self, blob: BlobId, tx: &mut Transaction<'_>) -> Result<bool, Rejected> {
         let key = blob_tombstone(self.tenant, blob);
         let Some(rest) = tx.find::<BlobTombstone>(&key)? else {
             return Ok(true);
         };
-        // No step ends within an object.
+
+        // The step is rounded down to whole objects of the bucket, so that no step ends in the middle of an object.
         let step = MAX_SWEEP as u32 / CHUNKS_PER_OBJECT * CHUNKS_PER_OBJECT;
         let next = rest.chunks.min(rest.next.saturating_add(step));
         delete_chunks(self.tenant, blob, rest.next..next, tx)?;
+
         if next == rest.chunks {
             tx.delete(key);
             return Ok(true);
@@ -161,7 +166,7 @@ impl Reap {
     }
 }
 
-/// Deletes a message of a deleted mailbox, also if its record is damaged; says whether it was there.
+/// Deletes a message of a deleted mailbox, even if its record is damaged. Returns whether the message existed.
 fn reap_message(
     key: &MailboxKey,
     uid: Uid,
@@ -185,45 +190,45 @@ fn reap_message(
 /// Deletes records that are older than their retention time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sweep {
-    /// The tenant; results of commands, bans and the audit log belong to no tenant.
+    /// The tenant of the records. It is ignored for results of commands, bans and the audit log, which belong to no tenant.
     pub tenant: TenantId,
     /// Records from this time on stay, even if they are listed.
     pub before: Timestamp,
-    /// The records.
+    /// The records to delete if they are old enough.
     pub rows: SweepRows,
 }
 
 /// At most [`MAX_SWEEP`] records to delete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SweepRows {
-    /// Results of commands.
+    /// The stored outcomes of the commands with these ids.
     Results(Vec<CommandId>),
-    /// Steps of the history of messages; those of messages in the spool stay.
+    /// Steps of the history of messages. The steps of a message that is still in the spool are kept.
     Trail(Vec<TrailKey>),
     /// Attempts of webhooks, by their names. The caller has checked their age.
     WebhookAttempts(Vec<String>),
     /// Records of expunged messages of one mailbox, from the oldest on.
     Vanished {
-        /// The mailbox.
+        /// The mailbox from which the messages were expunged.
         mailbox: MailboxKey,
-        /// The records.
+        /// The MODSEQs under which the records of expunged messages are stored.
         modseqs: Vec<ModSeq>,
     },
-    /// Bans that ended before that time.
+    /// Bans that ended before [`Sweep::before`].
     Bans(Vec<Network>),
     /// Entries of the audit log.
     Audit(Vec<ReceiptId>),
     /// Records of removed items of one collection, from the oldest on.
     RemovedItems {
-        /// The collection.
+        /// The collection from which the items were removed.
         collection: MailboxKey,
-        /// The records.
+        /// The MODSEQs under which the records of removed items are stored.
         modseqs: Vec<ModSeq>,
     },
 }
 
 impl SweepRows {
-    /// How many records there are.
+    /// Returns the number of listed records.
     #[must_use]
     pub const fn count(&self) -> usize {
         match self {
@@ -239,15 +244,22 @@ impl SweepRows {
 
 impl Sweep {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("records", self.rows.count(), MAX_SWEEP)?;
+        check_limit("records", self.rows.count(), MAX_SWEEP)?;
+
         match &self.rows {
             SweepRows::Results(ids) => {
-                let old = ids.iter().filter(|id| id.id().timestamp() < self.before);
-                old.for_each(|&id| tx.delete(once::result(id)));
+                for &id in ids {
+                    if id.id().timestamp() < self.before {
+                        tx.delete(once::result(id));
+                    }
+                }
             }
             SweepRows::Audit(ids) => {
-                let old = ids.iter().filter(|id| id.id().timestamp() < self.before);
-                old.for_each(|&id| tx.delete(audit_key(id)));
+                for &id in ids {
+                    if id.id().timestamp() < self.before {
+                        tx.delete(audit_key(id));
+                    }
+                }
             }
             SweepRows::WebhookAttempts(names) => {
                 for name in names {
@@ -268,10 +280,8 @@ impl Sweep {
             SweepRows::Bans(networks) => {
                 for network in networks {
                     let ban: Option<Ban> = tx.find_undamaged(&ban_key(network))?;
-                    if ban
-                        .and_then(|ban| ban.until)
-                        .is_some_and(|until| until < self.before)
-                    {
+                    let ban_end = ban.and_then(|ban| ban.until);
+                    if ban_end.is_some_and(|until| until < self.before) {
                         tx.delete(ban_key(network));
                     }
                 }
@@ -280,7 +290,7 @@ impl Sweep {
         Ok(Outcome::Done)
     }
 
-    /// Whether a message came before the given time and has left the spool.
+    /// Whether a message arrived before `self.before` and has left the spool.
     fn is_old(&self, message: MessageId, tx: &Transaction<'_>) -> Result<bool, Rejected> {
         Ok(message.id().timestamp() < self.before && !tx.exists(&message_key(self.tenant, message))?)
     }
@@ -293,6 +303,7 @@ impl Sweep {
     ) -> Result<(), Rejected> {
         let mut state: MailboxState = tx.get(&mailbox.state(), Rejected::NoSuchMailbox)?;
         let before = state.vanished;
+
         for modseq in modseqs.iter().copied().collect::<BTreeSet<_>>() {
             let key = mailbox.vanished(modseq);
             let vanished: Option<Vanished> = tx.find(&key)?;
@@ -302,6 +313,7 @@ impl Sweep {
                 state.vanished = state.vanished.saturating_sub(1);
             }
         }
+
         if state.vanished != before {
             tx.put(mailbox.state(), &state)?;
         }

@@ -1,4 +1,4 @@
-//! Commands on collections as a whole.
+//! Commands that create, change, share and delete collections: calendars, task lists, address books, notes and file folders.
 
 use message::{
     id::{AccountId, MailboxId, TenantId},
@@ -12,7 +12,7 @@ use super::{
     require_account,
 };
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::{
         Key,
         collection::{self as keys, ITEMS, item_tables},
@@ -28,9 +28,9 @@ use crate::{
     },
 };
 
-/// Octets of the properties of a collection.
+/// Maximum size in bytes of the properties of a collection.
 const MAX_PROPERTY_OCTETS: usize = 64 << 10;
-/// Octets of the properties that a grantee sets for itself.
+/// Maximum size in bytes of the properties that an account sets for itself on a collection that is shared with it.
 const MAX_SHARE_PROPERTY_OCTETS: usize = 2 << 10;
 /// How many kinds of components a collection may accept.
 const MAX_COMPONENTS: usize = 8;
@@ -38,35 +38,42 @@ const MAX_COMPONENTS: usize = 8;
 /// Creates a collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateCollection {
-    /// Its owner and a new id.
+    /// The owner of the new collection, and an unused id.
     pub collection: MailboxKey,
-    /// What it is for.
+    /// The kind of items that the collection holds.
     pub kind: CollectionKind,
-    /// A name that is unused, see [`CollectionKind::shares_names_with`].
+    /// The collection's name in URLs, which must be unused; see [`CollectionKind::shares_names_with`].
     pub name: String,
-    /// The iCalendar components that it accepts.
+    /// The iCalendar components that the collection accepts, such as `VEVENT`.
     pub components: Vec<String>,
-    /// Its properties.
+    /// The collection's initial properties, such as display name and colour.
     pub properties: Properties,
 }
 
 impl CreateCollection {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let (key, tenant, owner) = (&self.collection, self.collection.tenant, self.collection.account);
+        let key = &self.collection;
+        let tenant = key.tenant;
+        let owner = key.account;
+
         require_account(tenant, owner, tx)?;
-        bounded("name", self.name.len(), MAX_NAME_OCTETS)?;
-        bounded("components", self.components.len(), MAX_COMPONENTS)?;
+        check_limit("name", self.name.len(), MAX_NAME_OCTETS)?;
+        check_limit("components", self.components.len(), MAX_COMPONENTS)?;
         check_properties(&self.properties, MAX_PROPERTY_OCTETS)?;
+
         let mut list: CollectionList = tx.find(&keys::list(tenant, owner))?.unwrap_or_default();
         for &id in &list.own {
             let other = tx.find_undamaged(&MailboxKey::new(tenant, owner, id).collection())?;
-            let has_name = |it: CollectionRow| it.name == self.name && it.kind.shares_names_with(self.kind);
+            let has_name =
+                |row: CollectionRow| row.name == self.name && row.kind.shares_names_with(self.kind);
             if id == key.mailbox || other.is_some_and(has_name) {
                 return Err(Rejected::Exists(Noun::Collection));
             }
         }
+
         list.own.insert(key.mailbox);
-        bounded("collections", list.own.len(), MAX_COLLECTIONS)?;
+        check_limit("collections", list.own.len(), MAX_COLLECTIONS)?;
+
         let row = CollectionRow {
             owner,
             kind: self.kind,
@@ -79,7 +86,8 @@ impl CreateCollection {
         tx.put(keys::list(tenant, owner), &list)?;
         tx.put(key.collection(), &row)?;
         tx.put(key.collection_state(), &CollectionState::new(owner))?;
-        notify(key, &row, tx);
+
+        notify_list_change(key, &row, tx);
         Ok(Outcome::Done)
     }
 }
@@ -87,22 +95,22 @@ impl CreateCollection {
 /// Changes a collection, and raises its MODSEQ.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChangeCollection {
-    /// The collection.
+    /// The collection to change.
     pub collection: MailboxKey,
-    /// The change.
+    /// The change to make, which may also be the deletion.
     pub change: CollectionChange,
 }
 
 /// A change of a collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum CollectionChange {
-    /// Sets and removes properties: those of the collection for its owner, else those of this grantee.
+    /// Sets and removes properties: those of the collection if the account is its owner, or else the grantee's own properties.
     Properties(AccountId, Vec<(String, Option<String>)>),
-    /// Gives another account of the tenant access, or ends that.
+    /// Gives another account of the tenant access to the collection. `None` revokes the access.
     Share(AccountId, Option<AccessLevel>),
-    /// Sets or removes the secret of the public link.
+    /// Sets or removes the secret of the collection's public link.
     Link(Option<[u8; 16]>),
-    /// Deletes it. Its items are removed later, by [`Reap`](super::Reap).
+    /// Deletes the collection. Its items are removed later, by [`Reap`](super::Reap).
     Delete,
 }
 
@@ -111,7 +119,8 @@ impl ChangeCollection {
         let key = &self.collection;
         let mut open = OpenCollection::new(key, tx)?;
         let mut row: CollectionRow = tx.get(&key.collection(), Rejected::NoSuchCollection)?;
-        notify(key, &row, tx);
+        notify_list_change(key, &row, tx);
+
         match &self.change {
             CollectionChange::Properties(user, changes) => {
                 let (properties, limit) = match row.shares.get_mut(user) {
@@ -122,18 +131,21 @@ impl ChangeCollection {
                 change_properties(properties, changes);
                 check_properties(properties, limit)?;
             }
-            CollectionChange::Share(grantee, access) => share(key, &mut row, *grantee, *access, tx)?,
+            CollectionChange::Share(grantee, access) => set_share(key, &mut row, *grantee, *access, tx)?,
             CollectionChange::Link(secret) => row.link = *secret,
             CollectionChange::Delete => {
                 let list_key = keys::list(key.tenant, key.account);
                 let mut list: CollectionList = tx.find(&list_key)?.unwrap_or_default();
                 list.own.remove(&key.mailbox);
                 tx.put(list_key, &list)?;
+                // Saving the counters with a size of 0 subtracts the items from the usage of account and tenant.
                 open.state.octets = 0;
                 open.save(tx)?;
-                return delete(key, tx).map(|()| Outcome::Done);
+                delete(key, tx)?;
+                return Ok(Outcome::Done);
             }
         }
+
         tx.put(key.collection(), &row)?;
         open.next_modseq()?;
         open.save(tx)?;
@@ -141,7 +153,7 @@ impl ChangeCollection {
     }
 }
 
-/// Sets and removes properties.
+/// Applies changes to a map of properties. A value of `None` removes the property.
 pub fn change_properties(properties: &mut Properties, changes: &[(String, Option<String>)]) {
     for (name, value) in changes {
         match value {
@@ -151,7 +163,7 @@ pub fn change_properties(properties: &mut Properties, changes: &[(String, Option
     }
 }
 
-fn share(
+fn set_share(
     key: &MailboxKey,
     row: &mut CollectionRow,
     grantee: AccountId,
@@ -163,6 +175,8 @@ fn share(
     if grantee == row.owner || access == Some(AccessLevel::Owner) {
         return Err(Rejected::NotPermitted("a collection has one owner"));
     }
+
+    // Drop deleted collections from the grantee's list, and deleted accounts from the collection's shares.
     let mut list: CollectionList = tx.find(&keys::list(tenant, grantee))?.unwrap_or_default();
     for (owner, id) in std::mem::take(&mut list.shared) {
         if id != key.mailbox && tx.exists(&MailboxKey::new(tenant, owner, id).collection_state())? {
@@ -174,31 +188,35 @@ fn share(
             row.shares.insert(account, share);
         }
     }
+
     let properties = row.shares.remove(&grantee).map(|old| old.properties);
     if let Some(access) = access {
         let properties = properties.unwrap_or_default();
         row.shares.insert(grantee, Share { access, properties });
         list.shared.insert((row.owner, key.mailbox));
     }
-    bounded("accounts with access", row.shares.len(), MAX_GRANTEES)?;
-    bounded(
+
+    check_limit("accounts with access", row.shares.len(), MAX_GRANTEES)?;
+    check_limit(
         "collections shared with one account",
         list.shared.len(),
         MAX_SHARED,
     )?;
+
     let account = grantee;
     tx.notify(Change::CollectionList { tenant, account });
     tx.put(keys::list(tenant, grantee), &list)
 }
 
 /// Tells the owner and the grantees that their lists of collections have changed.
-fn notify(key: &MailboxKey, row: &CollectionRow, tx: &mut Transaction<'_>) {
+fn notify_list_change(key: &MailboxKey, row: &CollectionRow, tx: &mut Transaction<'_>) {
     let tenant = key.tenant;
     for &account in row.shares.keys().chain([&row.owner]) {
         tx.notify(Change::CollectionList { tenant, account });
     }
 }
 
+/// Deletes the records of a collection itself, and leaves a tombstone for the removal of its items.
 fn delete(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     tx.delete(key.collection());
     tx.delete(key.collection_state());
@@ -211,7 +229,7 @@ fn delete(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     )
 }
 
-/// Deletes the collections of an account. The usage of its tenant is left to the caller.
+/// Deletes the collections of an account. The caller must update the tenant's usage.
 pub(super) fn delete_all(
     tenant: TenantId,
     account: AccountId,
@@ -220,12 +238,14 @@ pub(super) fn delete_all(
     let Some(list) = tx.find::<CollectionList>(&keys::list(tenant, account))? else {
         return Ok(());
     };
+
     for id in list.own {
         let key = MailboxKey::new(tenant, account, id);
         if let Some(row) = tx.find_undamaged(&key.collection())? {
-            notify(&key, &row, tx);
+            notify_list_change(&key, &row, tx);
         }
         delete(&key, tx)?;
+
         let name = id.to_string();
         for key in [
             keys::LOCKS.named(tenant, &name),
@@ -236,12 +256,14 @@ pub(super) fn delete_all(
             }
         }
     }
+
     tx.delete(keys::list(tenant, account));
     tx.notify(Change::CollectionList { tenant, account });
     Ok(())
 }
 
-/// Deletes records of a deleted collection, or its tombstone if none are listed; says whether it is gone.
+/// Deletes records of a deleted collection, or its tombstone if `records` is empty. Returns whether the collection is completely
+/// gone.
 pub(super) fn reap(
     tenant: TenantId,
     id: MailboxId,
@@ -251,6 +273,7 @@ pub(super) fn reap(
     let Some(CollectionTombstone { owner }) = tx.find(&keys::tombstone(tenant, id))? else {
         return Ok(true);
     };
+
     let key = MailboxKey::new(tenant, owner, id);
     let prefixes = item_tables().map(|table| key.key(&table, [&[], &[]]));
     for record in records {
@@ -259,6 +282,7 @@ pub(super) fn reap(
         if !prefixes.iter().any(is_within) {
             return Err(Rejected::NotPermitted("the record belongs to something else"));
         }
+
         if ITEMS.has(record)
             && let Some(item) = tx.find_undamaged::<Item>(record)?
             && let Some(blob) = item.content.blob()
@@ -267,13 +291,15 @@ pub(super) fn reap(
         }
         tx.delete(record.clone());
     }
+
     if records.is_empty() {
         tx.delete(keys::tombstone(tenant, id));
     }
     Ok(records.is_empty())
 }
 
-/// Deletes those of these records of removed items that are older than a time, and raises the floor.
+/// Deletes the listed records of removed items that are older than `before`, and raises the collection's floor, the MODSEQ up to
+/// which removals are forgotten.
 pub(super) fn sweep(
     key: &MailboxKey,
     modseqs: &[ModSeq],
@@ -296,14 +322,16 @@ pub(super) fn sweep(
 pub struct WakeAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account whose sessions are notified.
     pub account: AccountId,
 }
 
 impl WakeAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let (tenant, account) = (self.tenant, self.account);
-        tx.notify(Change::CollectionList { tenant, account });
+        tx.notify(Change::CollectionList {
+            tenant: self.tenant,
+            account: self.account,
+        });
         Ok(Outcome::Done)
     }
 }

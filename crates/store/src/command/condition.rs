@@ -1,4 +1,4 @@
-//! A command with the condition that certain records are as its proposer has read them.
+//! Optimistic concurrency: a command that applies only if certain records have not changed since the caller read them.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,23 +8,24 @@ use crate::{
     key::Key,
 };
 
-/// Applies a command, or is rejected with [`Rejected::StateChanged`]. It can contain a batch, but cannot be in one.
+/// Applies a command if certain records are unchanged, or else is rejected with [`Rejected::StateChanged`]. The command may be a
+/// batch, but a batch cannot contain an `IfUnchanged`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct IfUnchanged {
-    /// The records, which need not exist.
+    /// The keys of the records that must be unchanged. The records need not exist.
     pub keys: Vec<Key>,
-    /// What [`Self::digest_of`] must return for them.
+    /// The result of [`Self::digest_of`] for `keys` when the caller read them.
     pub digest: [u8; 32],
-    /// The change.
+    /// The command to apply if the digest still matches.
     pub command: Command,
 }
 
 impl IfUnchanged {
-    /// A hash of the values of keys.
+    /// Computes a hash of the current values of these keys.
     pub fn digest_of(keys: &[Key], read: &Read<'_>) -> Result<[u8; 32], Rejected> {
         let mut hasher = blake3::Hasher::new();
         for key in keys {
-            // No record is empty.
+            // A missing record is hashed as an empty value. That is unambiguous, because no stored record is empty.
             let value = read(key)?.unwrap_or_default();
             hasher.update(&(value.len() as u64).to_be_bytes()).update(&value);
         }

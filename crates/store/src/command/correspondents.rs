@@ -1,7 +1,7 @@
-//! The addresses that an account has written to, whose invitations are entered into its calendar. Only digests are kept, of about
-//! the last 4,000 new addresses, and nothing is written for a known one.
+//! Remembers the addresses that an account has written to. Invitations from these addresses are entered into the account's
+//! calendar. Only digests of about the last 4,000 new addresses are kept, and nothing is written for a known address.
 //!
-//! Searching the Sent mailbox instead would miss clients that keep no copy there.
+//! Searching the Sent mailbox instead would miss mail from clients that keep no copy there.
 
 use message::{
     EmailAddress,
@@ -21,37 +21,39 @@ use crate::{
     view::View,
 };
 
-/// The protocol in the history of an answer to an invitation. Its recipient is not remembered: declining spam must not admit more.
+/// The protocol name recorded in the history of a reply to a calendar invitation. The recipient of such a reply is not
+/// remembered as a correspondent, because declining a spam invitation must not admit further ones.
 pub const REPLY_PROTOCOL: &str = "calendar-reply";
 
-/// The stored form of [`Mark::TooManyNewRecipients`].
+/// The text as which [`Mark::TooManyNewRecipients`] is stored among a message's verdicts.
 pub const TOO_MANY_NEW: &str = marks::TOO_MANY_NEW;
 
-/// Digests in each of the 256 records of an account.
+/// How many address digests each of an account's 256 records holds. The oldest digest is dropped first.
 const DIGESTS_PER_RECORD: usize = 16;
-/// Recipients of one message that are remembered. A mailing to many must not displace the others.
+/// How many recipients of one message are remembered, so that a mass mailing does not displace all other correspondents.
 const MAX_REMEMBERED: usize = 20;
 
-fn key(tenant: TenantId, account: AccountId, number: u8) -> Key {
+fn record_key(tenant: TenantId, account: AccountId, number: u8) -> Key {
     CORRESPONDENTS.named(tenant, &format!("{account}/{number:02x}"))
 }
 
+/// Returns the key of the record in which an address belongs, and the digest of the address.
 fn locate(tenant: TenantId, account: AccountId, address: &EmailAddress) -> (Key, [u8; 8]) {
     let [number, a, b, c, d, e, f, g, h, ..] = *blake3::hash(address.lookup_key().as_bytes()).as_bytes();
-    (key(tenant, account, number), [a, b, c, d, e, f, g, h])
+    (record_key(tenant, account, number), [a, b, c, d, e, f, g, h])
 }
 
-/// Remembers the recipients of a submitted message, except those in its tenant.
+/// Remembers the recipients of a submitted message as correspondents of its sender, except local recipients of the same tenant.
 pub(super) fn remember(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-    // A copy for another tenant has the login of the original.
-    let Some(account) = spooled
-        .arrival
-        .login
-        .filter(|_| !["local", REPLY_PROTOCOL].contains(&spooled.arrival.protocol.as_str()))
-    else {
+    let Some(account) = spooled.arrival.login else {
         return Ok(());
     };
-    // If held recipients were remembered, sending the message again would pass.
+    // The protocol "local" marks a copy for another tenant, which carries the login of the original submission.
+    if ["local", REPLY_PROTOCOL].contains(&spooled.arrival.protocol.as_str()) {
+        return Ok(());
+    }
+    // Recipients that are held for being too many new ones are not remembered. Otherwise sending the message again would evade
+    // the limit.
     if spooled.arrival.has_mark(Mark::TooManyNewRecipients) {
         return Ok(());
     }
@@ -75,7 +77,7 @@ pub(super) fn delete_all(
     account: AccountId,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
-    for key in (0..=u8::MAX).map(|number| key(tenant, account, number)) {
+    for key in (0..=u8::MAX).map(|number| record_key(tenant, account, number)) {
         if tx.exists(&key)? {
             tx.delete(key);
         }
@@ -83,7 +85,7 @@ pub(super) fn delete_all(
     Ok(())
 }
 
-/// Whether an account has written to an address outside of its tenant, as far as that is remembered.
+/// Whether an address outside of the tenant is among the remembered recipients of an account's mail.
 pub fn has_written_to(
     view: &View,
     tenant: TenantId,

@@ -4,7 +4,7 @@ use message::id::{AccountId, TenantId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::{
         directory::{account, decoy_key, domain},
         people::profile,
@@ -19,8 +19,8 @@ use crate::{
     },
 };
 
-/// Changes the record of an account.
-fn change(
+/// Reads the record of an account, lets `change` modify it, writes it back and notifies subscribers.
+fn change_account(
     tenant: TenantId,
     id: AccountId,
     tx: &mut Transaction<'_>,
@@ -34,7 +34,7 @@ fn change(
     Ok(Outcome::Done)
 }
 
-/// Changes the profile of an account, if it has one.
+/// Lets `change` modify the profile of an account. Does nothing if the profile is missing or damaged.
 fn change_profile(
     tenant: TenantId,
     id: AccountId,
@@ -49,14 +49,14 @@ fn change_profile(
     tx.put(key, &row)
 }
 
-/// Changes the password of an account, and ends an invitation to choose it. Application passwords stay.
+/// Changes the password of an account, and cancels a pending invitation to choose a password. Application passwords stay valid.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetPassword {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account whose password changes.
     pub account: AccountId,
-    /// The password; without one only application passwords are accepted.
+    /// The new password. Without one, only application passwords are accepted.
     pub password: Option<Password>,
 }
 
@@ -64,7 +64,7 @@ impl SetPassword {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         check_password(self.password.as_ref())?;
         change_profile(self.tenant, self.account, tx, |profile| profile.invitation = None)?;
-        change(self.tenant, self.account, tx, |row| {
+        change_account(self.tenant, self.account, tx, |row| {
             row.password.clone_from(&self.password);
             Ok(())
         })
@@ -75,9 +75,9 @@ pub(super) fn check_password(password: Option<&Password>) -> Result<(), Rejected
     let Some(Password { hash, scram }) = password else {
         return Ok(());
     };
-    bounded("password's hash", hash.len(), MAX_PASSWORD_OCTETS)?;
+    check_limit("password's hash", hash.len(), MAX_PASSWORD_OCTETS)?;
     let scram = scram.as_ref().map_or(0, String::len);
-    bounded("password's verifier", scram, MAX_SCRAM_OCTETS)
+    check_limit("password's verifier", scram, MAX_SCRAM_OCTETS)
 }
 
 /// Adds an application password.
@@ -85,7 +85,7 @@ pub(super) fn check_password(password: Option<&Password>) -> Result<(), Rejected
 pub struct AddAppPassword {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that gets the application password.
     pub account: AccountId,
     /// The password, with a name that is unique in the account.
     pub app_password: AppPassword,
@@ -95,18 +95,19 @@ impl AddAppPassword {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let new = &self.app_password;
         let name = "name of an application password";
-        bounded(name, new.name.len(), MAX_APP_PASSWORD_NAME_OCTETS)?;
+        check_limit(name, new.name.len(), MAX_APP_PASSWORD_NAME_OCTETS)?;
         if new.name.is_empty() || new.name.contains(char::is_control) {
             return Err(Rejected::NotPermitted("an application password needs a name"));
         }
         let protocols = new.protocols.as_ref().map_or(0, Vec::len);
-        bounded("protocols", protocols, Protocol::ALL.len())?;
-        change(self.tenant, self.account, tx, |row| {
+        check_limit("protocols", protocols, Protocol::ALL.len())?;
+
+        change_account(self.tenant, self.account, tx, |row| {
             if row.app_passwords.iter().any(|known| known.name == new.name) {
                 return Err(Rejected::Exists(Noun::AppPassword));
             }
             row.app_passwords.push(new.clone());
-            bounded(
+            check_limit(
                 "application passwords",
                 row.app_passwords.len(),
                 MAX_APP_PASSWORDS,
@@ -120,18 +121,18 @@ impl AddAppPassword {
 pub struct RemoveAppPassword {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that has the application password.
     pub account: AccountId,
-    /// The name of the password.
+    /// The name of the application password to remove.
     pub name: String,
 }
 
 impl RemoveAppPassword {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        change(self.tenant, self.account, tx, |row| {
-            let place = row.app_passwords.iter().position(|known| known.name == self.name);
-            row.app_passwords
-                .remove(place.ok_or(Rejected::NoSuchAppPassword)?);
+        change_account(self.tenant, self.account, tx, |row| {
+            let index = row.app_passwords.iter().position(|known| known.name == self.name);
+            let index = index.ok_or(Rejected::NoSuchAppPassword)?;
+            row.app_passwords.remove(index);
             Ok(())
         })
     }
@@ -142,9 +143,9 @@ impl RemoveAppPassword {
 pub struct AddIdentity {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that may use the identity.
     pub account: AccountId,
-    /// The identity, in a domain of the tenant.
+    /// The address or domain to send as. Its domain must belong to the tenant.
     pub identity: Identity,
 }
 
@@ -154,7 +155,8 @@ impl AddIdentity {
             Some(name) => tx.exists(&domain(self.tenant, name))?,
             None => false,
         };
-        change(self.tenant, self.account, tx, |row| {
+
+        change_account(self.tenant, self.account, tx, |row| {
             if !is_own_domain {
                 return Err(Rejected::NoSuchDomain);
             }
@@ -162,7 +164,7 @@ impl AddIdentity {
                 return Err(Rejected::Exists(Noun::Identity));
             }
             row.identities.push(self.identity.clone());
-            bounded("identities", row.identities.len(), MAX_IDENTITIES)
+            check_limit("identities", row.identities.len(), MAX_IDENTITIES)
         })
     }
 }
@@ -172,41 +174,42 @@ impl AddIdentity {
 pub struct RemoveIdentity {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that has the identity.
     pub account: AccountId,
-    /// The identity.
+    /// The address or domain as which the account may no longer send.
     pub identity: Identity,
 }
 
 impl RemoveIdentity {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        change(self.tenant, self.account, tx, |row| {
-            let place = row
+        change_account(self.tenant, self.account, tx, |row| {
+            let index = row
                 .identities
                 .iter()
                 .position(|known| known.is_same(&self.identity));
-            row.identities.remove(place.ok_or(Rejected::NoSuchIdentity)?);
+            let index = index.ok_or(Rejected::NoSuchIdentity)?;
+            row.identities.remove(index);
             Ok(())
         })
     }
 }
 
-/// Suspends an account: nobody can log in; its mail is kept. Suspending it again changes whether new mail is
+/// Suspends an account: nobody can log in, but its mail is kept. Suspending a suspended account changes whether new mail is
 /// refused.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SuspendAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account to suspend.
     pub account: AccountId,
-    /// Whether new mail for it is refused. Mail that was accepted before is delivered.
+    /// Whether new mail for the account is refused. Mail that was already accepted is still delivered.
     pub refuses_mail: bool,
 }
 
 impl SuspendAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let at = tx.at;
-        change(self.tenant, self.account, tx, |row| {
+        change_account(self.tenant, self.account, tx, |row| {
             let since = match row.suspended {
                 None => at,
                 Some(known) if known.refuses_mail != self.refuses_mail => known.since,
@@ -221,36 +224,42 @@ impl SuspendAccount {
     }
 }
 
-/// Ends the suspension of an account, and cancels its erasure.
+/// Ends the suspension of an account, and cancels a pending erasure of the account.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ResumeAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The suspended account.
     pub account: AccountId,
 }
 
 impl ResumeAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         tx.delete(crate::key::retention::ACCOUNT_ERASURES.named(self.tenant, &self.account.to_string()));
-        // What was allowed during one suspension must not be allowed during the next.
+
+        // Forwarding and replies that an administrator allowed during this suspension must not be allowed during the next one.
         change_profile(self.tenant, self.account, tx, |profile| {
             profile.absence = None;
             if let Some(origin) = &mut profile.origin {
                 origin.has_suspended = false;
             }
         })?;
-        change(self.tenant, self.account, tx, |row| {
-            row.suspended.take().map(drop).ok_or(Rejected::NotSuspended)
+
+        change_account(self.tenant, self.account, tx, |row| {
+            if row.suspended.is_none() {
+                return Err(Rejected::NotSuspended);
+            }
+            row.suspended = None;
+            Ok(())
         })
     }
 }
 
-/// Stores the secret from which the SCRAM salts of unknown accounts are derived. It is proposed at every
-/// start; only the first one is kept, so that these salts never change.
+/// Stores the secret from which the SCRAM salts of unknown accounts are derived. The command is proposed at every start, but
+/// only the first secret is kept, so that the salts never change.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KeepDecoyKey {
-    /// Random octets.
+    /// The secret: random bytes.
     pub key: [u8; DECOY_KEY_OCTETS],
 }
 

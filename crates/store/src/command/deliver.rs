@@ -1,4 +1,4 @@
-//! A local delivery with all that filters and Sieve scripts have decided.
+//! The command for a local delivery that carries out the decisions of filters and Sieve scripts.
 
 use std::sync::Arc;
 
@@ -9,14 +9,15 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use super::protocols::SCRIPT_PROTOCOL;
 use super::{
     Accept, CreateMailbox, NewMailbox,
     messages::{AddedMessage, check_account_quota, check_tenant_quota},
-    references::{add_blob, count_reference, release_blob},
+    references::{add_blob, add_reference, release_blob},
     settle::PendingRecipient,
 };
 use crate::{
-    apply::{Appended, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Appended, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     blob::PendingBlob,
     key::{
         mailbox::MailboxKey,
@@ -29,79 +30,86 @@ use crate::{
     },
 };
 
-/// The protocol in the history of a message that a script has sent. Such a message counts as sent by the tenant.
-pub const SCRIPT_PROTOCOL: &str = "sieve";
-
-/// Ends a local recipient with any number of effects: all of them happen once, or none.
+/// Finishes the delivery to a local recipient, with any number of effects such as filing, redirects and replies. Either all
+/// effects happen exactly once, or none happens.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Deliver {
     /// The message's tenant.
     pub tenant: TenantId,
     /// The message in the spool.
     pub message: MessageId,
-    /// The recipient.
+    /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
-    /// The number of the attempt, as in [`Settle`](super::Settle).
+    /// The number of this delivery attempt: the recipient's `attempts` + 1, as in [`Settle`](super::Settle).
     pub attempt: u32,
     /// The account that gets the message.
     pub account: AccountId,
-    /// Mailboxes to create first.
+    /// Mailboxes to create before the message is stored.
     pub new_mailboxes: Vec<NewMailbox>,
-    /// What is stored.
+    /// The versions of the message to store, each with its mailboxes. May be empty.
     pub filings: Vec<Filing>,
-    /// How the recipient ends if nothing is stored: `Delivered` or `Bounced`.
+    /// The result for the recipient if nothing is stored: `Delivered` or `Bounced`.
     pub unfiled: Settlement,
-    /// Redirects, replies and notifications. Their data is deleted when a rejected command is dropped.
+    /// Redirects, replies and notifications to add to the spool. Their data is deleted when a rejected command is dropped.
     pub sent: Vec<(Accept, Arc<PendingBlob>)>,
-    /// What is remembered for later deliveries.
+    /// The records by which Sieve's `vacation` and `duplicate` recognise later deliveries.
     pub tracked: Vec<TrackedName>,
-    /// What was done and why, for the message's history: at most [`MAX_NOTE_OCTETS`].
+    /// What filters and scripts did and why, for the message's history: at most [`MAX_NOTE_OCTETS`] bytes.
     pub note: String,
 }
 
 /// A version of a message, and the mailboxes that get it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Filing {
-    /// The message with another header; without it the data in the spool is shared.
+    /// The message data with an edited header. With `None`, the data in the spool is shared.
     pub edited: Option<Arc<PendingBlob>>,
-    /// Its added header fields and its summary.
+    /// The header fields that this delivery adds, and the summary for IMAP.
     pub summary: MessageSummary,
-    /// Its conversation.
+    /// The message's thread, unless the account knows one of its Message-IDs.
     pub thread: ThreadId,
-    /// INTERNALDATE.
+    /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
     /// The mailboxes, each with the flags that the message has there.
     pub mailboxes: Vec<(MailboxId, Flags)>,
 }
 
-/// A record of [`TRACKED`] to write.
+/// A record to write into [`TRACKED`], by which Sieve's `vacation` or `duplicate` recognises later deliveries.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TrackedName {
-    /// Its name.
+    /// The name of the record in the table.
     pub name: String,
-    /// When it is forgotten.
+    /// When the record expires.
     pub expires: Timestamp,
-    /// Whether the script has found none. If another delivery has written it since, the command is rejected with `Exists`.
+    /// Whether the script found no such record. If another delivery has written the record since, the command is rejected with
+    /// `Exists`.
     pub is_new: bool,
 }
 
 impl Deliver {
     pub(super) fn octets(&self) -> usize {
-        let filed = self.filings.iter().map(|filing| {
-            let (summary, edited) = (&filing.summary, filing.edited.as_ref());
-            let each = summary.prefix.len() + summary.summary.as_ref().map_or(0, Bytes::len);
-            each * filing.mailboxes.len() + edited.map_or(0, |blob| blob.sealed.last_chunk.len())
-        });
-        filed
-            .chain(self.sent.iter().map(|(accept, _)| accept.octets()))
-            .sum()
+        let mut total = 0;
+        for filing in &self.filings {
+            let summary = &filing.summary;
+            let per_mailbox = summary.prefix.len() + summary.summary.as_ref().map_or(0, Bytes::len);
+            let edited = filing
+                .edited
+                .as_ref()
+                .map_or(0, |blob| blob.sealed.last_chunk.len());
+            total += per_mailbox * filing.mailboxes.len() + edited;
+        }
+        for (accept, _) in &self.sent {
+            total += accept.octets();
+        }
+        total
     }
 
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let (tenant, account) = (self.tenant, self.account);
-        bounded("reason", self.unfiled.text().len(), MAX_FACT_OCTETS)?;
+        let tenant = self.tenant;
+        let account = self.account;
+        check_limit("reason", self.unfiled.text().len(), MAX_FACT_OCTETS)?;
         let mut pending = PendingRecipient::find(tenant, self.message, self.recipient, self.attempt, tx)?;
-        self.remember(tx)?;
+        self.write_tracking_and_note(tx)?;
+
         for mailbox in self.new_mailboxes.iter().cloned() {
             let create = CreateMailbox {
                 tenant,
@@ -111,14 +119,18 @@ impl Deliver {
             };
             create.apply(tx)?;
         }
+
+        // The history and the event name only the first stored copy.
         let mut first = None;
         for filing in &self.filings {
-            let appended = self.file(filing, first.is_none(), &pending.message, tx)?;
+            let appended = self.store_filing(filing, first.is_none(), &pending.message, tx)?;
             first = first.or(appended.map(|appended| (appended, filing.summary.parsed)));
         }
+
         for (accept, _) in &self.sent {
             accept.apply(tx)?;
         }
+
         let event = if let Some((appended, parsed)) = first {
             pending.publish(Some(appended), None, tx)?;
             TrailEvent::Appended {
@@ -130,6 +142,8 @@ impl Deliver {
             pending.publish(None, Some(&self.unfiled), tx)?;
             TrailEvent::Settled(self.unfiled.clone())
         };
+
+        // Each stored copy has its own reference to the blob, so the spool's reference ends with the last recipient.
         if pending.is_last() {
             release_blob(tenant, pending.message.blob(self.message), tx)?;
         }
@@ -137,17 +151,19 @@ impl Deliver {
         Ok(Outcome::Done)
     }
 
-    /// Writes the tracking records and the note.
-    fn remember(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    /// Writes the records of `self.tracked`, and adds the filters' note to the message's history.
+    fn write_tracking_and_note(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         for tracked in &self.tracked {
-            let (key, expires) = (TRACKED.named(self.tenant, &tracked.name), tracked.expires);
+            let key = TRACKED.named(self.tenant, &tracked.name);
+            let expires = tracked.expires;
             let is_valid = |known: Tracked| known.expires > tx.at;
             if tracked.is_new && tx.find_undamaged(&key)?.is_some_and(is_valid) {
                 return Err(Rejected::Exists(Noun::Message));
             }
             tx.put(key, &Tracked { expires })?;
         }
-        bounded("note", self.note.len(), MAX_NOTE_OCTETS)?;
+
+        check_limit("note", self.note.len(), MAX_NOTE_OCTETS)?;
         let step = TrailStep {
             at: tx.at,
             command: None,
@@ -157,15 +173,15 @@ impl Deliver {
             },
             headline: Headline::default(),
         };
-        // No attempt has the number 0.
+        // The note is stored as step 0 of the recipient, which is free because delivery attempts are numbered from 1.
         tx.put(
             TrailKey::of_recipient(self.message, self.recipient, 0).key(self.tenant),
             &step,
         )
     }
 
-    /// Stores a version, and says where its first copy is.
-    fn file(
+    /// Stores one version of the message in each of its mailboxes, and returns where the first copy is.
+    fn store_filing(
         &self,
         filing: &Filing,
         is_first: bool,
@@ -176,12 +192,15 @@ impl Deliver {
             Some(edited) => (edited.sealed.blob.id, edited.sealed.blob.octets),
             None => (spooled.blob(self.message), spooled.octets),
         };
-        // Messages of an account with the same id have the same content. RFC 8474 §5.1
+
+        // Messages of an account with the same id must have the same content (RFC 8474 §5.1), so further versions get the id of
+        // their blob.
         let message = if is_first {
             self.message
         } else {
             MessageId::new(blob.id())
         };
+
         let mut first = None;
         for (mailbox, flags) in &filing.mailboxes {
             match (&filing.edited, first) {
@@ -191,8 +210,9 @@ impl Deliver {
                     edited.sealed.last_chunk.clone(),
                     tx,
                 )?,
-                _ => count_reference(self.tenant, blob, tx)?,
+                _ => add_reference(self.tenant, blob, tx)?,
             }
+
             let added = AddedMessage {
                 message,
                 other_blob: (blob.id() != message.id()).then_some(blob),
@@ -203,6 +223,7 @@ impl Deliver {
                 thread: filing.thread,
                 summary: filing.summary.clone(),
             };
+
             let key = MailboxKey::new(self.tenant, self.account, *mailbox);
             first.get_or_insert(added.add(&key, tx)?);
             check_account_quota(&key, tx)?;

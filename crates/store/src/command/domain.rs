@@ -6,9 +6,9 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{plan::plan, tenant::release_name};
+use super::{plan::read_plan, tenant::release_name};
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::{
         directory::{address, domain, domain_name},
         mailbox::tenant_state,
@@ -30,7 +30,7 @@ use crate::{
 pub struct CreateDomain {
     /// The domain's tenant.
     pub tenant: TenantId,
-    /// A name that no tenant uses.
+    /// The domain name, which no tenant may have yet.
     pub name: DomainName,
     /// Who gets mail for unknown addresses of the domain.
     pub catch_all: Option<EmailAddress>,
@@ -39,13 +39,15 @@ pub struct CreateDomain {
 impl CreateDomain {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let mut state: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
-        plan(self.tenant, tx)?.check_room(Resource::Domains, state.domains)?;
+        read_plan(self.tenant, tx)?.check_room(Resource::Domains, state.domains)?;
         state.domains = state.domains.saturating_add(1);
         tx.put(tenant_state(self.tenant), &state)?;
+
         let name_key = domain_name(&self.name);
         if tx.exists(&name_key)? {
             return Err(Rejected::Exists(Noun::Domain));
         }
+
         let row = Domain {
             name: self.name.clone(),
             catch_all: self.catch_all.clone(),
@@ -66,23 +68,23 @@ impl CreateDomain {
 pub struct SetCatchAll {
     /// The domain's tenant.
     pub tenant: TenantId,
-    /// The domain.
+    /// The domain whose catch-all address changes.
     pub name: DomainName,
-    /// The recipient; without one such mail is refused.
+    /// The new catch-all address. With `None`, mail for unknown addresses is refused.
     pub catch_all: Option<EmailAddress>,
 }
 
 impl SetCatchAll {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        change(self.tenant, &self.name, tx, |row| {
+        change_domain(self.tenant, &self.name, tx, |row| {
             row.catch_all.clone_from(&self.catch_all);
             Ok(())
         })
     }
 }
 
-/// Changes the record of a domain.
-fn change(
+/// Reads the record of a domain, lets `change` modify it, writes it back and notifies subscribers.
+fn change_domain(
     tenant: TenantId,
     name: &DomainName,
     tx: &mut Transaction<'_>,
@@ -96,12 +98,12 @@ fn change(
     Ok(Outcome::Done)
 }
 
-/// Adds a DKIM key. It signs mail when the older ones of its algorithm are retired.
+/// Adds a DKIM key to a domain. The key begins to sign mail when all older keys of the same algorithm are retired.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AddDkimKey {
     /// The domain's tenant.
     pub tenant: TenantId,
-    /// The domain.
+    /// The domain that gets the key.
     pub name: DomainName,
     /// The key, with a selector that is unique in the domain.
     pub key: DkimKey,
@@ -109,27 +111,24 @@ pub struct AddDkimKey {
 
 impl AddDkimKey {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("private key", self.key.private_key.len(), MAX_PRIVATE_KEY_OCTETS)?;
-        change(self.tenant, &self.name, tx, |row| {
-            if row
-                .dkim_keys
-                .iter()
-                .any(|known| known.selector == self.key.selector)
-            {
+        check_limit("private key", self.key.private_key.len(), MAX_PRIVATE_KEY_OCTETS)?;
+        change_domain(self.tenant, &self.name, tx, |row| {
+            let selector = &self.key.selector;
+            if row.dkim_keys.iter().any(|known| known.selector == *selector) {
                 return Err(Rejected::Exists(Noun::DkimKey));
             }
             row.dkim_keys.push(self.key.clone());
-            bounded("DKIM keys", row.dkim_keys.len(), MAX_DKIM_KEYS)
+            check_limit("DKIM keys", row.dkim_keys.len(), MAX_DKIM_KEYS)
         })
     }
 }
 
-/// Deletes a DKIM key. Its public part must stay in DNS until the mail that it signed has arrived.
+/// Deletes a DKIM key. Its public key must stay in DNS until all mail signed with the key has arrived.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RetireDkimKey {
     /// The domain's tenant.
     pub tenant: TenantId,
-    /// The domain.
+    /// The domain that has the key.
     pub name: DomainName,
     /// The selector of the key.
     pub selector: DomainName,
@@ -137,10 +136,13 @@ pub struct RetireDkimKey {
 
 impl RetireDkimKey {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        change(self.tenant, &self.name, tx, |row| {
-            let mut keys = row.dkim_keys.iter();
-            let place = keys.position(|known| known.selector == self.selector);
-            row.dkim_keys.remove(place.ok_or(Rejected::NoSuchDkimKey)?);
+        change_domain(self.tenant, &self.name, tx, |row| {
+            let index = row
+                .dkim_keys
+                .iter()
+                .position(|known| known.selector == self.selector);
+            let index = index.ok_or(Rejected::NoSuchDkimKey)?;
+            row.dkim_keys.remove(index);
             Ok(())
         })
     }
@@ -151,7 +153,7 @@ impl RetireDkimKey {
 pub struct DeleteDomain {
     /// The domain's tenant.
     pub tenant: TenantId,
-    /// The domain.
+    /// The domain to delete.
     pub name: DomainName,
 }
 
@@ -160,11 +162,13 @@ impl DeleteDomain {
         let mut state: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
         state.domains = state.domains.saturating_sub(1);
         tx.put(tenant_state(self.tenant), &state)?;
+
         let key = domain(self.tenant, &self.name);
         let row: Domain = tx.get(&key, Rejected::NoSuchDomain)?;
         if row.addresses > 0 {
             return Err(Rejected::NotEmpty(Noun::Domain));
         }
+
         tx.delete(key);
         tx.delete(BRANDINGS.named(self.tenant, self.name.as_str()));
         let alias = ALIAS_DOMAINS.named(self.tenant, self.name.as_str());
@@ -172,6 +176,7 @@ impl DeleteDomain {
             tx.notify(Change::Access(alias.clone()));
             tx.delete(alias);
         }
+
         release_name(tx, domain_name(&self.name), self.tenant)?;
         tx.notify(Change::Domain(self.tenant, self.name.clone()));
         Ok(Outcome::Done)
@@ -183,7 +188,7 @@ impl DeleteDomain {
 pub struct CreateAlias {
     /// The alias's tenant.
     pub tenant: TenantId,
-    /// An unused address in a domain of the tenant.
+    /// The alias's own address: an unused address in a domain of the tenant.
     pub address: EmailAddress,
     /// 1 to [`MAX_ALIAS_TARGETS`] addresses, which need not exist yet.
     pub targets: Vec<EmailAddress>,
@@ -194,13 +199,15 @@ impl CreateAlias {
         if self.targets.is_empty() {
             return Err(Rejected::NotPermitted("an alias needs a target"));
         }
-        plan(self.tenant, tx)?.check_active()?;
-        bounded("targets", self.targets.len(), MAX_ALIAS_TARGETS)?;
+        read_plan(self.tenant, tx)?.check_active()?;
+        check_limit("targets", self.targets.len(), MAX_ALIAS_TARGETS)?;
+
         let key = address(self.tenant, &self.address.lookup_key());
         if tx.exists(&key)? {
             return Err(Rejected::Exists(Noun::Address));
         }
-        count_address(self.tenant, &self.address, 1, tx)?;
+        adjust_address_count(self.tenant, &self.address, 1, tx)?;
+
         let row = Address {
             address: self.address.clone(),
             owner: AddressOwner::Alias(self.targets.clone()),
@@ -211,28 +218,28 @@ impl CreateAlias {
     }
 }
 
-/// Creates an alias or replaces its targets, unless it has changed since the caller has read it.
+/// Creates an alias or replaces its targets, unless the alias has changed since the caller read it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetAlias {
     /// The alias's tenant.
     pub tenant: TenantId,
-    /// An address in a domain of the tenant.
+    /// The alias's own address, in a domain of the tenant.
     pub address: EmailAddress,
-    /// Its targets; `None` if the address is unused.
+    /// The alias's current targets; `None` if the address is unused.
     pub before: Option<Vec<EmailAddress>>,
-    /// At most [`MAX_ALIAS_TARGETS`] addresses. Without any, its mail is discarded.
+    /// The new targets: at most [`MAX_ALIAS_TARGETS`] addresses. Without any target, mail for the alias is discarded.
     pub after: Vec<EmailAddress>,
 }
 
 impl SetAlias {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        plan(self.tenant, tx)?.check_active()?;
-        bounded("targets", self.after.len(), MAX_ALIAS_TARGETS)?;
+        read_plan(self.tenant, tx)?.check_active()?;
+        check_limit("targets", self.after.len(), MAX_ALIAS_TARGETS)?;
 
         let key = address(self.tenant, &self.address.lookup_key());
         let owner = tx.find::<Address>(&key)?.map(|row| row.owner);
         match (owner, &self.before) {
-            (None, None) => count_address(self.tenant, &self.address, 1, tx)?,
+            (None, None) => adjust_address_count(self.tenant, &self.address, 1, tx)?,
             (Some(_), None) => return Err(Rejected::Exists(Noun::Address)),
             (Some(AddressOwner::Alias(targets)), Some(before)) if targets == *before => {}
             (_, Some(_)) => return Err(Rejected::Stale("the alias was changed at the same time")),
@@ -248,12 +255,12 @@ impl SetAlias {
     }
 }
 
-/// Deletes an alias, or a mailing list without its members.
+/// Deletes an alias or a mailing list. The member records of a list are not deleted by this command.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteAlias {
     /// The alias's tenant.
     pub tenant: TenantId,
-    /// The alias.
+    /// The address of the alias or mailing list.
     pub address: EmailAddress,
 }
 
@@ -264,15 +271,17 @@ impl DeleteAlias {
         if matches!(row.owner, AddressOwner::Account(_)) {
             return Err(Rejected::NoSuchAlias);
         }
-        count_address(self.tenant, &self.address, -1, tx)?;
+
+        adjust_address_count(self.tenant, &self.address, -1, tx)?;
         tx.delete(key);
         tx.notify(Change::Address(self.tenant, self.address.clone()));
         Ok(Outcome::Done)
     }
 }
 
-/// Changes the number of addresses of an address's domain, which must be a domain of the tenant.
-pub(super) fn count_address(
+/// Adds `by` to the count of addresses in the domain of `address`. Fails if that domain does not belong to the tenant, or if a
+/// new address has the form of a masked address.
+pub(super) fn adjust_address_count(
     tenant: TenantId,
     address: &EmailAddress,
     by: i32,

@@ -1,5 +1,6 @@
-//! Events and webhooks. The command that causes an event publishes it on the change feed, and adds a recipient to the spool for each
-//! webhook that wants it. Nothing of this happens unless [`Proposal::has_events`](super::Proposal::has_events).
+//! Events and webhooks. The command that causes an event publishes the event on the change feed, and adds a recipient to the
+//! spool for each webhook that subscribes to it. This happens only if [`Proposal::has_events`](super::Proposal::has_events) is
+//! set.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -13,10 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Addressee, DEFAULT_TENANT, Spooled,
-    references::{add_blob, count_reference},
+    references::{add_blob, add_reference},
 };
 use crate::{
-    apply::{Appended, Change, Outcome, Rejected, Transaction, bounded, change::MailboxEvent},
+    apply::{Appended, Change, Outcome, Rejected, Transaction, change::MailboxEvent, check_limit},
     blob::{BlobRef, chunk},
     key::{
         SYSTEM_TENANT,
@@ -35,17 +36,17 @@ use crate::{
     },
 };
 
-/// Octets of the JSON of an event.
+/// Maximum size in bytes of the JSON of an event.
 pub const MAX_EVENT_OCTETS: usize = 8 << 10;
 
 /// Adds, changes or deletes a webhook.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetWebhook {
-    /// Its tenant; [`SYSTEM_TENANT`] for one that gets the events of the server and of all tenants.
+    /// The webhook's tenant; [`SYSTEM_TENANT`] for a webhook that gets the events of the server and of all tenants.
     pub owner: TenantId,
-    /// What it is now; otherwise the command is `Stale`.
+    /// The webhook as the caller has read it; `None` to add a webhook. The command is `Stale` if the stored webhook differs.
     pub before: Option<Webhook>,
-    /// What it becomes.
+    /// The new settings of the webhook; `None` deletes it.
     pub after: Option<Webhook>,
 }
 
@@ -53,6 +54,7 @@ impl SetWebhook {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let key = webhooks_key(self.owner);
         let Webhooks(mut all) = tx.find_undamaged(&key)?.unwrap_or_default();
+
         let id = self
             .before
             .as_ref()
@@ -62,15 +64,18 @@ impl SetWebhook {
         if place.map(|place| all.remove(place)) != self.before {
             return Err(Rejected::Stale("the webhook was changed meanwhile"));
         }
+
         if let Some(after) = &self.after {
             queue_of(&after.id).ok_or(Rejected::NotPermitted("not the id of a webhook"))?;
             all.insert(place.unwrap_or(all.len()), after.clone());
         }
-        // One more, for that of the configuration.
-        bounded("webhooks", all.len(), MAX_WEBHOOKS + 1)?;
-        match all.is_empty() {
-            true => tx.delete(key),
-            false => tx.put(key, &Webhooks(all))?,
+
+        // The limit is one higher to leave room for the webhook from the configuration file.
+        check_limit("webhooks", all.len(), MAX_WEBHOOKS + 1)?;
+        if all.is_empty() {
+            tx.delete(key);
+        } else {
+            tx.put(key, &Webhooks(all))?;
         }
         Ok(Outcome::Done)
     }
@@ -79,16 +84,16 @@ impl SetWebhook {
 /// Publishes an event that no other command causes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Emit {
-    /// The event.
+    /// The event to publish.
     pub event: Event,
-    /// Who gets it.
+    /// The streams and webhooks that get the event.
     pub to: Receivers,
 }
 
 /// Who gets an event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Receivers {
-    /// Event streams, and the webhooks that want it.
+    /// Event streams, and the webhooks that subscribe to the event's type.
     All,
     /// Only event streams.
     Streams,
@@ -100,29 +105,36 @@ impl Emit {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let event = self.event.clone();
         if let EventData::Json(json) = &event.data {
-            bounded("event", json.len(), MAX_EVENT_OCTETS)?;
+            check_limit("event", json.len(), MAX_EVENT_OCTETS)?;
         }
         match &self.to {
             Receivers::All => publish(event, None, tx)?,
             Receivers::Streams => tx.notify(Change::Event(Arc::new(event))),
-            Receivers::Webhook(owner, id) => spool(*owner, vec![addressee(*owner, id, &event)?], None, tx)?,
+            Receivers::Webhook(owner, id) => spool_for_webhooks(
+                *owner,
+                vec![build_webhook_recipient(*owner, id, &event)?],
+                None,
+                tx,
+            )?,
         }
         Ok(Outcome::Done)
     }
 }
 
-/// Publishes `message.received` if a message that was just accepted is incoming mail, and cannot be canceled.
-pub(super) fn received(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+/// Publishes `message.received` if a message that was just accepted is incoming mail. A submission that its sender can still
+/// cancel is announced later, when it is released.
+pub(super) fn publish_received(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     if spooled.due == ON_RELEASE {
         return Ok(());
     }
+
     let is_from_outside = spooled.arrival.login.is_none() && spooled.arrival.peer.is_some();
     let to = spooled.recipients.iter().map(|to| (&to.address, &to.route));
-    announce(spooled.tenant, spooled.message, to, is_from_outside, tx)
+    publish_received_for(spooled.tenant, spooled.message, to, is_from_outside, tx)
 }
 
-/// Publishes `message.received` for those of these recipients for whom it is incoming mail.
-pub(super) fn announce<'r>(
+/// Publishes `message.received` for those recipients in `to` for whom the message is incoming mail.
+pub(super) fn publish_received_for<'r>(
     tenant: TenantId,
     id: MessageId,
     to: impl Iterator<Item = (&'r EmailAddress, &'r Route)>,
@@ -132,16 +144,18 @@ pub(super) fn announce<'r>(
     if !tx.has_events {
         return Ok(());
     }
+
     let incoming = to.filter(|(_, route)| match route {
         Route::Local(_) | Route::Discard | Route::List => true,
         Route::Remote(_) | Route::Forward { .. } => is_from_outside,
-        // The copy for another tenant has its own event.
+        // The copy for another tenant gets its own event in that tenant.
         Route::Tenant(_) | Route::Webhook(_) | Route::Archive(_) | Route::Members { .. } => false,
     });
-    let to = Vec::from_iter(incoming.map(|(address, route)| (address.clone(), account(route))));
+    let to = Vec::from_iter(incoming.map(|(address, route)| (address.clone(), local_account(route))));
     if to.is_empty() {
         return Ok(());
     }
+
     let mut message: SpoolMessage = tx.get(&message_key(tenant, id), Rejected::NoSuchMessage)?;
     let facts = MessageFacts {
         message: id,
@@ -154,6 +168,7 @@ pub(super) fn announce<'r>(
         subject: None,
         text: None,
     };
+
     let event = new_event(
         tenant,
         EventType::MessageReceived,
@@ -163,69 +178,79 @@ pub(super) fn announce<'r>(
     publish(event, Some((id, &mut message)), tx)
 }
 
-/// Publishes how an attempt has ended. The message may have more pending recipients afterwards.
-pub(super) fn attempted(
+/// Publishes the event for a delivery attempt that has ended. Webhooks are added as recipients, so the message may have more
+/// pending recipients afterwards.
+pub(super) fn publish_attempt(
     tenant: TenantId,
     (id, message): (MessageId, &mut SpoolMessage),
     recipient: &SpoolRecipient,
     (appended, settlement): (Option<Appended>, Option<&Settlement>),
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
+    if !tx.has_events {
+        return Ok(());
+    }
+
     let kind = match (&recipient.route, settlement) {
-        _ if !tx.has_events => return Ok(()),
-        // Its sender can no longer cancel it, and the release will not announce it.
+        // An administrator has released or held a scheduled submission. Its sender can no longer cancel it, and the scheduled
+        // release will not announce it, so it is announced now.
         (
             Route::Local(_) | Route::Discard | Route::List,
             Some(Settlement::Deferred { why, .. } | Settlement::Held { why }),
         ) if recipient.awaits_release() && why.kind == ReasonKind::Operator => EventType::MessageReceived,
         (Route::Webhook(_) | Route::Archive(_) | Route::Members { .. }, _)
         | (_, Some(Settlement::Held { .. })) => return Ok(()),
-        // Mail from outside for another tenant does not concern this one.
+        // Mail from outside that is passed on to another tenant causes no event in this tenant.
         (Route::Tenant(_), _) if message.login.is_none() => return Ok(()),
-        // Mail in quarantine is announced when it is released.
+        // Mail in quarantine is announced as received when it is released.
         (_, Some(Settlement::Deferred { .. })) if recipient.is_quarantined() && message.login.is_none() => {
             EventType::MessageReceived
         }
-        // Released by an administrator: no attempt has failed.
+        // An administrator has released or rescheduled the recipient. No attempt has failed, so there is no event.
         (_, Some(Settlement::Deferred { why, .. })) if why.kind == ReasonKind::Operator => return Ok(()),
         (_, Some(Settlement::Deferred { .. })) => EventType::MessageDeferred,
         (_, Some(Settlement::Bounced { .. })) => EventType::MessageBounced,
         (_, Some(Settlement::Delivered { .. }) | None) => EventType::MessageDelivered,
     };
+
     let facts = MessageFacts {
         message: id,
         from: message.reverse_path.clone(),
         sender: message.login,
-        to: vec![(recipient.address.clone(), account(&recipient.route))],
+        to: vec![(recipient.address.clone(), local_account(&recipient.route))],
         octets: message.octets,
         appended,
         settlement: settlement.filter(|_| kind != EventType::MessageReceived).cloned(),
         subject: None,
         text: None,
     };
+
     let event = new_event(tenant, kind, EventData::Message(Box::new(facts)), tx);
     publish(event, Some((id, message)), tx)
 }
 
 /// Publishes `mailbox.changed` once for each mailbox, and each list of mailboxes, that a command has changed.
-pub(crate) fn mailboxes_changed(tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+pub(crate) fn publish_mailbox_changes(tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let mut last = BTreeMap::new();
     for change in tx.changes() {
         match change {
             Change::Mailbox(changed) if changed.what != MailboxEvent::Deleted => {
-                let (mailbox, state) = (changed.mailbox, &changed.state);
+                let state = &changed.state;
                 let facts = MailboxFacts {
-                    mailbox,
+                    mailbox: changed.mailbox,
                     modseq: state.highest_modseq,
                     messages: state.usage.messages,
                     unseen: state.unseen,
                 };
-                last.insert((changed.tenant, state.owner, Some(mailbox)), Some(facts))
+                last.insert((changed.tenant, state.owner, Some(changed.mailbox)), Some(facts));
             }
-            Change::MailboxList { tenant, account } => last.insert((*tenant, *account, None), None),
-            _ => None,
-        };
+            Change::MailboxList { tenant, account } => {
+                last.insert((*tenant, *account, None), None);
+            }
+            _ => {}
+        }
     }
+
     for ((tenant, account, _), facts) in last {
         let event = new_event(
             tenant,
@@ -238,9 +263,9 @@ pub(crate) fn mailboxes_changed(tx: &mut Transaction<'_>) -> Result<(), Rejected
     Ok(())
 }
 
-/// Publishes `collection.changed` once for each collection that a command has changed, to each account that may read it, and
-/// once for each list of collections.
-pub(crate) fn collections_changed(tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+/// Publishes `collection.changed` for each collection that a command has changed, once to each account that may read the
+/// collection, and once for each changed list of collections.
+pub(crate) fn publish_collection_changes(tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let mut last = BTreeMap::new();
     for change in tx.changes() {
         match change {
@@ -256,7 +281,10 @@ pub(crate) fn collections_changed(tx: &mut Transaction<'_>) -> Result<(), Reject
                     messages: state.items.into(),
                     unseen: 0,
                 };
-                let readers = row.shares.iter().filter(|(_, it)| it.access >= AccessLevel::Read);
+                let readers = row
+                    .shares
+                    .iter()
+                    .filter(|(_, share)| share.access >= AccessLevel::Read);
                 for &account in readers.map(|(account, _)| account).chain([&row.owner]) {
                     last.insert((key.tenant, account, Some(key.mailbox)), Some(facts));
                 }
@@ -267,18 +295,16 @@ pub(crate) fn collections_changed(tx: &mut Transaction<'_>) -> Result<(), Reject
             _ => {}
         }
     }
+
     for ((tenant, account, _), facts) in last {
         let data = EventData::Mailbox(account, facts);
-        publish(
-            new_event(tenant, EventType::CollectionChanged, data, tx),
-            None,
-            tx,
-        )?;
+        let event = new_event(tenant, EventType::CollectionChanged, data, tx);
+        publish(event, None, tx)?;
     }
     Ok(())
 }
 
-const fn account(route: &Route) -> Option<AccountId> {
+const fn local_account(route: &Route) -> Option<AccountId> {
     match route {
         Route::Local(account) => Some(*account),
         _ => None,
@@ -295,32 +321,40 @@ fn new_event(tenant: TenantId, kind: EventType, data: EventData, tx: &Transactio
     }
 }
 
+/// Sends an event to the change feed, and queues it for each subscribed webhook of the event's tenant and of the server. `mail`
+/// is the spooled message that the event is about, if any.
 fn publish(
     event: Event,
     mail: Option<(MessageId, &mut SpoolMessage)>,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
-    let (tenant, mut recipients) = (event.tenant, Vec::new());
+    let tenant = event.tenant;
+    let mut recipients = Vec::new();
     let of_tenant = Some(tenant).filter(|tenant| *tenant != SYSTEM_TENANT);
     for owner in of_tenant.into_iter().chain([SYSTEM_TENANT]) {
         let Webhooks(all) = tx.find_undamaged(&webhooks_key(owner))?.unwrap_or_default();
         for webhook in all {
             if webhook.disabled.is_none() && webhook.events.contains(&event.kind) {
-                recipients.push(addressee(owner, &webhook.id, &event)?);
+                recipients.push(build_webhook_recipient(owner, &webhook.id, &event)?);
             }
         }
     }
+
     tx.notify(Change::Event(Arc::new(event)));
+    if recipients.is_empty() {
+        return Ok(());
+    }
+
+    // The webhooks become recipients of the message itself if it has room for them, or else of a new message.
     match mail {
-        _ if recipients.is_empty() => Ok(()),
         Some((id, message)) if usize::from(message.recipients) + recipients.len() <= MAX_RECIPIENTS => {
             add_recipients(tenant, id, message, &recipients, tx)
         }
-        mail => spool(tenant, recipients, mail.map(|(id, message)| (id, &*message)), tx),
+        mail => spool_for_webhooks(tenant, recipients, mail.map(|(id, message)| (id, &*message)), tx),
     }
 }
 
-fn addressee(owner: TenantId, webhook: &str, event: &Event) -> Result<Addressee, Rejected> {
+fn build_webhook_recipient(owner: TenantId, webhook: &str, event: &Event) -> Result<Addressee, Rejected> {
     let malformed = Rejected::NotPermitted("not the id of a webhook");
     let queue = queue_of(webhook).ok_or(malformed.clone())?;
     let original = format!("{}@{queue}", event.kind.name());
@@ -336,7 +370,7 @@ fn addressee(owner: TenantId, webhook: &str, event: &Event) -> Result<Addressee,
     })
 }
 
-/// Adds recipients to a message in the spool, which are due now.
+/// Adds recipients to a message in the spool, and schedules them for immediate delivery.
 pub(super) fn add_recipients(
     tenant: TenantId,
     id: MessageId,
@@ -356,14 +390,14 @@ pub(super) fn add_recipients(
         message.pending += 1;
         tx.put(
             recipient_key(tenant, id, due.recipient),
-            &addressee.pending(due.due),
+            &addressee.to_pending_recipient(due.due),
         )?;
         schedule(tenant, due, tx)?;
     }
     tx.put(message_key(tenant, id), message)
 }
 
-/// Adds an entry to the due index, and notifies its queue.
+/// Adds an entry to the due index, and notifies the recipient's delivery queue.
 pub(super) fn schedule(tenant: TenantId, key: DueKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     tx.put(key.key(tenant), &Due)?;
     tx.notify(Change::Deferred {
@@ -377,23 +411,24 @@ pub(super) fn schedule(tenant: TenantId, key: DueKey, tx: &mut Transaction<'_>) 
     Ok(())
 }
 
-/// Adds a message to the spool that has only webhooks as recipients. It is empty, or shares the data of mail that has no room for
-/// more recipients.
-fn spool(
+/// Adds a message to the spool whose only recipients are webhooks. The new message is empty, or shares the data of `mail`, which
+/// has no room for more recipients.
+fn spool_for_webhooks(
     tenant: TenantId,
     recipients: Vec<Addressee>,
     mail: Option<(MessageId, &SpoolMessage)>,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
-    // The server as a whole has no queue.
+    // The system tenant has no queue, so events of the server use the queue of the default tenant.
     let tenant = if tenant == SYSTEM_TENANT {
         DEFAULT_TENANT
     } else {
         tenant
     };
+
     let id = MessageId::new(derived_id(tx.id.id(), tx.changes().len()));
     match mail {
-        Some((id, mail)) => count_reference(tenant, mail.blob(id), tx)?,
+        Some((id, mail)) => add_reference(tenant, mail.blob(id), tx)?,
         None => {
             let blob = BlobRef {
                 id: id.id().into(),
@@ -404,6 +439,7 @@ fn spool(
             add_blob(tenant, &blob, chunk::encode(&[], chunk::Packing::None, None), tx)?;
         }
     }
+
     let mut message = SpoolMessage {
         reverse_path: ReversePath::Null,
         body: BodyKind::SevenBit,

@@ -1,4 +1,4 @@
-//! Keeping deleted messages for a while, bringing them back, and forgetting them.
+//! Commands for undelete: restoring expunged messages that were kept, and deleting messages permanently.
 
 use message::id::{BlobId, TenantId};
 use serde::{Deserialize, Serialize};
@@ -8,91 +8,37 @@ use super::{
     references::release_blob,
 };
 use crate::{
-    apply::{Outcome, Rejected, Transaction, bounded},
-    key::{
-        expunged::{EXPUNGED, keeps_expunged, kept_mailbox, name},
-        mailbox::{MailboxKey, account_state},
-    },
+    apply::{Outcome, Rejected, Transaction, check_limit},
+    key::{expunged::EXPUNGED, mailbox::MailboxKey},
     record::{
-        expunged::{ExpungedMessage, KeptMailbox},
-        mailbox::{Mailbox, MailboxMessage, MessageSummary, Parsed, SystemFlags, Uid},
+        expunged::ExpungedMessage,
+        mailbox::{MessageSummary, Parsed},
     },
 };
 
-/// Name and keywords of a mailbox, if what is deleted from it is to be kept. Damage must not block a deletion.
-pub(super) fn keeping(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Option<KeptMailbox>, Rejected> {
-    if !tx.exists(&keeps_expunged())? {
-        return Ok(None);
-    }
-    let keywords = tx.find_undamaged(&key.keywords())?.unwrap_or_default();
-    let mailbox: Option<Mailbox> = tx.find_undamaged(&key.mailbox())?;
-    Ok(mailbox.map(|mailbox| KeptMailbox {
-        name: mailbox.name,
-        keywords,
-    }))
-}
-
-/// The same for a deleted mailbox. Nothing is kept for an account that is gone.
-pub(super) fn keeping_of_deleted(
-    key: &MailboxKey,
-    tx: &Transaction<'_>,
-) -> Result<Option<KeptMailbox>, Rejected> {
-    if !tx.exists(&account_state(key.tenant, key.account))? {
-        return Ok(None);
-    }
-    tx.find_undamaged(&kept_mailbox(key))
-}
-
-/// Records a message that is being deleted. The record takes over its reference to the data.
-pub(super) fn keep(
-    key: &MailboxKey,
-    mailbox: &KeptMailbox,
-    uid: Uid,
-    message: &MailboxMessage,
-    tx: &mut Transaction<'_>,
-) -> Result<(), Rejected> {
-    let Some(summary) = tx.find_undamaged::<MessageSummary>(&key.summary(uid))? else {
-        return release_blob(key.tenant, message.blob(), tx);
-    };
-
-    let mut flags = mailbox.keywords.flags(&message.flags);
-    flags.system = flags.system.without(SystemFlags::DELETED);
-    let row = ExpungedMessage {
-        at: tx.at,
-        mailbox: mailbox.name.clone(),
-        message: message.message,
-        blob: message.blob(),
-        prefix: summary.prefix,
-        size: message.size,
-        flags,
-        internal_date: message.internal_date,
-        thread: message.thread,
-    };
-    tx.put(EXPUNGED.named(key.tenant, &name(key, uid, tx.at)), &row)
-}
-
-/// Like [`Expunge`], but the messages cannot come back.
+/// Like [`Expunge`], but the messages are not kept for undelete.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ExpungeForGood(pub Expunge);
 
 impl ExpungeForGood {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        self.0.for_good(tx)
+        self.0.apply_permanently(tx)
     }
 }
 
-/// Brings deleted messages back, with new UIDs. Those that are not kept any more are skipped, so a repetition doubles nothing.
+/// Restores expunged messages, with new UIDs. Messages that are no longer kept are skipped, so a repeated command creates no
+/// duplicates.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Unexpunge {
-    /// A mailbox of the account that had them.
+    /// The destination: a mailbox of the account from which the messages were expunged.
     pub to: MailboxKey,
-    /// The [names](name) of at most [`MAX_EXPUNGED`] messages.
+    /// The record [names](crate::key::expunged::name) of the expunged messages to restore: at most [`MAX_EXPUNGED`].
     pub names: Vec<String>,
 }
 
 impl Unexpunge {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("messages", self.names.len(), MAX_EXPUNGED)?;
+        check_limit("messages", self.names.len(), MAX_EXPUNGED)?;
         let of_account = format!("{}/", self.to.account);
 
         for name in &self.names {
@@ -128,18 +74,18 @@ impl Unexpunge {
     }
 }
 
-/// Deletes kept messages for good. The caller has checked their age and the legal holds.
+/// Permanently deletes messages that were kept for undelete. The caller has checked their age and the legal holds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ForgetExpunged {
-    /// Their tenant.
+    /// The tenant that the messages belong to.
     pub tenant: TenantId,
-    /// The [names](name) of at most [`MAX_EXPUNGED`] messages.
+    /// The record [names](crate::key::expunged::name) of the expunged messages to delete: at most [`MAX_EXPUNGED`].
     pub names: Vec<String>,
 }
 
 impl ForgetExpunged {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("messages", self.names.len(), MAX_EXPUNGED)?;
+        check_limit("messages", self.names.len(), MAX_EXPUNGED)?;
         for name in &self.names {
             let key = EXPUNGED.named(self.tenant, name);
             if let Some(row) = tx.find_undamaged::<ExpungedMessage>(&key)? {

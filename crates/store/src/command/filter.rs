@@ -5,34 +5,35 @@ use message::id::MessageId;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit},
     key::{filter::ModelKey, mailbox::account_state},
     record::filter::{Label, LabelSource, Training, TrainingEvent},
 };
 
 /// How many messages one command may learn or forget.
 pub const MAX_TRAINED: usize = 1000;
-/// Octets of the tokens of a message.
+/// Maximum size in bytes of the spam filter's tokens for one message.
 pub const MAX_TOKEN_OCTETS: usize = 4096;
 
-/// Changes what a model is computed from.
+/// Changes the training data from which a model of the spam filter is computed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Train {
-    /// The model.
+    /// The spam model to train: that of an account, or that of the server.
     pub model: ModelKey,
-    /// The change.
+    /// The messages to learn or forget, or the new consent.
     pub change: TrainingChange,
 }
 
-/// A change of the training of a model.
+/// A change of the training data of a spam model.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum TrainingChange {
-    /// Labels messages, given with their tokens. An explicit label replaces an earlier one, and a move that reverses a move
-    /// restores what was before. An implicit label is skipped if the message has one, or above the limits of the day.
+    /// Labels messages as spam or ham; each comes with its tokens. An explicit label replaces an earlier label, and a move that
+    /// reverses an earlier move restores the label from before that move. An implicit label is skipped if the message already
+    /// has a label, or if a daily limit is reached.
     Learn(Vec<(MessageId, Label, Bytes)>),
-    /// Deletes the events of these messages.
+    /// Deletes the training events of these messages.
     Forget(Vec<MessageId>),
-    /// Gives or withdraws the consent to the model of the server.
+    /// Gives or withdraws the account's consent that the server-wide model uses its training events.
     Share(bool),
 }
 
@@ -43,27 +44,29 @@ impl Train {
         if needs_account && !tx.exists(&account_state(model.tenant, model.account))? {
             return Err(Rejected::NoSuchAccount);
         }
+
         let stored: Option<Training> = tx.find_undamaged(&model.training())?;
         let mut training = stored.clone().unwrap_or_default();
         match &self.change {
             TrainingChange::Learn(messages) => {
-                bounded("messages", messages.len(), MAX_TRAINED)?;
+                check_limit("messages", messages.len(), MAX_TRAINED)?;
                 for message in messages {
                     self.learn(message, &mut training, tx)?;
                 }
             }
             TrainingChange::Forget(messages) => {
-                bounded("messages", messages.len(), MAX_TRAINED)?;
+                check_limit("messages", messages.len(), MAX_TRAINED)?;
                 for message in messages {
                     self.replace(*message, None, &mut training, tx)?;
                 }
-                // Its tenant may have been erased.
+                // Do not create a training record just to forget messages: the model's tenant may have been erased.
                 if stored.is_none() {
                     return Ok(Outcome::Done);
                 }
             }
             TrainingChange::Share(is_shared) => training.is_shared = *is_shared,
         }
+
         training.revision = Some(tx.id);
         tx.put(model.training(), &training)?;
         tx.notify(Change::Training(model, Box::new(training)));
@@ -76,12 +79,13 @@ impl Train {
         training: &mut Training,
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
-        bounded("tokens", tokens.len(), MAX_TOKEN_OCTETS)?;
+        check_limit("tokens", tokens.len(), MAX_TOKEN_OCTETS)?;
         let event = |label, replaced| TrainingEvent {
             label,
             replaced,
             tokens: tokens.clone(),
         };
+
         let old: Option<TrainingEvent> = tx.find_undamaged(&self.model.event(*message))?;
         let new = match (label.source, old) {
             (LabelSource::Implicit { .. }, Some(_)) => return Ok(()),
@@ -97,6 +101,7 @@ impl Train {
         self.replace(*message, new, training, tx)
     }
 
+    /// Replaces or deletes the training event of a message, and updates the counts of spam and ham.
     fn replace(
         &self,
         message: MessageId,

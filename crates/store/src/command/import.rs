@@ -1,6 +1,6 @@
 //! Commands that add messages to a mailbox without the spool: from a client, or from another mailbox.
 //!
-//! A copy writes the summary again, so that the summaries of a mailbox are read in the order of its UIDs.
+//! A copy writes the message's summary again under the new UID, so that a scan reads the summaries of a mailbox in UID order.
 
 use std::sync::Arc;
 
@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     mailbox_state,
-    messages::{AddedMessage, Expunge, check_account_quota, check_tenant_quota, resolved},
-    references::{add_blob, count_reference},
+    messages::{AddedMessage, Expunge, check_account_quota, check_tenant_quota, resolve_uids},
+    references::{add_blob, add_reference},
 };
 use crate::{
-    apply::{Copied, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Copied, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     blob::PendingBlob,
     key::{
         blob::blob as blob_key,
@@ -34,44 +34,46 @@ use crate::{
 
 /// How many messages one command may import.
 pub const MAX_IMPORTED: usize = 1000;
-/// The limit of the sum of [`NewMessage::octets`] in one command.
+/// The maximum sum of [`NewMessage::octets`] in one command, in bytes.
 pub const MAX_IMPORTED_OCTETS: usize = 7 << 20;
 /// How many messages one command may copy: their summaries must fit into one transaction.
 pub const MAX_COPIED: usize = 512;
-/// Octets that the copy of an ordinary message writes.
+/// Estimated number of bytes that copying an ordinary message writes.
 pub(super) const USUAL_COPY_OCTETS: usize = 2048;
 
-/// Adds messages to a mailbox, all or none. They get consecutive UIDs; the outcome is [`Outcome::Appended`] of
-/// the first.
+/// Adds messages to a mailbox, all or none. The messages get consecutive UIDs, and the outcome is [`Outcome::Appended`] for the
+/// first message.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ImportMessages {
-    /// The mailbox.
+    /// The mailbox that gets the messages.
     pub mailbox: MailboxKey,
     /// 1 to [`MAX_IMPORTED`] messages.
     pub messages: Vec<NewMessage>,
-    /// A message that is expunged before quotas are checked (RFC 8508); `NoSuchMessage` if it is missing.
+    /// For IMAP REPLACE (RFC 8508): a message to expunge before quotas are checked. The command is rejected with `NoSuchMessage`
+    /// if that message is missing.
     pub replace: Option<(MailboxKey, Uid)>,
 }
 
 /// A message to import.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NewMessage {
-    /// Its data, whose id becomes that of the message.
+    /// The message data. The id of the blob becomes the id of the message.
     pub blob: Arc<PendingBlob>,
-    /// Flags and keywords.
+    /// The IMAP flags and keywords that the message begins with.
     pub flags: Flags,
-    /// INTERNALDATE.
+    /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
-    /// Its conversation; without one it is alone in a new one.
+    /// The message's thread, unless the account knows one of its Message-IDs. With `None`, a new thread is suggested.
     pub thread: Option<ThreadId>,
-    /// Whether `summary` is complete.
+    /// How much of the message was parsed for `summary`.
     pub parsed: Parsed,
-    /// See [`MessageSummary::summary`].
+    /// The encoded envelope, body structure and header fields; see [`MessageSummary::summary`].
     pub summary: Option<Bytes>,
 }
 
 impl NewMessage {
-    /// Octets that it adds to the command: the summary and the last chunk. Other chunks are stored already.
+    /// Returns how many bytes this message adds to the command: its summary and its last chunk. The other chunks are already
+    /// stored.
     #[must_use]
     pub fn octets(&self) -> usize {
         self.blob.sealed.last_chunk.len() + self.summary.as_ref().map_or(0, Bytes::len)
@@ -81,20 +83,16 @@ impl NewMessage {
         self.import_as(key, None, tx)
     }
 
-    /// Without a UID, it gets the next one.
+    /// Adds the message to a mailbox under `uid`, or under the mailbox's next UID if `uid` is `None`.
     pub(super) fn import_as(
         &self,
         key: &MailboxKey,
         uid: Option<Uid>,
         tx: &mut Transaction<'_>,
     ) -> Result<Outcome, Rejected> {
-        add_blob(
-            key.tenant,
-            &self.blob.sealed.blob,
-            self.blob.sealed.last_chunk.clone(),
-            tx,
-        )?;
         let blob = &self.blob.sealed.blob;
+        add_blob(key.tenant, blob, self.blob.sealed.last_chunk.clone(), tx)?;
+
         let message = MessageId::new(blob.id.id());
         let added = AddedMessage {
             message,
@@ -120,21 +118,24 @@ impl ImportMessages {
     }
 
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("messages", self.messages.len(), MAX_IMPORTED)?;
-        bounded("octets of messages", self.octets(), MAX_IMPORTED_OCTETS)?;
+        check_limit("messages", self.messages.len(), MAX_IMPORTED)?;
+        check_limit("octets of messages", self.octets(), MAX_IMPORTED_OCTETS)?;
         let Some((first, others)) = self.messages.split_first() else {
             return Err(Rejected::NotPermitted("there is no message to import"));
         };
+
         let outcome = first.import(&self.mailbox, tx)?;
         for message in others {
             message.import(&self.mailbox, tx)?;
         }
+
         if let Some((mailbox, uid)) = self.replace {
             mailbox_state(&mailbox, tx)?;
             let replaced: MailboxMessage = tx.get(&mailbox.message(uid), Rejected::NoSuchMessage)?;
             expunge(mailbox, vec![uid], tx)?;
 
-            // Removing the attachments of a message is a way to make room, unless a copy keeps them.
+            // Replacing a message by one that is no larger skips the quota check, so that users can make room by removing
+            // attachments. This does not apply if a copy still keeps the old data.
             if mailbox.account == self.mailbox.account
                 && others.is_empty()
                 && first.blob.sealed.blob.octets <= replaced.size
@@ -143,38 +144,41 @@ impl ImportMessages {
                 return Ok(outcome);
             }
         }
+
         check_account_quota(&self.mailbox, tx)?;
         check_tenant_quota(self.mailbox.tenant, tx)?;
         Ok(outcome)
     }
 }
 
-/// Copies or moves messages within a tenant. Missing messages are skipped. A quota is checked only if its
-/// usage grows. Copies within an account share their data, and may exceed it by a bounded amount: many clients delete a message
-/// by copying it to Trash first.
+/// Copies or moves messages within a tenant. Missing messages are skipped. A quota is checked only if the usage that it limits
+/// grows. Copies within an account share their data, and may exceed the quota by a bounded amount, because many clients delete a
+/// message by copying it to Trash first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CopyMessages {
-    /// The mailbox that has them.
+    /// The source mailbox.
     pub from: MailboxKey,
-    /// The mailbox that gets them, which may be the same.
+    /// The destination mailbox, which may be the source.
     pub to: MailboxKey,
-    /// At most [`MAX_COPIED`] messages.
+    /// The UIDs of the messages to copy: at most [`MAX_COPIED`].
     pub uids: Vec<Uid>,
-    /// Whether the originals are expunged.
+    /// Whether the originals are expunged, which makes the copy a move.
     pub remove: bool,
-    /// The user's rights to `to`. Flags that they do not allow are dropped. RFC 4314 §4
+    /// The user's rights to the destination mailbox. Flags that the user may not set there are dropped. RFC 4314 §4
     pub rights: Rights,
 }
 
 impl CopyMessages {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("messages", self.uids.len(), MAX_COPIED)?;
-        let (from, to) = (&self.from, &self.to);
+        check_limit("messages", self.uids.len(), MAX_COPIED)?;
+        let from = &self.from;
+        let to = &self.to;
         if from.tenant != to.tenant {
             return Err(Rejected::NotPermitted(
                 "the mailboxes belong to different tenants",
             ));
         }
+
         let source = mailbox_state(from, tx)?;
         let uid_validity = mailbox_state(to, tx)?.uid_validity;
         let keywords: Keywords = tx.find(&from.keywords())?.unwrap_or_default();
@@ -182,8 +186,8 @@ impl CopyMessages {
 
         let mut uids = Vec::new();
         let mut blobs = Vec::new();
-        // Higher UIDs could be those of the copies.
-        for &uid in resolved(&self.uids, &source).range(..source.uid_next) {
+        // UIDs from the source's UIDNEXT on are left out: in a copy within one mailbox, they could name the new copies.
+        for &uid in resolve_uids(&self.uids, &source).range(..source.uid_next) {
             let Some(row) = tx.find::<MailboxMessage>(&from.message(uid))? else {
                 continue;
             };
@@ -191,16 +195,17 @@ impl CopyMessages {
                 message: row.message,
                 other_blob: row.other_blob,
                 size: row.size,
-                flags: self.allowed(keywords.flags(&row.flags)),
+                flags: self.filter_flags_by_rights(keywords.flags(&row.flags)),
                 internal_date: row.internal_date,
                 document: is_same_account.then_some(row.document),
                 thread: row.thread,
                 summary: tx.get(&from.summary(uid), Rejected::broken("a message has no summary"))?,
             };
             uids.push((uid, copy.add(to, tx)?.uid));
-            count_reference(to.tenant, row.blob(), tx)?;
+            add_reference(to.tenant, row.blob(), tx)?;
             blobs.push(row.blob());
         }
+
         if !uids.is_empty() {
             if !is_same_account {
                 check_account_quota(to, tx)?;
@@ -216,33 +221,36 @@ impl CopyMessages {
         Ok(Outcome::Copied(Copied { uid_validity, uids }))
     }
 
-    fn allowed(&self, flags: Flags) -> Flags {
+    fn filter_flags_by_rights(&self, flags: Flags) -> Flags {
         let system = flags.system;
         let mut allowed = if self.rights.has(Rights::WRITE) {
             flags
         } else {
             Flags::default()
         };
+
         for (flag, right) in [
             (SystemFlags::SEEN, Rights::SEEN),
             (SystemFlags::DELETED, Rights::DELETE_MESSAGES),
         ] {
-            allowed.system = match system.has(flag) && self.rights.has(right) {
-                true => allowed.system.with(flag),
-                false => allowed.system.without(flag),
+            allowed.system = if system.has(flag) && self.rights.has(right) {
+                allowed.system.with(flag)
+            } else {
+                allowed.system.without(flag)
             };
         }
         allowed
     }
 }
 
-/// Allows copies up to twice the quotas. Above that, as after a quota was lowered, only the first copy of each message.
+/// Checks the quota for copies within one account, which may use up to twice the quotas of account and tenant. Above that, as
+/// after a quota was lowered, only the first copy of each message is allowed.
 fn check_own_copies(to: &MailboxKey, blobs: &[BlobId], tx: &Transaction<'_>) -> Result<(), Rejected> {
     let account: AccountState = tx.get(&account_state(to.tenant, to.account), Rejected::NoSuchAccount)?;
     let tenant: TenantState = tx.get(&tenant_state(to.tenant), Rejected::NoSuchTenant)?;
-    let whose = if !doubled(account.limits).allow(account.usage) {
+    let whose = if !double_limits(account.limits).allow(account.usage) {
         Noun::Account
-    } else if !doubled(tenant.limits).allow(tenant.usage) {
+    } else if !double_limits(tenant.limits).allow(tenant.usage) {
         Noun::Tenant
     } else {
         return Ok(());
@@ -260,7 +268,7 @@ fn check_own_copies(to: &MailboxKey, blobs: &[BlobId], tx: &Transaction<'_>) -> 
     Ok(())
 }
 
-fn doubled(limits: Limits) -> Limits {
+fn double_limits(limits: Limits) -> Limits {
     Limits {
         octets: limits.octets.map(|most| most.saturating_mul(2)),
         messages: limits.messages.map(|most| most.saturating_mul(2)),
@@ -273,5 +281,5 @@ fn expunge(mailbox: MailboxKey, uids: Vec<Uid>, tx: &mut Transaction<'_>) -> Res
         uids,
         only_deleted: false,
     }
-    .for_good(tx)
+    .apply_permanently(tx)
 }

@@ -1,15 +1,15 @@
 //! Commands on the items of a collection.
 //!
-//! Each names the version of the item that its proposer has read, and is rejected as [`Stale`](Rejected::Stale) if that
-//! has changed. So every condition that the proposer has checked still holds when the command is applied.
+//! Each command names the version of the item that the caller has read, and is rejected as [`Stale`](Rejected::Stale) if the
+//! item has changed since. So every precondition that the caller has checked still holds when the command is applied.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::references::{add_blob, count_reference, release_blob};
+use super::references::{add_blob, add_reference, release_blob};
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     blob::PendingBlob,
     key::{
         blob::blob as blob_key,
@@ -26,12 +26,12 @@ use crate::{
     },
 };
 
-/// Octets of the properties of an item.
+/// Maximum size in bytes of the properties of an item.
 const MAX_PROPERTY_OCTETS: usize = 16 << 10;
 
-const CHANGED: Rejected = Rejected::Stale("the item was changed at the same time");
+const CHANGED_CONCURRENTLY: Rejected = Rejected::Stale("the item was changed at the same time");
 
-/// An item as a proposer has read it.
+/// The id and MODSEQ of an item when the caller read it, to detect concurrent changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ItemVersion {
     id: Uid,
@@ -40,21 +40,23 @@ pub struct ItemVersion {
 
 impl From<&Item> for ItemVersion {
     fn from(item: &Item) -> Self {
-        let (id, modseq) = (item.id, item.modseq);
-        Self { id, modseq }
+        Self {
+            id: item.id,
+            modseq: item.modseq,
+        }
     }
 }
 
 /// Adds or replaces an item. The outcome is [`Outcome::ItemWritten`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PutItem {
-    /// The collection.
+    /// The collection that gets the item.
     pub collection: MailboxKey,
-    /// The item that has the name now, if there is one.
+    /// The version of the item that has this name now; `None` to add a new item.
     pub replaced: Option<ItemVersion>,
-    /// The item. Its id, number of children, times, lowest end and MODSEQ are set by the command.
+    /// The item to store. The command sets its `id`, `children`, `created`, `modified`, `lowest_end` and `modseq`.
     pub item: Item,
-    /// The blob of the item, if no other item has it yet.
+    /// The item's newly uploaded blob; `None` if the content is inline, or shares the blob of another item.
     pub upload: Option<Arc<PendingBlob>>,
 }
 
@@ -62,7 +64,7 @@ impl PutItem {
     pub(super) fn octets(&self) -> usize {
         let content = match (&self.item.content, &self.upload) {
             (ItemContent::Inline(octets), _) => octets.len(),
-            (ItemContent::Blob(_), upload) => upload.as_ref().map_or(0, |it| it.sealed.last_chunk.len()),
+            (ItemContent::Blob(_), upload) => upload.as_ref().map_or(0, |blob| blob.sealed.last_chunk.len()),
         };
         content + octets_of_properties(&self.item.properties)
     }
@@ -71,44 +73,51 @@ impl PutItem {
         let mut open = OpenCollection::new(&self.collection, tx)?;
         let mut item = self.item.clone();
         item.lowest_end = item.outline.as_ref().map_or(i64::MAX, |outline| outline.end);
-        self.refer(tx)?;
+        self.add_blob_reference(tx)?;
+
         match self.replaced {
             Some(version) => {
                 let old = open.take(version, tx)?;
                 if (old.parent, &old.name, old.is_folder) != (item.parent, &item.name, item.is_folder) {
                     return Err(Rejected::NotPermitted("only content and properties can change"));
                 }
-                (item.id, item.children, item.created) = (old.id, old.children, old.created);
+
+                item.id = old.id;
+                item.children = old.children;
+                item.created = old.created;
                 item.modified = if old.etag == item.etag {
                     old.modified
                 } else {
                     tx.at
                 };
                 item.lowest_end = item.lowest_end.min(old.lowest_end);
-                open.release(&old, tx)?;
+                open.release_content(&old, tx)?;
             }
             None => {
-                (item.id, item.children) = (open.next_id()?, 0);
-                (item.created, item.modified) = (tx.at, tx.at);
+                item.id = open.next_id()?;
+                item.children = 0;
+                item.created = tx.at;
+                item.modified = tx.at;
             }
         }
+
         let written = open.insert(item, self.replaced.is_none(), tx)?;
         open.save(tx)?;
         Ok(written)
     }
 
-    /// Gives the item its reference to its blob.
-    fn refer(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    /// Adds the item's reference to its blob. For inline content, only checks the size.
+    fn add_blob_reference(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         let tenant = self.collection.tenant;
         match (&self.item.content, &self.upload) {
-            (ItemContent::Inline(octets), _) => bounded("content", octets.len(), MAX_INLINE_OCTETS),
+            (ItemContent::Inline(octets), _) => check_limit("content", octets.len(), MAX_INLINE_OCTETS),
             (ItemContent::Blob(blob), Some(upload)) => {
                 add_blob(tenant, blob, upload.sealed.last_chunk.clone(), tx)
             }
             (ItemContent::Blob(blob), None) if tx.exists(&blob_key(tenant, blob.id))? => {
-                count_reference(tenant, blob.id, tx)
+                add_reference(tenant, blob.id, tx)
             }
-            (ItemContent::Blob(_), None) => Err(CHANGED),
+            (ItemContent::Blob(_), None) => Err(CHANGED_CONCURRENTLY),
         }
     }
 }
@@ -116,9 +125,9 @@ impl PutItem {
 /// Removes an item. A folder must be empty.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RemoveItem {
-    /// The collection.
+    /// The collection that has the item.
     pub collection: MailboxKey,
-    /// The item.
+    /// The item to remove, in the version that the caller has read.
     pub item: ItemVersion,
 }
 
@@ -127,28 +136,29 @@ impl RemoveItem {
         let mut open = OpenCollection::new(&self.collection, tx)?;
         let item = open.take(self.item, tx)?;
         if item.children > 0 {
-            return Err(CHANGED);
+            return Err(CHANGED_CONCURRENTLY);
         }
+
         open.note_removal(&item, tx)?;
-        open.release(&item, tx)?;
+        open.release_content(&item, tx)?;
         open.save(tx)?;
         Ok(Outcome::Done)
     }
 }
 
-/// Gives an item a name that is unused. In another collection it gets a new id, and a folder must be empty.
-/// The outcome is [`Outcome::ItemWritten`].
+/// Renames or moves an item to an unused name. In another collection the item gets a new id, and only an empty folder can move
+/// there. The outcome is [`Outcome::ItemWritten`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MoveItem {
-    /// Its collection.
+    /// The collection that has the item now.
     pub from: MailboxKey,
-    /// The item.
+    /// The item to move, in the version that the caller has read.
     pub item: ItemVersion,
-    /// Its new collection, in the same tenant.
+    /// The destination collection, in the same tenant. It may be the same as `from`.
     pub to: MailboxKey,
-    /// Its new folder.
+    /// The id of the destination folder, or [`TOP`].
     pub parent: Uid,
-    /// Its new name.
+    /// The item's name in the destination folder.
     pub name: String,
 }
 
@@ -157,30 +167,38 @@ impl MoveItem {
         if self.from.tenant != self.to.tenant {
             return Err(Rejected::NoSuchCollection);
         }
+
         let mut open = OpenCollection::new(&self.from, tx)?;
         let mut item = open.take(self.item, tx)?;
         open.note_removal(&item, tx)?;
+
         if self.to != self.from {
             if item.children > 0 {
-                return Err(CHANGED);
+                return Err(CHANGED_CONCURRENTLY);
             }
             open.save(tx)?;
             open = OpenCollection::new(&self.to, tx)?;
             item.id = open.next_id()?;
         }
-        // The item was taken out, so it is not found among its own new ancestors.
+
+        // Walk up from the destination folder. The item's record is deleted at this point, so moving a folder into its own
+        // subtree fails with a missing ancestor.
         let mut ancestor = self.parent;
         for depth in 1.. {
             if ancestor == TOP {
                 break;
             }
-            bounded("depth of folders", depth, MAX_DEPTH)?;
-            ancestor = tx.get::<Item>(&self.to.item(ancestor), CHANGED)?.parent;
+            check_limit("depth of folders", depth, MAX_DEPTH)?;
+            ancestor = tx
+                .get::<Item>(&self.to.item(ancestor), CHANGED_CONCURRENTLY)?
+                .parent;
         }
-        (item.parent, item.name) = (self.parent, self.name.clone());
+
+        item.parent = self.parent;
+        item.name = self.name.clone();
         let written = open.insert(item, true, tx)?;
-        // An account that is over its quota can still move its items.
-        open.is_limited = self.from.account != self.to.account;
+        // An account that is over its quota can still move items between its own collections.
+        open.checks_quota = self.from.account != self.to.account;
         open.save(tx)?;
         Ok(written)
     }
@@ -191,8 +209,8 @@ pub(super) struct OpenCollection {
     key: MailboxKey,
     pub(super) state: CollectionState,
     octets_before: u64,
-    /// Whether growth is checked against the quotas.
-    is_limited: bool,
+    /// Whether growth of the collection is checked against the quotas of account and tenant.
+    checks_quota: bool,
 }
 
 impl OpenCollection {
@@ -204,7 +222,7 @@ impl OpenCollection {
             key: *key,
             state,
             octets_before: state.octets,
-            is_limited: true,
+            checks_quota: true,
         })
     }
 
@@ -228,13 +246,15 @@ impl OpenCollection {
         tx: &mut Transaction<'_>,
     ) -> Result<Outcome, Rejected> {
         for text in [&item.name, &item.media_type].into_iter().chain(&item.uid) {
-            bounded("name, UID or media type", text.len(), MAX_NAME_OCTETS)?;
+            check_limit("name, UID or media type", text.len(), MAX_NAME_OCTETS)?;
         }
         check_properties(&item.properties, MAX_PROPERTY_OCTETS)?;
+
         self.state.items = self.state.items.saturating_add(1);
         self.state.octets = self.state.octets.saturating_add(item.octets());
-        bounded("items", self.state.items as usize, MAX_ITEMS)?;
+        check_limit("items", self.state.items as usize, MAX_ITEMS)?;
         item.modseq = self.next_modseq()?;
+
         for entry in self.key.item_indexes(&item) {
             if tx.exists(&entry)? {
                 return Err(Rejected::Stale("another item has the name or the UID"));
@@ -243,6 +263,7 @@ impl OpenCollection {
         }
         self.count_child(item.parent, 1, tx)?;
         tx.put(self.key.item(item.id), &item)?;
+
         Ok(Outcome::ItemWritten(WrittenItem {
             id: item.id,
             etag: item.etag,
@@ -252,13 +273,17 @@ impl OpenCollection {
         }))
     }
 
-    /// Deletes the records of an item, and returns it. It keeps its reference to its blob.
+    /// Deletes the record and the index entries of an item, and returns the item. The reference to the item's blob is not
+    /// released.
     fn take(&mut self, version: ItemVersion, tx: &mut Transaction<'_>) -> Result<Item, Rejected> {
-        let item: Item = tx.get(&self.key.item(version.id), CHANGED)?;
+        let item: Item = tx.get(&self.key.item(version.id), CHANGED_CONCURRENTLY)?;
         if item.modseq != version.modseq {
-            return Err(CHANGED);
+            return Err(CHANGED_CONCURRENTLY);
         }
-        self.key.item_indexes(&item).for_each(|entry| tx.delete(entry));
+
+        for entry in self.key.item_indexes(&item) {
+            tx.delete(entry);
+        }
         tx.delete(self.key.item(item.id));
         self.count_child(item.parent, -1, tx)?;
         self.state.items = self.state.items.saturating_sub(1);
@@ -271,7 +296,7 @@ impl OpenCollection {
             return Ok(());
         }
         let folder: Option<Item> = tx.find(&self.key.item(parent))?;
-        let mut folder = folder.filter(|it| it.is_folder).ok_or(CHANGED)?;
+        let mut folder = folder.filter(|item| item.is_folder).ok_or(CHANGED_CONCURRENTLY)?;
         folder.children = folder.children.saturating_add_signed(more);
         tx.put(self.key.item(parent), &folder)
     }
@@ -288,36 +313,45 @@ impl OpenCollection {
         tx.put(self.key.removed_item(removed.modseq), &removed)
     }
 
-    fn release(&self, item: &Item, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-        let blob = item.content.blob();
-        blob.map_or(Ok(()), |blob| release_blob(self.key.tenant, blob.id, tx))
+    fn release_content(&self, item: &Item, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+        match item.content.blob() {
+            Some(blob) => release_blob(self.key.tenant, blob.id, tx),
+            None => Ok(()),
+        }
     }
 
-    /// Writes the counters, and the usage of account and tenant.
+    /// Writes the collection's counters, and adds the change of its size to the usage of account and tenant.
     pub(super) fn save(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-        let (key, before, after) = (&self.key, self.octets_before, self.state.octets);
+        let key = &self.key;
+        let before = self.octets_before;
+        let after = self.state.octets;
+
         tx.put(key.collection_state(), &self.state)?;
         tx.notify(Change::Collection(*key));
         if before == after {
             return Ok(());
         }
-        let (account_key, tenant_key) = (account_state(key.tenant, key.account), tenant_state(key.tenant));
+
+        let account_key = account_state(key.tenant, key.account);
+        let tenant_key = tenant_state(key.tenant);
         let mut account: AccountState = tx.get(&account_key, Rejected::NoSuchAccount)?;
         let mut tenant: TenantState = tx.get(&tenant_key, Rejected::NoSuchTenant)?;
+
         for (usage, limits, whose) in [
             (&mut account.usage, account.limits, Noun::Account),
             (&mut tenant.usage, tenant.limits, Noun::Tenant),
         ] {
             usage.octets = usage.octets.saturating_add(after).saturating_sub(before);
-            if self.is_limited && after > before && limits.octets.is_some_and(|most| usage.octets > most) {
+            if self.checks_quota && after > before && limits.octets.is_some_and(|most| usage.octets > most) {
                 return Err(Rejected::OverQuota { whose });
             }
         }
+
         tx.put(account_key, &account)?;
         tx.put(tenant_key, &tenant)
     }
 }
 
 pub(super) fn check_properties(properties: &Properties, limit: usize) -> Result<(), Rejected> {
-    bounded("octets of properties", octets_of_properties(properties), limit)
+    check_limit("octets of properties", octets_of_properties(properties), limit)
 }

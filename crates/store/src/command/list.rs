@@ -3,9 +3,10 @@
 use message::{EmailAddress, TenantId};
 use serde::{Deserialize, Serialize};
 
-use super::{domain::count_address, plan::plan};
+pub use super::protocols::LIST_PROTOCOL;
+use super::{domain::adjust_address_count, plan::read_plan};
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::directory::address,
     record::{
         directory::{Address, AddressOwner},
@@ -13,17 +14,14 @@ use crate::{
     },
 };
 
-/// The protocol in the history of a post's copy that leaves this server. Such a message counts as sent by the tenant.
-pub const LIST_PROTOCOL: &str = "list";
-
 /// Creates or changes a mailing list.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetList {
     /// The list's tenant.
     pub tenant: TenantId,
-    /// An address in a domain of the tenant.
+    /// The list's address, in a domain of the tenant.
     pub address: EmailAddress,
-    /// The settings that the proposer has read; `None` for a new list.
+    /// The list's settings as the caller has read them; `None` for a new list. The command is `Stale` if they have changed.
     pub before: Option<MailingList>,
     /// The new settings.
     pub after: MailingList,
@@ -31,18 +29,20 @@ pub struct SetList {
 
 impl SetList {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("name", self.after.name.len(), MAX_LIST_NAME_OCTETS)?;
-        bounded("moderators", self.after.moderators.len(), MAX_MODERATORS)?;
+        check_limit("name", self.after.name.len(), MAX_LIST_NAME_OCTETS)?;
+        check_limit("moderators", self.after.moderators.len(), MAX_MODERATORS)?;
+
         let key = address(self.tenant, &self.address.lookup_key());
         match (&self.before, tx.find::<Address>(&key)?.map(|row| row.owner)) {
             (None, None) => {
-                plan(self.tenant, tx)?.check_active()?;
-                count_address(self.tenant, &self.address, 1, tx)?;
+                read_plan(self.tenant, tx)?.check_active()?;
+                adjust_address_count(self.tenant, &self.address, 1, tx)?;
             }
             (None, Some(_)) => return Err(Rejected::Exists(Noun::Address)),
             (Some(before), Some(AddressOwner::List(found))) if *before == *found => {}
             (Some(_), _) => return Err(Rejected::Stale("the list was changed meanwhile")),
         }
+
         let row = Address {
             address: self.address.clone(),
             owner: AddressOwner::List(Box::new(self.after.clone())),

@@ -6,14 +6,15 @@ use message::id::{AccountId, MailboxId, TenantId};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    expunged::keeping,
     properties::{Subscribe, inherit_acl, notify_grantees},
     tenant::reduce_usage,
+    undelete::find_kept_mailbox,
 };
 use crate::{
     apply::{
-        Change, Outcome, Rejected, Transaction, bounded,
+        Change, Outcome, Rejected, Transaction,
         change::{MailboxChange, MailboxEvent},
+        check_limit,
         rejected::Noun,
     },
     key::{
@@ -32,29 +33,29 @@ use crate::{
 /// How many mailboxes an account may have: one command must be able to delete them all.
 pub const MAX_MAILBOXES: usize = 1000;
 
-/// Creates a mailbox. Its parents need not exist.
+/// Creates a mailbox. The mailboxes above it in the hierarchy need not exist.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateMailbox {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that will own the mailbox.
     pub account: AccountId,
-    /// The mailbox.
+    /// The id, name and settings of the new mailbox.
     pub mailbox: NewMailbox,
-    /// A mailbox of the account whose ACL it inherits.
+    /// A mailbox of the same account whose ACL the new mailbox inherits.
     pub parent: Option<MailboxId>,
 }
 
 /// A mailbox to create.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewMailbox {
-    /// A new id.
+    /// The id for the mailbox, which must be unused.
     pub id: MailboxId,
-    /// An unused name.
+    /// The name for the mailbox, which must be unused in the account.
     pub name: MailboxName,
-    /// Its special use, if any.
+    /// The mailbox's special use (RFC 6154), such as Sent or Trash.
     pub special_use: Option<SpecialUse>,
-    /// Whether its name is added to the owner's subscriptions.
+    /// Whether the mailbox's name is added to the owner's subscriptions.
     pub subscribed: bool,
 }
 
@@ -78,16 +79,14 @@ impl CreateMailbox {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let key = account_state(self.tenant, self.account);
         let mut account: AccountState = tx.get(&key, Rejected::NoSuchAccount)?;
-        list_changed(self.tenant, self.account, &mut account, tx)?;
+        record_list_change(self.tenant, self.account, &mut account, tx)?;
         let uid_validity = account.next_uid_validity;
         add_mailbox(self.tenant, self.account, &mut account, &self.mailbox, tx)?;
         tx.put(key, &account)?;
+
         if let Some(parent) = self.parent {
-            inherit_acl(
-                &MailboxKey::new(self.tenant, self.account, self.mailbox.id),
-                parent,
-                tx,
-            )?;
+            let mailbox = MailboxKey::new(self.tenant, self.account, self.mailbox.id);
+            inherit_acl(&mailbox, parent, tx)?;
         }
         if self.mailbox.subscribed {
             let subscribe = Subscribe {
@@ -108,13 +107,13 @@ impl CreateMailbox {
 pub struct RenameMailbox {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that owns the mailboxes.
     pub account: AccountId,
     /// The old name.
     pub from: MailboxName,
     /// The new name.
     pub to: MailboxName,
-    /// The mailbox and all its children.
+    /// The mailbox and all its descendants. The caller lists them, because a command cannot read a range.
     pub mailboxes: Vec<RenamedMailbox>,
     /// The account's `list_modseq` when the mailboxes were listed.
     pub list_modseq: ModSeq,
@@ -123,18 +122,19 @@ pub struct RenameMailbox {
 /// A mailbox that gets another name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenamedMailbox {
-    /// The mailbox.
+    /// The id of the mailbox, which the rename does not change.
     pub id: MailboxId,
-    /// Its old name.
+    /// The mailbox's name before the rename.
     pub name: MailboxName,
 }
 
 impl RenameMailbox {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("mailboxes", self.mailboxes.len(), MAX_MAILBOXES)?;
+        check_limit("mailboxes", self.mailboxes.len(), MAX_MAILBOXES)?;
         if self.from.is_inbox() {
             return Err(Rejected::NotPermitted("the INBOX cannot be renamed"));
         }
+
         let state_key = account_state(self.tenant, self.account);
         let mut account: AccountState = tx.get(&state_key, Rejected::NoSuchAccount)?;
         if account.list_modseq != self.list_modseq {
@@ -147,8 +147,12 @@ impl RenameMailbox {
         if ids.len() != self.mailboxes.len() {
             return Err(Rejected::Stale("a mailbox is listed twice"));
         }
+
         // All names are checked before the first is changed, so that the order of the list does not matter.
-        let renamed = self.mailboxes.iter().map(|renamed| self.renamed(renamed, tx));
+        let renamed = self
+            .mailboxes
+            .iter()
+            .map(|renamed| self.prepare_rename(renamed, tx));
         let renamed: Vec<(MailboxKey, Mailbox)> = renamed.collect::<Result<_, _>>()?;
         for old in &self.mailboxes {
             tx.delete(name(self.tenant, self.account, &old.name));
@@ -158,19 +162,25 @@ impl RenameMailbox {
             tx.put(name(self.tenant, self.account, &row.name), &Named { mailbox })?;
             tx.put(key.mailbox(), &row)?;
         }
-        list_changed(self.tenant, self.account, &mut account, tx)?;
+
+        record_list_change(self.tenant, self.account, &mut account, tx)?;
         notify_grantees(self.tenant, self.account, ids, tx)?;
         tx.put(state_key, &account)?;
         Ok(Outcome::Done)
     }
 
-    /// A mailbox with its new name.
-    fn renamed(&self, old: &RenamedMailbox, tx: &Transaction<'_>) -> Result<(MailboxKey, Mailbox), Rejected> {
+    /// Checks that one mailbox can be renamed, and returns its key and its record with the new name.
+    fn prepare_rename(
+        &self,
+        old: &RenamedMailbox,
+        tx: &Transaction<'_>,
+    ) -> Result<(MailboxKey, Mailbox), Rejected> {
         let key = MailboxKey::new(self.tenant, self.account, old.id);
         let mut row: Mailbox = tx.get(&key.mailbox(), Rejected::NoSuchMailbox)?;
         if row.owner != self.account || row.name != old.name {
             return Err(Rejected::Stale("a mailbox has another name"));
         }
+
         let new = old.name.renamed(&self.from, &self.to);
         let new = new.ok_or(Rejected::NotPermitted(
             "a mailbox is not a child of the renamed one",
@@ -186,28 +196,28 @@ impl RenameMailbox {
     }
 }
 
-/// Changes nothing, but is rejected with [`Rejected::Stale`] if a mailbox has a message without `\Deleted`: a condition for a
-/// [`Batch`](super::Batch).
+/// A precondition for a [`Batch`](super::Batch): changes nothing, but is rejected with [`Rejected::Stale`] if the mailbox has a
+/// message without `\Deleted`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RequireEmpty(pub MailboxKey);
 
 impl RequireEmpty {
     pub(super) fn apply(&self, tx: &Transaction<'_>) -> Result<Outcome, Rejected> {
         let state = super::mailbox_state(&self.0, tx)?;
-        let is_empty = state.usage.messages == u64::from(state.deleted);
-        is_empty
-            .then_some(Outcome::Done)
-            .ok_or(Rejected::Stale("the mailbox has messages"))
+        if state.usage.messages != u64::from(state.deleted) {
+            return Err(Rejected::Stale("the mailbox has messages"));
+        }
+        Ok(Outcome::Done)
     }
 }
 
-/// Deletes a mailbox; its children stay. Its messages are removed later, by [`Reap`](super::Reap). The INBOX
-/// cannot be deleted.
+/// Deletes a mailbox, but not its child mailboxes. The messages are removed later, by [`Reap`](super::Reap). The INBOX cannot be
+/// deleted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteMailbox {
-    /// The mailbox.
+    /// The mailbox to delete.
     pub mailbox: MailboxKey,
-    /// Its name.
+    /// The mailbox's name as the caller has read it. The command is `Stale` if the mailbox was renamed since.
     pub name: MailboxName,
 }
 
@@ -216,6 +226,7 @@ impl DeleteMailbox {
         if self.name.is_inbox() {
             return Err(Rejected::NotPermitted("the INBOX cannot be deleted"));
         }
+
         let key = &self.mailbox;
         let account_key = account_state(key.tenant, key.account);
         let mut account: AccountState = tx.get(&account_key, Rejected::NoSuchAccount)?;
@@ -226,13 +237,15 @@ impl DeleteMailbox {
         if mailbox.name != self.name {
             return Err(Rejected::Stale("the mailbox has another name"));
         }
-        list_changed(key.tenant, key.account, &mut account, tx)?;
+
+        record_list_change(key.tenant, key.account, &mut account, tx)?;
         notify_grantees(key.tenant, key.account, [key.mailbox], tx)?;
-        let kept = keeping(key, tx)?;
+        let kept = find_kept_mailbox(key, tx)?;
         let usage = delete_mailbox(key, &mailbox.name, account.modseq, tx)?;
         if let Some(kept) = kept.filter(|_| usage.messages > 0) {
             tx.put(kept_mailbox(key), &kept)?;
         }
+
         account.usage = account.usage.minus(usage);
         account.mailboxes = account.mailboxes.saturating_sub(1);
         tx.put(account_key, &account)?;
@@ -241,8 +254,8 @@ impl DeleteMailbox {
     }
 }
 
-/// Deletes a mailbox, leaves a tombstone if it has messages, and says what it stored. The counters of its
-/// account and tenant are left to the caller.
+/// Deletes the records of a mailbox, and leaves a tombstone if messages remain to be removed. Returns the mailbox's usage, which
+/// the caller must subtract from account and tenant.
 pub(super) fn delete_mailbox(
     key: &MailboxKey,
     text: &MailboxName,
@@ -250,6 +263,7 @@ pub(super) fn delete_mailbox(
     tx: &mut Transaction<'_>,
 ) -> Result<Usage, Rejected> {
     let mut state: MailboxState = tx.get(&key.state(), Rejected::NoSuchMailbox)?;
+
     tx.delete(name(key.tenant, key.account, text));
     tx.delete(key.mailbox());
     tx.delete(key.state());
@@ -257,6 +271,7 @@ pub(super) fn delete_mailbox(
     tx.delete(key.acl());
     tx.delete(key.recent());
     tx.delete(metadata(key.tenant, key.account, Some(key.mailbox)));
+
     if state.usage.messages > 0 || state.vanished > 0 {
         let tombstone = MailboxTombstone {
             owner: key.account,
@@ -266,6 +281,7 @@ pub(super) fn delete_mailbox(
         tx.put(key.tombstone(), &tombstone)?;
         tx.notify(Change::Tombstone(key.tenant));
     }
+
     state.highest_modseq = modseq;
     tx.notify(Change::Mailbox(MailboxChange {
         tenant: key.tenant,
@@ -276,7 +292,7 @@ pub(super) fn delete_mailbox(
     Ok(state.usage)
 }
 
-/// Adds a mailbox to an account. Its MODSEQ is the account's current one.
+/// Adds a mailbox to an account. The mailbox starts at the account's current MODSEQ. The caller must write `account`.
 pub(super) fn add_mailbox(
     tenant: TenantId,
     owner: AccountId,
@@ -284,16 +300,18 @@ pub(super) fn add_mailbox(
     new: &NewMailbox,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
-    bounded("mailboxes", account.mailboxes as usize + 1, MAX_MAILBOXES)?;
+    check_limit("mailboxes", account.mailboxes as usize + 1, MAX_MAILBOXES)?;
     let key = MailboxKey::new(tenant, owner, new.id);
     let name_key = name(tenant, owner, &new.name);
     if tx.exists(&name_key)? || tx.exists(&key.mailbox())? {
         return Err(Rejected::Exists(Noun::Mailbox));
     }
+
     let uid_validity = account.next_uid_validity;
     let next = uid_validity.next();
     account.next_uid_validity = next.ok_or(Rejected::NotPermitted("no UIDVALIDITY is left"))?;
     account.mailboxes = account.mailboxes.saturating_add(1);
+
     let row = Mailbox {
         name: new.name.clone(),
         owner,
@@ -312,13 +330,14 @@ pub(super) fn add_mailbox(
         vanished: 0,
         vanished_floor: ModSeq::default(),
     };
+
     tx.put(name_key, &Named { mailbox: new.id })?;
     tx.put(key.mailbox(), &row)?;
     tx.put(key.state(), &state)
 }
 
-/// Gives a change of an account's list of mailboxes its MODSEQ.
-fn list_changed(
+/// Assigns the next MODSEQ to a change of an account's list of mailboxes, and notifies subscribers.
+fn record_list_change(
     tenant: TenantId,
     owner: AccountId,
     account: &mut AccountState,

@@ -1,7 +1,8 @@
-//! Commands that give a mailbox and its messages the numbers that they have on another server.
+//! Commands for a migration, which give a mailbox and its messages the UIDVALIDITY, UIDs and MODSEQ that they have on another
+//! server.
 //!
-//! Readers follow a mailbox by asking for the UIDs above those that they know. Where these commands break that order, they raise the
-//! [floor](MailboxState::vanished_floor), so that every reader starts again.
+//! Readers follow a mailbox by asking for the UIDs above those that they know. Where these commands break that order, they raise
+//! the [floor](MailboxState::vanished_floor), so that every reader rereads the whole mailbox.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,8 +14,9 @@ use super::{
 };
 use crate::{
     apply::{
-        Change, Outcome, Rejected, Transaction, bounded,
+        Change, Outcome, Rejected, Transaction,
         change::{MailboxChange, MailboxEvent},
+        check_limit,
     },
     key::mailbox::{MailboxKey, account_state},
     record::{
@@ -23,15 +25,15 @@ use crate::{
     },
 };
 
-/// Raises the counters of a mailbox to those of its original. Clients that know a lower MODSEQ are told that all missing
-/// messages have vanished: expunges on the other server have left no records here.
+/// Raises the counters of a mailbox to those of its original on another server. Clients that know a lower MODSEQ are told that
+/// all missing messages have vanished, because expunges on the other server have left no records here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AlignMailbox {
-    /// The mailbox.
+    /// The local copy of the mailbox.
     pub mailbox: MailboxKey,
-    /// Another UIDVALIDITY. With it, the UIDs of an empty mailbox begin again.
+    /// The UIDVALIDITY to adopt; `None` keeps the current one. Adopting one restarts the UIDs of an empty mailbox at 1.
     pub uid_validity: Option<UidValidity>,
-    /// The lowest UID for the next message.
+    /// The mailbox's UIDNEXT is raised to at least this value.
     pub uid_next: Uid,
     /// All later changes get a MODSEQ above this one.
     pub modseq: ModSeq,
@@ -74,13 +76,13 @@ impl AlignMailbox {
     }
 }
 
-/// Adds messages under given UIDs, all or none; [`Rejected::Stale`] if one of these is in use. The quota of the account is not
-/// checked: its owner has this mail already.
+/// Adds messages under given UIDs, all or none. Rejected with [`Rejected::Stale`] if one of the UIDs is in use. The account's
+/// quota is not checked, because the user already has this mail on the other server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PlaceMessages {
-    /// The mailbox.
+    /// The mailbox that gets the messages.
     pub mailbox: MailboxKey,
-    /// At most [`MAX_IMPORTED`] messages.
+    /// The messages with their UIDs: at most [`MAX_IMPORTED`].
     pub messages: Vec<(Uid, NewMessage)>,
 }
 
@@ -90,8 +92,8 @@ impl PlaceMessages {
     }
 
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("messages", self.messages.len(), MAX_IMPORTED)?;
-        bounded("octets of messages", self.octets(), MAX_IMPORTED_OCTETS)?;
+        check_limit("messages", self.messages.len(), MAX_IMPORTED)?;
+        check_limit("octets of messages", self.octets(), MAX_IMPORTED_OCTETS)?;
 
         for (uid, message) in &self.messages {
             if uid.get() == 0 {

@@ -1,7 +1,7 @@
-//! Moves message data to a bucket.
+//! The command that moves message data to object storage (a bucket).
 //!
-//! An object is pending, then in use, then unused; it may skip the second state, but never goes back. Only unused objects
-//! are deleted. Therefore each step can be repeated or interrupted, and two nodes can work at the same time.
+//! An object is pending, then in use, then unused. It may skip the second state, but never goes back. Only unused objects are
+//! deleted. Therefore each step can be repeated or interrupted, and two nodes can work at the same time.
 
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -18,20 +18,21 @@ use crate::{
     },
 };
 
-/// Changes the state of an object.
+/// Changes the state of an object in the bucket: pending, in use, or unused.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Offload {
-    /// Records an object before it is uploaded.
+    /// Records an object as pending, before it is uploaded.
     Begin(ObjectName),
-    /// Replaces chunks by an object that was uploaded. The object is unused instead if its upload was abandoned, if the blob
+    /// Replaces local chunks by an uploaded object. The object becomes unused instead if its upload was abandoned, if the blob
     /// was deleted, or if another object has replaced the chunks.
     Finish(StoredObject),
-    /// Makes an object unused, if it is still pending.
+    /// Marks an object as unused, if its upload is still pending.
     Abandon(ObjectName),
-    /// Removes the record of an object that was unused since this time, and has been deleted.
+    /// Removes the record of an unused object after the object was deleted from the bucket. The time is when the object became
+    /// unused.
     Forget(Timestamp, ObjectName),
-    /// Like `Finish`, but also replaces another object, and is rejected if the upload was abandoned. It is for encrypted copies
-    /// and for direct uploads.
+    /// Like `Finish`, but also replaces an object that is in use, and is rejected if the upload was abandoned. Used for
+    /// encrypted copies of objects and for direct uploads.
     Replace(StoredObject),
 }
 
@@ -39,7 +40,7 @@ impl Offload {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         match self {
             Self::Begin(name) => tx.put(bucket::pending(name), name)?,
-            Self::Finish(object) if may_be_clear(object, tx)? => abandon(&object.name, tx)?,
+            Self::Finish(object) if may_be_unencrypted(object, tx)? => abandon(&object.name, tx)?,
             Self::Finish(object) => finish(object, tx)?,
             Self::Replace(object) => replace(object, tx)?,
             Self::Abandon(name) if tx.exists(&bucket::pending(name))? => abandon(name, tx)?,
@@ -50,8 +51,9 @@ impl Offload {
     }
 }
 
-/// Whether an object of a sealed store was packed while some chunks were not encrypted yet.
-fn may_be_clear(object: &StoredObject, tx: &Transaction<'_>) -> Result<bool, Rejected> {
+/// Whether an object may contain unencrypted chunks, because the store is sealed but was not completely encrypted when the
+/// upload began.
+fn may_be_unencrypted(object: &StoredObject, tx: &Transaction<'_>) -> Result<bool, Rejected> {
     Ok(match tx.find::<EncryptionMark>(&complete_mark())? {
         Some(complete) => object.name.upload.timestamp() < complete.since,
         None => tx.exists(&sealed_mark())?,
@@ -62,7 +64,7 @@ fn replace(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Reject
     if !tx.exists(&bucket::pending(&object.name))? {
         return Err(Rejected::Stale("the upload was abandoned"));
     }
-    // The object of a deleted blob stands for its chunks until they are reaped.
+    // If the blob was deleted, its old object is left in place: the object stands for the blob's chunks until they are reaped.
     if tx.exists(&blob::blob(object.name.tenant, object.name.blob))? {
         release_object(bucket::used(&object.name), tx)?;
     }
@@ -75,14 +77,16 @@ fn finish(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejecte
     if !is_needed || !tx.exists(&bucket::pending(name))? {
         return abandon(name, tx);
     }
+
     tx.delete(bucket::pending(name));
     for chunk in object.chunks() {
         tx.delete(blob::chunk(name.tenant, name.blob, chunk));
     }
     tx.put(bucket::used(name), object)?;
-    tx.put(bucket::usage(), &usage(tx)?.plus(object))
+    tx.put(bucket::usage(), &read_usage(tx)?.plus(object))
 }
 
+/// Ends a pending upload, and marks its object as unused unless that object is in use.
 fn abandon(name: &ObjectName, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     tx.delete(bucket::pending(name));
     match tx.find::<StoredObject>(&bucket::used(name))? {
@@ -91,19 +95,20 @@ fn abandon(name: &ObjectName, tx: &mut Transaction<'_>) -> Result<(), Rejected> 
     }
 }
 
-/// Makes the object at a key unused, if there is one.
+/// Marks the object whose record is at `key` as unused, so that it is deleted from the bucket. Does nothing if there is no
+/// record.
 pub(super) fn release_object(key: Key, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     if !tx.exists(&key)? {
         return Ok(());
     }
     if let Some(object) = tx.find_undamaged::<StoredObject>(&key)? {
         tx.put(bucket::unused(tx.at, &object.name), &object.name)?;
-        tx.put(bucket::usage(), &usage(tx)?.minus(&object))?;
+        tx.put(bucket::usage(), &read_usage(tx)?.minus(&object))?;
     }
     tx.delete(key);
     Ok(())
 }
 
-fn usage(tx: &Transaction<'_>) -> Result<BucketUsage, Rejected> {
+fn read_usage(tx: &Transaction<'_>) -> Result<BucketUsage, Rejected> {
     Ok(tx.find_undamaged(&bucket::usage())?.unwrap_or_default())
 }

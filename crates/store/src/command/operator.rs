@@ -6,7 +6,7 @@ use message::{id::NodeId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::{
         directory::{ban as ban_key, maintenance_job as job_key},
         trail::audit as audit_key,
@@ -23,34 +23,35 @@ use crate::{
 /// Bans a network: its connections are refused.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Ban {
-    /// The network.
+    /// The IP address or network to ban.
     pub network: Network,
-    /// The reason, at most [`MAX_REASON_OCTETS`].
+    /// The reason for the ban, at most [`MAX_REASON_OCTETS`] bytes.
     pub reason: String,
-    /// How long it is banned.
+    /// How long the ban lasts.
     pub term: BanDuration,
 }
 
 /// How long a ban lasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BanDuration {
-    /// Until a time, or until it is lifted. Replaces any other ban of the network.
+    /// An administrator's ban: until this time, or with `None` until it is lifted. Replaces any other ban of the network.
     Operator(Option<Timestamp>),
-    /// Each ban lasts twice as long as the one before, as long as that is remembered. Rejected with `Exists`
-    /// while the network is banned.
+    /// An automatic ban with exponential backoff: each ban lasts twice as long as the previous ban, if that is still stored.
+    /// Rejected with `Exists` while the network is banned.
     Growing {
         /// The length of the first ban.
         first: Duration,
-        /// The longest ban.
+        /// The upper limit for the length of a ban.
         longest: Duration,
     },
 }
 
 impl Ban {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("reason", self.reason.len(), MAX_REASON_OCTETS)?;
+        check_limit("reason", self.reason.len(), MAX_REASON_OCTETS)?;
         let key = ban_key(&self.network);
         let before: Option<ban::Ban> = tx.find_undamaged(&key)?;
+
         let (until, origin, count) = match self.term {
             BanDuration::Operator(until) => (until, Origin::Operator, 0),
             BanDuration::Growing { .. } if before.as_ref().is_some_and(|ban| ban.holds(tx.at)) => {
@@ -62,6 +63,7 @@ impl Ban {
                 (Some(tx.at + length), Origin::Automatic, count)
             }
         };
+
         let ban = ban::Ban {
             since: tx.at,
             until,
@@ -78,7 +80,7 @@ impl Ban {
 /// Lifts a ban.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Unban {
-    /// The network.
+    /// The banned IP address or network.
     pub network: Network,
 }
 
@@ -94,13 +96,13 @@ impl Unban {
     }
 }
 
-/// Writes an entry of the audit log: before an operation, and again under the same id when it has ended.
+/// Writes an entry of the audit log: before an operation, and again under the same id when the operation has ended.
 ///
-/// Rejected with `Exists` if the entry has ended in another way already, and with `NotPermitted` if its id
-/// belongs to another request.
+/// Rejected with `Exists` if the entry already has another outcome, and with `NotPermitted` if its id belongs to another
+/// request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WriteAuditEntry {
-    /// The entry, within its bounds; see [`AuditEntry::fitting`].
+    /// The entry to write. Its texts must be within their size limits; see [`AuditEntry::fitting`].
     pub entry: AuditEntry,
 }
 
@@ -108,6 +110,7 @@ impl WriteAuditEntry {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let entry = &self.entry;
         self.check()?;
+
         let key = audit_key(entry.id);
         if let Some(before) = tx.find_undamaged::<AuditEntry>(&key)? {
             if before == *entry {
@@ -120,6 +123,7 @@ impl WriteAuditEntry {
                 return Err(Rejected::Exists(Noun::AuditEntry));
             }
         }
+
         tx.put(key, entry)?;
         Ok(Outcome::Done)
     }
@@ -128,25 +132,26 @@ impl WriteAuditEntry {
         let entry = &self.entry;
         let octets = |text: &Option<String>| text.as_ref().map_or(0, String::len);
         let failure = match &entry.outcome {
-            AuditOutcome::Failed(why) => why.len(),
+            AuditOutcome::Failed(error) => error.len(),
             AuditOutcome::Begun | AuditOutcome::Done | AuditOutcome::Unknown => 0,
         };
-        bounded("user", entry.who.len(), MAX_AUDIT_TEXT_OCTETS)?;
-        bounded("line", entry.line.len(), MAX_AUDIT_LINE_OCTETS)?;
-        bounded("reason", octets(&entry.reason), MAX_AUDIT_TEXT_OCTETS)?;
-        bounded("description", entry.what.len(), MAX_AUDIT_TEXT_OCTETS)?;
-        bounded("inverse", octets(&entry.inverse), MAX_AUDIT_LINE_OCTETS)?;
-        bounded("detail", entry.detail.len(), MAX_AUDIT_DETAIL_OCTETS)?;
-        bounded("failure", failure, MAX_AUDIT_TEXT_OCTETS)
+
+        check_limit("user", entry.who.len(), MAX_AUDIT_TEXT_OCTETS)?;
+        check_limit("line", entry.line.len(), MAX_AUDIT_LINE_OCTETS)?;
+        check_limit("reason", octets(&entry.reason), MAX_AUDIT_TEXT_OCTETS)?;
+        check_limit("description", entry.what.len(), MAX_AUDIT_TEXT_OCTETS)?;
+        check_limit("inverse", octets(&entry.inverse), MAX_AUDIT_LINE_OCTETS)?;
+        check_limit("detail", entry.detail.len(), MAX_AUDIT_DETAIL_OCTETS)?;
+        check_limit("failure", failure, MAX_AUDIT_TEXT_OCTETS)
     }
 }
 
 /// Stores the progress of a maintenance job, so that a restart can continue it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetMaintenanceJob {
-    /// The job; `None` when it has ended.
+    /// The job with its progress; `None` deletes the record when the job has ended.
     pub job: Option<MaintenanceJob>,
-    /// The member of a cluster that runs it; 0 for a node alone.
+    /// The cluster node that runs the job; 0 for a standalone server.
     pub node: NodeId,
 }
 
@@ -156,17 +161,20 @@ impl SetMaintenanceJob {
             tx.delete(job_key(self.node));
             return Ok(Outcome::Done);
         };
+
         let reason = job.reason.as_deref().map_or(0, str::len);
         let position = job.position.as_ref().map_or(0, Vec::len);
         let dir = match &job.task {
             MaintenanceTask::Backup { dir, .. } => dir.len(),
             MaintenanceTask::Check | MaintenanceTask::Reclaim => 0,
         };
-        bounded("user", job.who.len(), MAX_AUDIT_TEXT_OCTETS)?;
-        bounded("reason", reason, MAX_AUDIT_TEXT_OCTETS)?;
-        bounded("line", job.line.len(), MAX_JOB_LINE_OCTETS)?;
-        bounded("position", position, MAX_JOB_LINE_OCTETS)?;
-        bounded("directory", dir, MAX_JOB_LINE_OCTETS)?;
+
+        check_limit("user", job.who.len(), MAX_AUDIT_TEXT_OCTETS)?;
+        check_limit("reason", reason, MAX_AUDIT_TEXT_OCTETS)?;
+        check_limit("line", job.line.len(), MAX_JOB_LINE_OCTETS)?;
+        check_limit("position", position, MAX_JOB_LINE_OCTETS)?;
+        check_limit("directory", dir, MAX_JOB_LINE_OCTETS)?;
+
         tx.put(job_key(self.node), job)?;
         Ok(Outcome::Done)
     }

@@ -1,9 +1,11 @@
-//! The command on submissions and snoozes.
+//! The command for JMAP submissions and snoozed messages.
 //!
-//! The queue takes a due message without writing anything, so cancelling could not be atomic against it. A held submission is
-//! therefore accepted with the due time [`ON_RELEASE`](crate::record::spool::ON_RELEASE), and becomes due only by [`OutboxChange::Release`].
+//! The queue starts to deliver a due message without writing anything, so a cancellation could not be atomic against a delivery.
+//! A scheduled submission is therefore accepted with the due time [`ON_RELEASE`](crate::record::spool::ON_RELEASE), and becomes
+//! due only by [`OutboxChange::Release`].
 //!
-//! Submitting only when the time has come would refuse a message after its user has gone, and hide it from operators.
+//! The message enters the spool at once. Submitting it only at its send time could refuse it when its user is no longer there,
+//! and would hide it from operators.
 
 use message::{
     id::{AccountId, MailboxId, MessageId, TenantId},
@@ -14,11 +16,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ChangeFlags, CopyMessages, Expunge, Remove,
-    events::{announce, schedule},
+    events::{publish_received_for, schedule},
     require_account,
 };
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit},
     key::{
         Key,
         mailbox::MailboxKey,
@@ -35,73 +37,86 @@ use crate::{
     },
 };
 
-const TOO_LATE: Rejected = Rejected::Stale("the message has been released");
+const ALREADY_RELEASED: Rejected = Rejected::Stale("the message has been released");
 
 /// Changes the submissions or snoozes of an account, and moves their messages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChangeOutbox {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account whose outbox changes.
     pub account: AccountId,
-    /// The change.
+    /// The change of a submission or a snooze.
     pub change: OutboxChange,
 }
 
-/// Moves an email from all its places, of which the first must still exist, into one mailbox.
+/// Moves an email from all mailboxes that contain it into one mailbox.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EmailMove {
-    /// Its places.
+    /// The mailbox and UID of each copy of the email. The first copy must still exist and is moved; the others are expunged.
     pub from: Vec<(MailboxId, Uid)>,
-    /// The mailbox.
+    /// The destination mailbox.
     pub to: MailboxId,
 }
 
 /// A change of an [`Outbox`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum OutboxChange {
-    /// Records a message that the same batch accepts.
+    /// Records the submission of a message that the same batch accepts into the spool.
     Submit {
-        /// Its record; revisions and place are set here.
+        /// The submission's record. The command sets `created`, `modified` and `scheduled`.
         submission: SubmittedMail,
-        /// Its envelope.
+        /// The SMTP envelope of the submission, as JMAP shows it.
         envelope: SubmittedEnvelope,
-        /// Where the draft goes, and whether it waits there.
+        /// How the draft is moved, and whether it waits in the destination mailbox as a scheduled email.
         draft: Option<(EmailMove, bool)>,
-        /// The revision that the client has seen, if it must still be the last.
+        /// The outbox revision that the client has seen. If given, the command is `Stale` unless that is still the current
+        /// revision.
         revision: Option<u64>,
     },
-    /// Makes a held message due, and moves a scheduled email to this mailbox. Cancels it if that is gone or marked `\Deleted`.
+    /// Makes a scheduled message due, and moves its waiting email to the given mailbox. If that email is gone or marked
+    /// `\Deleted`, the submission is canceled instead.
     Release(MessageId, Option<MailboxId>),
-    /// Removes a held message from the spool, and makes its email a draft again. `Stale` if the queue may have taken it.
+    /// Removes a scheduled message from the spool, and makes its email a draft again. `Stale` if the queue may have begun to
+    /// deliver it.
     Cancel(MessageId, Option<EmailMove>),
-    /// Sets [`SubmittedMail::steps`].
+    /// Records how many steps the history of a submitted message has, in [`SubmittedMail::steps`].
     Progress(MessageId, Option<u32>),
-    /// Forgets a submission that is not held.
+    /// Removes the record of a submission, unless the submission still waits for its release.
     Expire(MessageId),
-    /// Snoozes the email with this id.
+    /// Snoozes the email with this id: moves it away until the given time.
     Snooze(MessageId, EmailMove, Timestamp),
-    /// Ends the snooze of the message at this place, and moves it to this mailbox, unread and with `$new`.
+    /// Ends the snooze of the message with this mailbox and UID, and moves it to the given mailbox, unread and with the keyword
+    /// `$new`.
     Wake((MailboxId, Uid), Option<MailboxId>),
-    /// Changes nothing, but tells of other changes in the same batch.
+    /// Changes nothing, but notifies subscribers of other changes in the same batch.
     Notify,
 }
 
 impl ChangeOutbox {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let (tenant, account) = (self.tenant, self.account);
+        let tenant = self.tenant;
+        let account = self.account;
         require_account(tenant, account, tx)?;
+
         let key = OUTBOXES.named(tenant, &account.to_string());
         let mut outbox: Outbox = tx.find(&key)?.unwrap_or_default();
         self.change(&mut outbox, tx)?;
+
+        // Only the newest finished submissions are kept.
         let finished = outbox
             .submissions
             .iter()
-            .filter(|it| it.status != UndoStatus::Pending);
-        let surplus = finished.rev().skip(MAX_SUBMISSIONS);
-        for message in Vec::from_iter(surplus.map(|it| it.message)) {
+            .filter(|submission| submission.status != UndoStatus::Pending);
+        let surplus: Vec<_> = finished
+            .rev()
+            .skip(MAX_SUBMISSIONS)
+            .map(|submission| submission.message)
+            .collect();
+        for message in surplus {
             self.expire(&mut outbox, message, tx);
         }
+
         tx.put(key, &outbox)?;
         tx.notify(Change::Outbox { tenant, account });
         Ok(Outcome::Done)
@@ -124,19 +139,21 @@ impl ChangeOutbox {
                 )?;
                 self.submit(outbox, submission.clone(), draft.as_ref(), tx)?;
             }
-            OutboxChange::Release(message, sent) => self.release(held(outbox, *message)?, *sent, tx)?,
+            OutboxChange::Release(message, sent) => {
+                self.release(edit_pending_submission(outbox, *message)?, *sent, tx)?
+            }
             OutboxChange::Cancel(message, draft) => {
-                let submission = held(outbox, *message)?;
+                let submission = edit_pending_submission(outbox, *message)?;
                 self.cancel(submission, "canceled by its sender", tx)?;
                 if submission.status != UndoStatus::Canceled {
-                    return Err(TOO_LATE);
+                    return Err(ALREADY_RELEASED);
                 }
                 if let Some(draft) = draft {
                     let place = self.move_email(draft, tx)?;
-                    self.flag(place, FlagChange::Add(Flags::new(SystemFlags::DRAFT, [])), tx)?;
+                    self.change_flags(place, FlagChange::Add(Flags::new(SystemFlags::DRAFT, [])), tx)?;
                 }
             }
-            OutboxChange::Progress(message, steps) => changed(outbox, *message)?.steps = *steps,
+            OutboxChange::Progress(message, steps) => edit_submission(outbox, *message)?.steps = *steps,
             OutboxChange::Expire(message) => self.expire(outbox, *message, tx),
             OutboxChange::Snooze(email, moved, until) => {
                 outbox.snoozes.retain(|snooze| snooze.email != *email);
@@ -145,25 +162,36 @@ impl ChangeOutbox {
                     place: self.move_email(moved, tx)?,
                     until: *until,
                 });
-                bounded("snoozed messages", outbox.snoozes.len(), MAX_SNOOZES)?;
+                check_limit("snoozed messages", outbox.snoozes.len(), MAX_SNOOZES)?;
             }
             OutboxChange::Wake(place, inbox) => {
                 outbox.snoozes.retain(|snooze| snooze.place != *place);
-                if let Some(to) = inbox.filter(|_| matches!(self.is_kept(*place, tx), Ok(true))) {
-                    let from = vec![*place];
-                    let place = self.move_email(&EmailMove { from, to }, tx)?;
-                    self.flag(place, FlagChange::Remove(Flags::new(SystemFlags::SEEN, [])), tx)?;
-                    let new = Flags::new(SystemFlags::default(), Keyword::new("$new").ok());
-                    // The mailbox or the message may have all the keywords that it can have.
-                    match self.flag(place, FlagChange::Add(new), tx) {
-                        Ok(()) | Err(Rejected::TooLarge { .. }) => {}
-                        Err(why) => return Err(why),
-                    }
+                if let Some(to) = inbox.filter(|_| matches!(self.is_present(*place, tx), Ok(true))) {
+                    self.return_snoozed(*place, to, tx)?;
                 }
             }
             OutboxChange::Notify => {}
         }
         Ok(())
+    }
+
+    /// Moves a snoozed message to the mailbox `to`, marks it as unread, and adds the keyword `$new`.
+    fn return_snoozed(
+        &self,
+        place: (MailboxId, Uid),
+        to: MailboxId,
+        tx: &mut Transaction<'_>,
+    ) -> Result<(), Rejected> {
+        let from = vec![place];
+        let place = self.move_email(&EmailMove { from, to }, tx)?;
+        self.change_flags(place, FlagChange::Remove(Flags::new(SystemFlags::SEEN, [])), tx)?;
+
+        // The keyword is left out if the mailbox or the message has reached its limit of keywords.
+        let new = Flags::new(SystemFlags::default(), Keyword::new("$new").ok());
+        match self.change_flags(place, FlagChange::Add(new), tx) {
+            Ok(()) | Err(Rejected::TooLarge { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     fn submit(
@@ -174,20 +202,23 @@ impl ChangeOutbox {
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
         if let Some((draft, is_scheduled)) = draft {
-            // Of two requests for one draft, the second does not find it here.
+            // If two requests submit the same draft, the move fails for the second one, so the draft is sent only once.
             let place = self.move_email(draft, tx)?;
-            self.flag(place, FlagChange::Remove(Flags::new(SystemFlags::DRAFT, [])), tx)?;
-            self.flag(place, FlagChange::Add(Flags::new(SystemFlags::SEEN, [])), tx)?;
+            self.change_flags(place, FlagChange::Remove(Flags::new(SystemFlags::DRAFT, [])), tx)?;
+            self.change_flags(place, FlagChange::Add(Flags::new(SystemFlags::SEEN, [])), tx)?;
             submission.scheduled = is_scheduled.then_some(place);
         }
+
         outbox.revision += 1;
-        (submission.created, submission.modified) = (outbox.revision, outbox.revision);
+        submission.created = outbox.revision;
+        submission.modified = outbox.revision;
         outbox.submissions.push(submission);
+
         let held = outbox
             .submissions
             .iter()
-            .filter(|it| it.status == UndoStatus::Pending);
-        bounded("scheduled messages", held.count(), MAX_HELD)
+            .filter(|submission| submission.status == UndoStatus::Pending);
+        check_limit("scheduled messages", held.count(), MAX_HELD)
     }
 
     fn release(
@@ -197,7 +228,7 @@ impl ChangeOutbox {
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
         if let Some(place) = submission.scheduled {
-            if !self.is_kept(place, tx)? {
+            if !self.is_present(place, tx)? {
                 return self.cancel(
                     submission,
                     "its sender has deleted it from the mailbox Scheduled",
@@ -209,63 +240,76 @@ impl ChangeOutbox {
                 self.move_email(&EmailMove { from, to }, tx)?;
             }
         }
-        (submission.status, submission.scheduled) = (UndoStatus::Final, None);
-        let (tenant, id) = (self.tenant, submission.message);
-        let Some((message, mut recipients)) = self.spooled(id, tx)? else {
+        submission.status = UndoStatus::Final;
+        submission.scheduled = None;
+
+        let tenant = self.tenant;
+        let id = submission.message;
+
+        let Some((message, mut recipients)) = self.read_spooled(id, tx)? else {
             return Ok(());
         };
-        // An administrator may have held or released the others.
-        recipients.retain(|(_, it)| it.awaits_release());
-        let to = recipients.iter().map(|(_, it)| (&it.address, &it.route));
-        announce(tenant, id, to, false, tx)?;
+        // Only recipients that still wait for this release become due. An administrator may have held or released the others.
+        recipients.retain(|(_, recipient)| recipient.awaits_release());
+        let to = recipients
+            .iter()
+            .map(|(_, recipient)| (&recipient.address, &recipient.route));
+        publish_received_for(tenant, id, to, false, tx)?;
+
         for (number, mut recipient) in recipients {
             let Some(mut due) = DueKey::of(id, number, message.priority, &recipient) else {
                 continue;
             };
             tx.delete(due.key(tenant));
-            (due.due, recipient.state) = (tx.at, RecipientState::Due(tx.at));
+            due.due = tx.at;
+            recipient.state = RecipientState::Due(tx.at);
             tx.put(recipient_key(tenant, id, number), &recipient)?;
             schedule(tenant, due, tx)?;
         }
         Ok(())
     }
 
-    /// Removes what is in the spool. That is "canceled" only if no recipient has ever been due.
+    /// Removes the submission's remaining recipients from the spool. The status becomes `Canceled` only if no recipient has ever
+    /// been due, and `Final` otherwise.
     fn cancel(
         &self,
         submission: &mut SubmittedMail,
-        why: &str,
+        reason: &str,
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
-        (submission.status, submission.scheduled) = (UndoStatus::Final, None);
-        let Some((_, mut recipients)) = self.spooled(submission.message, tx)? else {
+        submission.status = UndoStatus::Final;
+        submission.scheduled = None;
+        let Some((_, mut recipients)) = self.read_spooled(submission.message, tx)? else {
             return Ok(());
         };
+
         let key = envelope_key(self.tenant, self.account, submission.message);
-        let count = tx
-            .find_undamaged(&key)?
-            .map_or(0, |it: SubmittedEnvelope| it.named.len());
-        // Webhooks get their events anyway, and an archive its copy.
-        recipients.retain(|(_, it)| !matches!(it.route, Route::Webhook(_) | Route::Archive(_)));
-        // Each hold and release counts as an attempt, so a recipient that is held after one has never been due.
-        let was_never_due = |it: &SpoolRecipient| {
-            it.awaits_release() || (matches!(it.state, RecipientState::Held { .. }) && it.attempts == 1)
-        };
-        if count > 0 && recipients.iter().filter(|(_, it)| was_never_due(it)).count() == count {
-            (submission.status, submission.steps) = (UndoStatus::Canceled, None);
+        let envelope: Option<SubmittedEnvelope> = tx.find_undamaged(&key)?;
+        let submitted_count = envelope.map_or(0, |envelope| envelope.named.len());
+
+        // Webhooks get their events, and an external archive its copy, even for a canceled message.
+        recipients.retain(|(_, recipient)| !matches!(recipient.route, Route::Webhook(_) | Route::Archive(_)));
+        let never_due = recipients
+            .iter()
+            .filter(|(_, recipient)| was_never_due(recipient));
+        if submitted_count > 0 && never_due.count() == submitted_count {
+            submission.status = UndoStatus::Canceled;
+            submission.steps = None;
         }
+
         let remove = Remove {
             tenant: self.tenant,
             message: submission.message,
             recipients: recipients.into_iter().map(|(number, _)| number).collect(),
-            why: why.to_owned(),
+            why: reason.to_owned(),
             actor: String::new(),
         };
         remove.apply(tx).map(drop)
     }
 
-    /// A message in the spool, and its pending recipients. A damaged one must not hold back the others.
-    fn spooled(
+    /// Reads a message in the spool and its pending recipients. Damaged recipients are left out, so that they do not block the
+    /// others.
+    fn read_spooled(
         &self,
         id: MessageId,
         tx: &Transaction<'_>,
@@ -273,19 +317,24 @@ impl ChangeOutbox {
         let Some(message) = tx.find_undamaged::<SpoolMessage>(&message_key(self.tenant, id))? else {
             return Ok(None);
         };
+
         let mut recipients = Vec::new();
         for number in (0..message.recipients).map(RecipientNumber::new) {
-            let recipient = tx.find_undamaged(&recipient_key(self.tenant, id, number))?;
-            recipients.extend(recipient.map(|recipient| (number, recipient)));
+            if let Some(recipient) = tx.find_undamaged(&recipient_key(self.tenant, id, number))? {
+                recipients.push((number, recipient));
+            }
         }
         Ok(Some((message, recipients)))
     }
 
     fn expire(&self, outbox: &mut Outbox, message: MessageId, tx: &mut Transaction<'_>) {
-        let is_it = |it: &mut SubmittedMail| it.message == message && it.status != UndoStatus::Pending;
-        if outbox.submissions.extract_if(.., is_it).count() == 0 {
+        let is_expired = |submission: &mut SubmittedMail| {
+            submission.message == message && submission.status != UndoStatus::Pending
+        };
+        if outbox.submissions.extract_if(.., is_expired).count() == 0 {
             return;
         }
+
         tx.delete(envelope_key(self.tenant, self.account, message));
         outbox.revision += 1;
         outbox.expired.push((message, outbox.revision));
@@ -294,27 +343,25 @@ impl ChangeOutbox {
         }
     }
 
-    const fn key(&self, mailbox: MailboxId) -> MailboxKey {
-        let Self { tenant, account, .. } = *self;
-        MailboxKey {
-            tenant,
-            account,
-            mailbox,
-        }
+    const fn mailbox_key(&self, mailbox: MailboxId) -> MailboxKey {
+        MailboxKey::new(self.tenant, self.account, mailbox)
     }
 
-    /// Whether a message is there, and not marked `\Deleted`. Those of a deleted mailbox are removed later than its state.
-    fn is_kept(&self, (mailbox, uid): (MailboxId, Uid), tx: &Transaction<'_>) -> Result<bool, Rejected> {
-        let row: Option<MailboxMessage> = tx.find(&self.key(mailbox).message(uid))?;
-        Ok(row.is_some_and(|row| !row.flags.system.deleted()) && tx.exists(&self.key(mailbox).state())?)
+    /// Whether a message exists and is not marked `\Deleted`. The mailbox is checked too, because the messages of a deleted
+    /// mailbox are removed later than its state record.
+    fn is_present(&self, (mailbox, uid): (MailboxId, Uid), tx: &Transaction<'_>) -> Result<bool, Rejected> {
+        let row: Option<MailboxMessage> = tx.find(&self.mailbox_key(mailbox).message(uid))?;
+        Ok(row.is_some_and(|row| !row.flags.system.deleted())
+            && tx.exists(&self.mailbox_key(mailbox).state())?)
     }
 
     fn move_email(&self, moved: &EmailMove, tx: &mut Transaction<'_>) -> Result<(MailboxId, Uid), Rejected> {
         let gone = || Rejected::Stale("the message was moved at the same time");
         let (&(mailbox, uid), others) = moved.from.split_first().ok_or_else(gone)?;
+
         let copy = CopyMessages {
-            from: self.key(mailbox),
-            to: self.key(moved.to),
+            from: self.mailbox_key(mailbox),
+            to: self.mailbox_key(moved.to),
             uids: vec![uid],
             remove: true,
             rights: Rights::ALL,
@@ -322,25 +369,26 @@ impl ChangeOutbox {
         let Outcome::Copied(copied) = copy.apply(tx)? else {
             return Err(gone());
         };
+
         for &(mailbox, uid) in others {
             let expunge = Expunge {
-                mailbox: self.key(mailbox),
+                mailbox: self.mailbox_key(mailbox),
                 uids: vec![uid],
                 only_deleted: false,
             };
-            expunge.for_good(tx)?;
+            expunge.apply_permanently(tx)?;
         }
         Ok((moved.to, copied.uids.first().ok_or_else(gone)?.1))
     }
 
-    fn flag(
+    fn change_flags(
         &self,
         place: (MailboxId, Uid),
         change: FlagChange,
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
         let command = ChangeFlags {
-            mailbox: self.key(place.0),
+            mailbox: self.mailbox_key(place.0),
             uids: vec![place.1],
             change,
             unchanged_since: None,
@@ -351,38 +399,50 @@ impl ChangeOutbox {
 
 type Recipients = Vec<(RecipientNumber, SpoolRecipient)>;
 
+/// Whether the queue cannot have started a delivery to this recipient. Each hold and each release counts as an attempt, so a
+/// recipient that is held after one attempt has never been due.
+fn was_never_due(recipient: &SpoolRecipient) -> bool {
+    let is_held = matches!(recipient.state, RecipientState::Held { .. });
+    recipient.awaits_release() || (is_held && recipient.attempts == 1)
+}
+
 fn envelope_key(tenant: TenantId, account: AccountId, message: MessageId) -> Key {
     SUBMITTED_ENVELOPES.named(tenant, &format!("{account}/{message}"))
 }
 
-/// A submission that is about to be changed.
-fn changed(outbox: &mut Outbox, message: MessageId) -> Result<&mut SubmittedMail, Rejected> {
-    let found = outbox.submissions.iter_mut().find(|it| it.message == message);
+/// Returns the submission of a message for a change, and marks it as modified in a new revision of the outbox.
+fn edit_submission(outbox: &mut Outbox, message: MessageId) -> Result<&mut SubmittedMail, Rejected> {
+    let found = outbox
+        .submissions
+        .iter_mut()
+        .find(|submission| submission.message == message);
     let submission = found.ok_or(Rejected::Stale("the submission has expired"))?;
     outbox.revision += 1;
     submission.modified = outbox.revision;
     Ok(submission)
 }
 
-fn held(outbox: &mut Outbox, message: MessageId) -> Result<&mut SubmittedMail, Rejected> {
-    let submission = changed(outbox, message)?;
-    (submission.status == UndoStatus::Pending)
-        .then_some(submission)
-        .ok_or(TOO_LATE)
+fn edit_pending_submission(outbox: &mut Outbox, message: MessageId) -> Result<&mut SubmittedMail, Rejected> {
+    let submission = edit_submission(outbox, message)?;
+    if submission.status != UndoStatus::Pending {
+        return Err(ALREADY_RELEASED);
+    }
+    Ok(submission)
 }
 
-/// Deletes the records of an account, and cancels what it has scheduled.
+/// Deletes an account's outbox, sender identities and preferences, and cancels its scheduled submissions.
 pub(super) fn delete_all(
     tenant: TenantId,
     account: AccountId,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
-    let (name, change) = (account.to_string(), OutboxChange::Notify);
+    let name = account.to_string();
     let command = ChangeOutbox {
         tenant,
         account,
-        change,
+        change: OutboxChange::Notify,
     };
+
     let outbox: Outbox = tx
         .find_undamaged(&OUTBOXES.named(tenant, &name))?
         .unwrap_or_default();
@@ -392,6 +452,7 @@ pub(super) fn delete_all(
         }
         tx.delete(envelope_key(tenant, account, submission.message));
     }
+
     tx.delete(OUTBOXES.named(tenant, &name));
     tx.delete(SENDER_IDENTITIES.named(tenant, &name));
     tx.delete(PREFERENCES.named(tenant, &name));

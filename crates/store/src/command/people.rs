@@ -1,4 +1,4 @@
-//! Commands on profiles, and the deletion of an account that can be undone.
+//! Commands on profiles and password hashes, and the soft deletion and restoration of accounts.
 
 use message::{
     address::EmailAddress,
@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     credential::check_password,
-    domain::count_address,
+    domain::adjust_address_count,
     mailbox::next_modseq,
-    plan::plan,
-    retention::{HELD, holds},
+    plan::read_plan,
+    retention::{UNDER_LEGAL_HOLD, read_legal_holds},
 };
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::{
         directory::{account, address},
         mailbox::{account_state, tenant_state},
@@ -28,16 +28,16 @@ use crate::{
     },
 };
 
-/// Replaces the profile of an account, unless it has changed since the caller has read it.
+/// Replaces the profile of an account, unless the profile has changed since the caller read it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetProfile {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account whose profile changes.
     pub account: AccountId,
-    /// What the caller has read.
+    /// The profile as the caller has read it. The command is `Stale` if the stored profile differs.
     pub before: Profile,
-    /// What replaces it.
+    /// The new profile.
     pub after: Profile,
 }
 
@@ -45,9 +45,9 @@ impl SetProfile {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let tenant = self.tenant;
         let guests = self.after.group.as_ref().map_or(0, |group| group.guests.len());
-        bounded("the length of a name", self.after.name.len(), MAX_FULL_NAME_BYTES)?;
-        bounded("groups of an account", self.after.groups.len(), MAX_GROUPS)?;
-        bounded("members without an account", guests, MAX_GUESTS)?;
+        check_limit("the length of a name", self.after.name.len(), MAX_FULL_NAME_BYTES)?;
+        check_limit("groups of an account", self.after.groups.len(), MAX_GROUPS)?;
+        check_limit("members without an account", guests, MAX_GUESTS)?;
         if !tx.exists(&account(tenant, self.account))? {
             return Err(Rejected::NoSuchAccount);
         }
@@ -71,16 +71,16 @@ impl SetProfile {
     }
 }
 
-/// Replaces an imported hash by one of our own for the same password, unless the password was changed meanwhile.
+/// Replaces an imported password hash by a hash in this server's own format, unless the password was changed meanwhile.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rehash {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that has just logged in with its password.
     pub account: AccountId,
-    /// What was verified.
+    /// The stored hash against which the password was verified.
     pub before: Password,
-    /// What replaces it.
+    /// The new hash of the same password.
     pub after: Password,
 }
 
@@ -100,22 +100,23 @@ impl Rehash {
     }
 }
 
-/// Deletes an account so that [`UndeleteAccount`] can bring it back. Its address and its place among the tenant's accounts are
-/// free, but its mail counts for the tenant until [`DeleteAccount`](super::DeleteAccount) removes it.
+/// Soft-deletes an account, so that [`UndeleteAccount`] can restore it. The address becomes free and the account no longer
+/// counts for the tenant's limit of accounts. Its mail counts for the tenant's quota until
+/// [`DeleteAccount`](super::DeleteAccount) removes it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RetireAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account to delete.
     pub account: AccountId,
-    /// The mailing lists that it leaves.
+    /// The mailing lists that the account leaves, kept so that an undelete can restore the memberships.
     pub lists: Vec<FormerMembership>,
 }
 
 impl RetireAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        if holds(self.tenant, tx)?.on(&[self.account]).is_some() {
-            return Err(HELD);
+        if read_legal_holds(self.tenant, tx)?.on(&[self.account]).is_some() {
+            return Err(UNDER_LEGAL_HOLD);
         }
         let row: Account = tx.get(&account(self.tenant, self.account), Rejected::NoSuchAccount)?;
         release_address(self.tenant, self.account, &row.address, tx)?;
@@ -130,7 +131,7 @@ impl RetireAccount {
     }
 }
 
-/// Removes an account from the directory.
+/// Removes an account and its address from the directory, and lowers the tenant's count of accounts.
 pub(super) fn release_address(
     tenant: TenantId,
     id: AccountId,
@@ -141,7 +142,7 @@ pub(super) fn release_address(
     state.accounts = state.accounts.saturating_sub(1);
     tx.put(tenant_state(tenant), &state)?;
 
-    count_address(tenant, own, -1, tx)?;
+    adjust_address_count(tenant, own, -1, tx)?;
     tx.delete(account(tenant, id));
     tx.delete(address(tenant, &own.lookup_key()));
     tx.notify(Change::Account(tenant, id));
@@ -149,14 +150,14 @@ pub(super) fn release_address(
     Ok(())
 }
 
-/// Brings back an account that [`RetireAccount`] has deleted.
+/// Restores an account that [`RetireAccount`] has deleted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct UndeleteAccount {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The deleted account.
     pub account: AccountId,
-    /// An unused address in a domain of the tenant.
+    /// The address for the restored account: an unused address in a domain of the tenant.
     pub address: EmailAddress,
 }
 
@@ -171,13 +172,13 @@ impl UndeleteAccount {
         }
 
         let mut state: TenantState = tx.get(&tenant_state(tenant), Rejected::NoSuchTenant)?;
-        plan(tenant, tx)?.check_active()?;
+        read_plan(tenant, tx)?.check_active()?;
         TenantPlan::of_state(&state).check_room(Resource::Accounts, state.accounts)?;
         state.accounts = state.accounts.saturating_add(1);
         tx.put(tenant_state(tenant), &state)?;
-        count_address(tenant, &self.address, 1, tx)?;
+        adjust_address_count(tenant, &self.address, 1, tx)?;
 
-        // A deletion for good that was prepared while it was retired must not hit it now.
+        // A new `list_modseq` makes a `DeleteAccount` stale that was prepared while the account was retired.
         let mut own: AccountState = tx.get(&account_state(tenant, self.account), Rejected::NoSuchAccount)?;
         own.modseq = next_modseq(&own)?;
         own.list_modseq = own.modseq;

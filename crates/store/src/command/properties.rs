@@ -1,4 +1,5 @@
-//! Commands on subscriptions, access control lists, metadata and the mark for `\Recent`. They use no MODSEQ.
+//! Commands on subscriptions, access control lists, metadata and the mark for `\Recent`. None of these commands assigns a
+//! MODSEQ.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{mailbox_state, require_account};
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit},
     key::{
         mailbox::{self as keys, MailboxKey, account_state},
         people::profile,
@@ -23,31 +24,34 @@ use crate::{
     },
 };
 
-/// Subscribes to a name, or unsubscribes. Deleting or renaming a mailbox changes no subscription.
+/// Subscribes an account to a mailbox name, or unsubscribes it. Deleting or renaming a mailbox changes no subscription.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Subscribe {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account whose subscriptions change.
     pub account: AccountId,
-    /// The name as this account sees it.
+    /// The mailbox name as this account sees it.
     pub name: MailboxName,
-    /// Whether it is subscribed afterwards.
+    /// True to subscribe, false to unsubscribe.
     pub subscribed: bool,
 }
 
 impl Subscribe {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let (tenant, account) = (self.tenant, self.account);
+        let tenant = self.tenant;
+        let account = self.account;
         require_account(tenant, account, tx)?;
+
         let key = keys::subscriptions(tenant, account);
         let mut names: Subscriptions = tx.find(&key)?.unwrap_or_default();
-        let is_changed = match self.subscribed {
-            true => names.0.insert(self.name.clone()),
-            false => names.0.remove(&self.name),
+        let is_changed = if self.subscribed {
+            names.0.insert(self.name.clone())
+        } else {
+            names.0.remove(&self.name)
         };
         if is_changed {
-            bounded("subscriptions", names.0.len(), MAX_SUBSCRIPTIONS)?;
+            check_limit("subscriptions", names.0.len(), MAX_SUBSCRIPTIONS)?;
             tx.put(key, &names)?;
             tx.notify(Change::MailboxList { tenant, account });
         }
@@ -55,22 +59,23 @@ impl Subscribe {
     }
 }
 
-/// Changes the rights of another account of the tenant to a mailbox. Without rights it leaves the list.
+/// Changes the rights of another account of the tenant to a mailbox. A grantee without any rights is removed from the ACL.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetAcl {
-    /// The mailbox.
+    /// The mailbox whose ACL changes.
     pub mailbox: MailboxKey,
-    /// An account other than its owner, a group, or [`ANYONE`].
+    /// Whose rights change: an account other than the mailbox's owner, a group, or [`ANYONE`].
     pub grantee: AccountId,
-    /// Rights that are removed first: [`Rights::ALL`] to replace them.
+    /// Rights to remove before `add` is applied. Use [`Rights::ALL`] to replace all rights.
     pub remove: Rights,
-    /// Rights that are added then.
+    /// Rights to add after `remove` is applied.
     pub add: Rights,
 }
 
 impl SetAcl {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let (key, tenant) = (&self.mailbox, self.mailbox.tenant);
+        let key = &self.mailbox;
+        let tenant = key.tenant;
         mailbox_state(key, tx)?;
         if self.grantee != ANYONE {
             require_account(tenant, self.grantee, tx)?;
@@ -78,13 +83,15 @@ impl SetAcl {
         if self.grantee == key.account {
             return Err(Rejected::NotPermitted("the owner always has all rights"));
         }
-        let mut acl = current_acl(key, tx)?;
+
+        let mut acl = read_acl(key, tx)?;
         let rights = acl.0.remove(&self.grantee).unwrap_or_default();
         let rights = rights.without(self.remove).with(self.add);
         if rights != Rights::NONE {
             acl.0.insert(self.grantee, rights);
         }
-        bounded("accounts with rights", acl.0.len(), MAX_GRANTEES)?;
+        check_limit("accounts with rights", acl.0.len(), MAX_GRANTEES)?;
+
         tx.put(key.acl(), &acl)?;
         index_shared(key, self.grantee, rights != Rights::NONE, tx)?;
         let account = key.account;
@@ -101,7 +108,7 @@ pub(super) fn inherit_acl(
 ) -> Result<(), Rejected> {
     let parent = MailboxKey::new(key.tenant, key.account, parent);
     mailbox_state(&parent, tx)?;
-    let acl = current_acl(&parent, tx)?;
+    let acl = read_acl(&parent, tx)?;
     if acl.0.is_empty() {
         return Ok(());
     }
@@ -111,8 +118,8 @@ pub(super) fn inherit_acl(
     tx.put(key.acl(), &acl)
 }
 
-/// The ACL of a mailbox without deleted accounts.
-fn current_acl(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Acl, Rejected> {
+/// Reads the ACL of a mailbox, and leaves out the entries of deleted accounts.
+fn read_acl(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Acl, Rejected> {
     let mut current = Acl::default();
     for (grantee, rights) in tx.find::<Acl>(&key.acl())?.unwrap_or_default().0 {
         if grantee == ANYONE || tx.exists(&account_state(key.tenant, grantee))? {
@@ -122,7 +129,7 @@ fn current_acl(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Acl, Rejected> 
     Ok(current)
 }
 
-/// Adds a mailbox to those that are shared with an account, or removes it.
+/// Adds a mailbox to an account's index of mailboxes that are shared with it, or removes the mailbox from that index.
 fn index_shared(
     key: &MailboxKey,
     account: AccountId,
@@ -131,10 +138,13 @@ fn index_shared(
 ) -> Result<(), Rejected> {
     let tenant = key.tenant;
     let mut shared: SharedMailboxes = tx.find(&keys::shared(tenant, account))?.unwrap_or_default();
-    match is_shared {
-        true => shared.0.insert((key.account, key.mailbox)),
-        false => shared.0.remove(&(key.account, key.mailbox)),
-    };
+    if is_shared {
+        shared.0.insert((key.account, key.mailbox));
+    } else {
+        shared.0.remove(&(key.account, key.mailbox));
+    }
+
+    // Deleted mailboxes are dropped from the index only when the index is full.
     if shared.0.len() > MAX_SHARED {
         for (owner, mailbox) in std::mem::take(&mut shared.0) {
             if tx.exists(&MailboxKey::new(tenant, owner, mailbox).state())? {
@@ -142,7 +152,7 @@ fn index_shared(
             }
         }
     }
-    bounded("mailboxes shared with one account", shared.0.len(), MAX_SHARED)?;
+    check_limit("mailboxes shared with one account", shared.0.len(), MAX_SHARED)?;
     tx.notify(Change::MailboxList { tenant, account });
     tx.put(keys::shared(tenant, account), &shared)
 }
@@ -165,34 +175,38 @@ pub(super) fn notify_grantees(
     Ok(())
 }
 
-/// Sets and removes metadata, all or none. Private entries of users without rights to the mailbox are removed.
+/// Sets and removes IMAP metadata (RFC 5464), all or none. Also removes the private entries of users who have no rights to the
+/// mailbox.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetMetadata {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The owner.
+    /// The account that owns the metadata or its mailbox.
     pub account: AccountId,
-    /// Its mailbox; `None` for the entries of the account, which RFC 5464 calls server entries.
+    /// The mailbox that has the entries; `None` for the entries of the account, which RFC 5464 calls server entries.
     pub mailbox: Option<MailboxId>,
-    /// Who gets the entries below `/private`: the owner, or an account with rights to the mailbox.
+    /// The user to whom entries below `/private` belong: the owner, or an account with rights to the mailbox.
     pub user: AccountId,
-    /// Names in lower case with their values; `None` removes an entry.
+    /// Entry names in lower case with their new values; `None` removes an entry.
     pub entries: Vec<(String, Option<Bytes>)>,
-    /// A change of the special use of the mailbox. RFC 6154 §4
+    /// The mailbox's new special use (RFC 6154 §4). `None` keeps the current special use, and `Some(None)` removes it.
     pub special_use: Option<Option<SpecialUse>>,
 }
 
 impl SetMetadata {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let (tenant, account) = (self.tenant, self.account);
+        let tenant = self.tenant;
+        let account = self.account;
         require_account(tenant, account, tx)?;
+
         let mut users = BTreeSet::from([account]);
-        // The members of groups are not listed anywhere. The caller has checked the rights of the user.
+        // A command cannot list the members of a group. If the ACL names a group, the caller's check of the user's rights is
+        // trusted.
         let mut has_groups = false;
         if let Some(mailbox) = self.mailbox {
             let key = MailboxKey::new(tenant, account, mailbox);
             mailbox_state(&key, tx)?;
-            users.extend(current_acl(&key, tx)?.0.into_keys());
+            users.extend(read_acl(&key, tx)?.0.into_keys());
             has_groups = users.contains(&ANYONE);
             for user in &users {
                 let profile: Option<Profile> = tx.find_undamaged(&profile(tenant, *user))?;
@@ -211,6 +225,7 @@ impl SetMetadata {
 
         let key = keys::metadata(tenant, account, self.mailbox);
         let Metadata(mut by_user) = tx.find(&key)?.unwrap_or_default();
+
         for (name, value) in &self.entries {
             let user = name.starts_with("/private").then_some(self.user);
             let entries = by_user.entry(user).or_default();
@@ -219,12 +234,14 @@ impl SetMetadata {
                 None => entries.remove(name),
             };
         }
+
         by_user.retain(|user, _| has_groups || user.is_none_or(|user| users.contains(&user)));
         for entries in by_user.values() {
             let octets = entries.iter().map(|(name, value)| name.len() + value.len());
-            bounded("metadata entries", entries.len(), MAX_METADATA_ENTRIES)?;
-            bounded("octets of metadata", octets.sum(), MAX_METADATA_OCTETS)?;
+            check_limit("metadata entries", entries.len(), MAX_METADATA_ENTRIES)?;
+            check_limit("octets of metadata", octets.sum(), MAX_METADATA_OCTETS)?;
         }
+
         tx.put(key, &Metadata(by_user))?;
         for account in users {
             tx.notify(Change::MailboxList { tenant, account });
@@ -236,7 +253,7 @@ impl SetMetadata {
 /// Raises the [`RecentMark`] of a mailbox. The outcome is [`Outcome::MarkedRecent`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MarkRecent {
-    /// The mailbox.
+    /// The mailbox that the session has selected.
     pub mailbox: MailboxKey,
     /// The highest UID that the session knows.
     pub up_to: Uid,

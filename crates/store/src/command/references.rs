@@ -17,10 +17,11 @@ use crate::{
     record::{blob::BlobRow, bucket::CHUNKS_PER_OBJECT, mailbox::BlobTombstone},
 };
 
-/// A blob of at most so many chunks is deleted with its last reference; a larger one leaves a tombstone.
+/// A blob with at most this many chunks is deleted together with its last reference. A larger blob leaves a tombstone, and its
+/// chunks are deleted later.
 const MAX_CHUNKS_AT_ONCE: u32 = 16;
 
-/// Completes a blob, with one reference.
+/// Completes the upload of a blob: writes its last chunk, and its record with a reference count of 1.
 pub(super) fn add_blob(
     tenant: TenantId,
     blob: &BlobRef,
@@ -28,12 +29,13 @@ pub(super) fn add_blob(
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
     let row = blob_key(tenant, blob.id);
-    // The count of an existing blob must not be reset.
+    // The reference count of an existing blob must not be reset.
     if tx.exists(&row)? {
         return Err(Rejected::Exists(Noun::Message));
     }
     let last = blob.chunks.checked_sub(1);
     let last = last.ok_or(Rejected::NotPermitted("a blob needs a chunk"))?;
+
     if last > 0 {
         let upload = upload_key(tenant, blob.id);
         if !tx.exists(&upload)? {
@@ -41,13 +43,14 @@ pub(super) fn add_blob(
         }
         tx.delete(upload);
     }
+
     tx.put(row, &BlobRow::new(blob, 1))?;
     tx.write(chunk_key(tenant, blob.id, last), Some(last_chunk));
     Ok(())
 }
 
-/// Adds a reference to a blob.
-pub(super) fn count_reference(
+/// Increments the reference count of a blob.
+pub(super) fn add_reference(
     tenant: TenantId,
     blob: BlobId,
     tx: &mut Transaction<'_>,
@@ -59,22 +62,26 @@ pub(super) fn count_reference(
     tx.put(key, &row)
 }
 
-/// Ends a reference to a blob, and deletes the blob with the last one. If the count is missing or damaged,
-/// the blob stays: it must not block the deletion of a message.
+/// Decrements the reference count of a blob, and deletes the blob when the count reaches 0. If the blob's record is missing or
+/// damaged, the blob is left alone, so that the damage does not block the deletion of a message.
 pub(super) fn release_blob(tenant: TenantId, blob: BlobId, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let key = blob_key(tenant, blob);
     let Some(mut row) = tx.find_undamaged::<BlobRow>(&key)? else {
         return Ok(());
     };
+
     row.refs = row.refs.saturating_sub(1);
     if row.refs > 0 {
         return tx.put(key, &row);
     }
     tx.delete(key);
-    // The second half of the transaction's limit is for the other messages of the command.
+
+    // Chunks are deleted at once only in the first half of the transaction's write limit. The second half is reserved for the
+    // command's other messages.
     if row.chunks <= MAX_CHUNKS_AT_ONCE && tx.written() < MAX_WRITES / 2 {
         return delete_chunks(tenant, blob, 0..row.chunks, tx);
     }
+
     let rest = BlobTombstone {
         next: 0,
         chunks: row.chunks,
@@ -84,7 +91,7 @@ pub(super) fn release_blob(tenant: TenantId, blob: BlobId, tx: &mut Transaction<
     Ok(())
 }
 
-/// Deletes chunks of a blob, and the objects that begin with them.
+/// Deletes chunks of a blob, and marks the bucket objects that begin with these chunks as unused.
 pub(super) fn delete_chunks(
     tenant: TenantId,
     blob: BlobId,

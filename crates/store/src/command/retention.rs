@@ -1,9 +1,9 @@
-//! Archiving, which is a part of each [`Accept`](super::Accept), and the end of it.
+//! Archiving of mail, which is a part of each [`Accept`](super::Accept), and the expiry of archived mail.
 //!
-//! The archive is a table of envelopes with references to message data, so nothing is acknowledged without being
-//! archived. A hidden mailbox would need an account, have no place for the envelope, and could fail after the 250. A
-//! copy for an external archive never bounces: an archive that answers 5xx is usually misconfigured, and a bounce would
-//! tell the sender about it.
+//! The archive is a table of envelopes with references to message data, written by the same command that accepts the message. So
+//! no mail is acknowledged without being archived. A hidden mailbox would need an account, have no place for the envelope, and
+//! could fail after the SMTP reply 250. A copy for an external archive never bounces: an archive that answers 5xx is usually
+//! misconfigured, and a bounce would tell the sender about the archive.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +15,13 @@ use message::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Addressee, MAX_EXPUNGED, Spooled,
+    Addressee, Spooled,
     events::add_recipients,
-    references::{count_reference, release_blob},
+    limits::MAX_EXPUNGED,
+    references::{add_reference, release_blob},
 };
 use crate::{
-    apply::{Outcome, Rejected, Transaction, bounded},
+    apply::{Outcome, Rejected, Transaction, check_limit},
     key::{
         directory::account as account_key,
         retention::{ARCHIVED, LEGAL_HOLDS, RETENTION_POLICIES},
@@ -35,18 +36,20 @@ use crate::{
     },
 };
 
-/// Why nothing may be deleted.
-pub(super) const HELD: Rejected = Rejected::NotPermitted("a legal hold applies; hold list shows it");
+/// The rejection of a deletion that a legal hold forbids.
+pub(super) const UNDER_LEGAL_HOLD: Rejected =
+    Rejected::NotPermitted("a legal hold applies; hold list shows it");
 
-/// The legal holds of a tenant. If their record is damaged, nothing may be deleted.
-pub(super) fn holds(tenant: TenantId, tx: &Transaction<'_>) -> Result<LegalHolds, Rejected> {
+/// Reads the legal holds of a tenant. A damaged record rejects the command, so that nothing is deleted by mistake.
+pub(super) fn read_legal_holds(tenant: TenantId, tx: &Transaction<'_>) -> Result<LegalHolds, Rejected> {
     Ok(tx.find(&LEGAL_HOLDS.named(tenant, ONLY))?.unwrap_or_default())
 }
 
 /// Adds a message that was just accepted to the archives of its tenant. The copies of a post to a mailing list, which may be
-/// thousands, enter only the internal archive, and only for accounts: a legal hold must find them.
+/// thousands, enter only the internal archive, and only if they go to local accounts, because a legal hold must find these
+/// copies.
 pub(super) fn archive(spooled: &Spooled, is_of_list: bool, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-    // An auditor could take over any account with its link.
+    // Password recovery mail is not archived: an auditor could use its link to take over the account.
     if spooled.arrival.protocol == LINK_PROTOCOL {
         return Ok(());
     }
@@ -55,21 +58,26 @@ pub(super) fn archive(spooled: &Spooled, is_of_list: bool, tx: &mut Transaction<
     let policy = tx.find::<RetentionPolicy>(&RETENTION_POLICIES.named(tenant, ONLY))?;
     let policy = policy.filter(|policy| policy.is_archiving || policy.copy_to.is_some());
     let Some(policy) = policy else { return Ok(()) };
-    let entry = entry(spooled, tx)?;
+
+    let entry = build_archive_entry(spooled, tx)?;
     if entry.to.is_empty() || (is_of_list && entry.accounts.is_empty()) {
         return Ok(());
     }
     if policy.is_archiving {
-        count_reference(tenant, entry.blob, tx)?;
+        add_reference(tenant, entry.blob, tx)?;
         tx.put(ARCHIVED.named(tenant, &id.to_string()), &entry)?;
     }
+
+    // The copy for an external archive is one more recipient of the message. Its envelope travels in added header fields.
     let Some(address) = policy.copy_to.filter(|_| !is_of_list) else {
         return Ok(());
     };
     let domain = address.domain().name().cloned();
     let domain = domain.ok_or(Rejected::NotPermitted("the archive has no domain"))?;
+
     let to = Vec::from_iter(entry.to.iter().map(|to| format!("<{to}>")));
-    let (from, to) = (entry.from, to.join(",\r\n "));
+    let from = entry.from;
+    let to = to.join(",\r\n ");
     let fields = format!("X-Archive-Id: {id}\r\nX-Envelope-From: {from}\r\nX-Envelope-To: {to}\r\n");
     let copy = Addressee {
         original: address.to_string(),
@@ -84,24 +92,29 @@ pub(super) fn archive(spooled: &Spooled, is_of_list: bool, tx: &mut Transaction<
     add_recipients(tenant, id, &mut message, &[copy], tx)
 }
 
-fn entry(spooled: &Spooled, tx: &Transaction<'_>) -> Result<ArchivedMessage, Rejected> {
-    let (mut to, mut accounts) = (BTreeMap::new(), Vec::from_iter(spooled.arrival.login));
+fn build_archive_entry(spooled: &Spooled, tx: &Transaction<'_>) -> Result<ArchivedMessage, Rejected> {
+    let mut to = BTreeMap::new();
+    let mut accounts = Vec::from_iter(spooled.arrival.login);
     for recipient in &spooled.recipients {
         match recipient.route {
-            // The post was archived on its way to the list.
+            // A post was already archived on its way to the mailing list.
             Route::Members { .. } => continue,
             Route::Local(account) => {
                 accounts.push(account);
-                // The recipient may be an alias, or have a +tag.
+                // Also record the account's own address, because the recipient may be an alias or have a +tag.
                 let row: Option<Account> = tx.find_undamaged(&account_key(spooled.tenant, account))?;
-                to.extend(row.map(|row| (row.address.to_string(), row.address)));
+                if let Some(row) = row {
+                    to.insert(row.address.to_string(), row.address);
+                }
             }
             _ => {}
         }
+
         let named = EmailAddress::parse_utf8(&recipient.original).ok();
         let both = named.into_iter().chain([recipient.address.clone()]);
         to.extend(both.map(|address| (address.to_string(), address)));
     }
+
     Ok(ArchivedMessage {
         at: spooled.arrival.at,
         from: spooled.reverse_path.clone(),
@@ -115,7 +128,7 @@ fn entry(spooled: &Spooled, tx: &Transaction<'_>) -> Result<ArchivedMessage, Rej
 /// Removes messages from the archive, except those under a legal hold. The caller has checked their age.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ExpireArchived {
-    /// The tenant.
+    /// The tenant that owns the archive.
     pub tenant: TenantId,
     /// The ids of at most [`MAX_EXPUNGED`] messages.
     pub messages: Vec<String>,
@@ -123,8 +136,8 @@ pub struct ExpireArchived {
 
 impl ExpireArchived {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("messages", self.messages.len(), MAX_EXPUNGED)?;
-        let holds = holds(self.tenant, tx)?;
+        check_limit("messages", self.messages.len(), MAX_EXPUNGED)?;
+        let holds = read_legal_holds(self.tenant, tx)?;
         for id in &self.messages {
             let key = ARCHIVED.named(self.tenant, id);
             if let Some(entry) = tx.find_undamaged::<ArchivedMessage>(&key)?

@@ -1,11 +1,11 @@
-//! A command for records that have one owner and depend on no others.
+//! The generic command that writes or deletes a record which has one writer and depends on no other record.
 
 use bytes::Bytes;
 use message::id::{AccountId, BlobId, TenantId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit},
     key::{
         Key, Table,
         access::is_of_access,
@@ -22,23 +22,24 @@ use crate::{
     },
 };
 
-/// Octets of a record that is saved.
+/// Maximum size in bytes of a record that [`Save`] writes.
 pub const MAX_SAVED_OCTETS: usize = 256 << 10;
 
-/// Saves a record as a whole, or deletes it. Repeating it does no harm.
+/// Writes a whole record, or deletes it. The command is idempotent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Save {
     key: Key,
     value: Option<Bytes>,
-    /// What must be there before, if that matters.
+    /// For compare and swap: the value that the key must have, where `Some(None)` means no record. `None` writes
+    /// unconditionally.
     expected: Option<Option<Bytes>>,
 }
 
 impl Save {
-    /// Saves a record.
+    /// Creates the command that writes `record` under `name` in a table.
     ///
     /// # Errors
-    /// As [`record::encode`].
+    /// Fails if the record cannot be encoded; see [`record::encode`].
     pub fn new<R: Record>(
         table: &Table<String, R>,
         tenant: TenantId,
@@ -52,10 +53,10 @@ impl Save {
         })
     }
 
-    /// Adds a step to the trail of a recipient that has left the spool. Rejected with [`Rejected::Stale`] if that step exists.
+    /// Adds a step to the history of a recipient that has left the spool. Rejected with [`Rejected::Stale`] if that step exists.
     ///
     /// # Errors
-    /// As [`record::encode`].
+    /// Fails if the step cannot be encoded; see [`record::encode`].
     pub fn later_step(tenant: TenantId, key: TrailKey, step: &TrailStep) -> Result<Self, RecordError> {
         Ok(Self {
             key: key.key(tenant),
@@ -64,10 +65,11 @@ impl Save {
         })
     }
 
-    /// Replaces the record of a deleted account. Only for a store that no server has open, because the account may come back meanwhile.
+    /// Replaces the record of a soft-deleted account. Use this only on a store that no server has open, because a running server
+    /// could restore the account meanwhile.
     ///
     /// # Errors
-    /// As [`record::encode`].
+    /// Fails if the record cannot be encoded; see [`record::encode`].
     pub fn deleted_account(
         tenant: TenantId,
         account: AccountId,
@@ -80,24 +82,29 @@ impl Save {
         })
     }
 
-    /// Replaces the profile of a deleted account, under the same condition as [`Self::deleted_account`].
+    /// Replaces the profile of a soft-deleted account. Like [`Self::deleted_account`], use this only on a store that no server
+    /// has open.
     ///
     /// # Errors
-    /// As [`record::encode`].
+    /// Fails if the profile cannot be encoded; see [`record::encode`].
     pub fn profile_of_deleted(
         tenant: TenantId,
         account: AccountId,
         after: &Profile,
     ) -> Result<Self, RecordError> {
-        let is_empty = *after == Profile::default();
+        let value = if *after == Profile::default() {
+            None
+        } else {
+            Some(record::encode(after)?)
+        };
         Ok(Self {
             key: profile(tenant, account),
-            value: (!is_empty).then(|| record::encode(after)).transpose()?,
+            value,
             expected: None,
         })
     }
 
-    /// Deletes a record.
+    /// Creates the command that deletes the record under `name` in a table.
     #[must_use]
     pub fn delete<R: Record>(table: &Table<String, R>, tenant: TenantId, name: &str) -> Self {
         Self::delete_key(table.named(tenant, name))
@@ -111,20 +118,21 @@ impl Save {
         }
     }
 
-    /// The same, but rejected with [`Rejected::Stale`] unless the store has exactly this record, or none: compare and swap.
+    /// Turns this command into a compare and swap: it is rejected with [`Rejected::Stale`] unless the stored record equals
+    /// `old`, or is absent if `old` is `None`.
     ///
     /// # Errors
-    /// As [`record::encode`].
+    /// Fails if `old` cannot be encoded; see [`record::encode`].
     pub fn replacing<R: Record>(mut self, old: Option<&R>) -> Result<Self, RecordError> {
         self.expected = Some(old.map(record::encode).transpose()?);
         Ok(self)
     }
 
-    /// Changes nothing, but is rejected with [`Rejected::Stale`] unless the store has exactly this record, or none: a condition
-    /// for a [`Batch`](super::Batch).
+    /// A precondition for a [`Batch`](super::Batch): changes nothing, but is rejected with [`Rejected::Stale`] unless the stored
+    /// record equals `record`, or is absent if `record` is `None`.
     ///
     /// # Errors
-    /// As [`record::encode`].
+    /// Fails if the record cannot be encoded; see [`record::encode`].
     pub fn unchanged<R: Record>(
         table: &Table<String, R>,
         tenant: TenantId,
@@ -145,7 +153,7 @@ impl Save {
         }
     }
 
-    /// Writes the mark without which no command adds a blob of several chunks.
+    /// Writes the mark of a blob upload in progress. Without this mark, no command accepts a blob of several chunks.
     pub(crate) fn upload_mark(tenant: TenantId, id: BlobId) -> Self {
         Self {
             key: blob::upload(tenant, id),
@@ -163,7 +171,7 @@ impl Save {
     }
 
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        bounded("record", self.octets(), MAX_SAVED_OCTETS)?;
+        check_limit("record", self.octets(), MAX_SAVED_OCTETS)?;
         if let Some(expected) = &self.expected
             && *expected != tx.value(&self.key)?
         {
@@ -172,6 +180,7 @@ impl Save {
         if self.expected.as_ref() == Some(&self.value) {
             return Ok(Outcome::Done);
         }
+
         if is_of_access(&self.key) || is_of_policy(&self.key) {
             tx.notify(Change::Access(self.key.clone()));
         } else if JMAP_SUBSCRIPTIONS.has(&self.key) {

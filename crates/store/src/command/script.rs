@@ -1,11 +1,11 @@
-//! Commands on Sieve scripts and rules. The store knows no Sieve: the caller has compiled them.
+//! Commands on Sieve scripts and mail rules. The store does not parse Sieve: the caller has already compiled the scripts.
 
 use message::id::{AccountId, TenantId};
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::require_account;
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::script as keys,
     record::script::{
         MAX_NAME_OCTETS, MAX_RULES, MAX_SCRIPT_OCTETS, MAX_SCRIPTS, MailRules, ScriptList, ScriptSource,
@@ -17,9 +17,9 @@ use crate::{
 pub struct ChangeScripts {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that owns the scripts.
     pub account: AccountId,
-    /// The change.
+    /// The script to store, activate, rename or delete.
     pub change: ScriptChange,
 }
 
@@ -28,23 +28,23 @@ pub struct ChangeScripts {
 pub enum ScriptChange {
     /// Adds or replaces a script.
     Put {
-        /// Its name.
+        /// The script's name, at most [`MAX_NAME_OCTETS`] bytes.
         name: String,
-        /// Its text.
+        /// The script's Sieve source, at most [`MAX_SCRIPT_OCTETS`] bytes.
         source: String,
-        /// Whether it becomes the active one, if it is not already.
+        /// Whether the script becomes the active script. With `false`, an active script stays active.
         activate: bool,
     },
-    /// Makes this script the active one, or none.
+    /// Makes the named script the active script. `None` deactivates all scripts.
     Activate(Option<String>),
-    /// Gives the first name up for the second. An active script stays active.
+    /// Renames a script from the first name to the second. An active script stays active.
     Rename(String, String),
     /// Deletes a script that is not active.
     Delete(String),
 }
 
 impl ScriptChange {
-    /// The list after this change, or why it is not possible.
+    /// Returns the list of scripts after this change, or the reason for which the change is rejected.
     pub fn applied_to(&self, mut list: ScriptList) -> Result<ScriptList, Rejected> {
         match self {
             Self::Activate(Some(name)) | Self::Rename(name, _) | Self::Delete(name)
@@ -57,19 +57,19 @@ impl ScriptChange {
                 source,
                 activate,
             } => {
-                bounded("the length of the name", name.len(), MAX_NAME_OCTETS)?;
-                bounded("the size of the script", source.len(), MAX_SCRIPT_OCTETS)?;
+                check_limit("the length of the name", name.len(), MAX_NAME_OCTETS)?;
+                check_limit("the size of the script", source.len(), MAX_SCRIPT_OCTETS)?;
                 if !list.names.contains(name) {
                     list.add(name, list.id(name));
                 }
-                bounded("the number of scripts", list.names.len(), MAX_SCRIPTS)?;
+                check_limit("the number of scripts", list.names.len(), MAX_SCRIPTS)?;
                 if *activate {
                     list.active = Some(name.clone());
                 }
             }
             Self::Activate(name) => list.active.clone_from(name),
             Self::Rename(old, new) => {
-                bounded("the length of the name", new.len(), MAX_NAME_OCTETS)?;
+                check_limit("the length of the name", new.len(), MAX_NAME_OCTETS)?;
                 if list.names.contains(new) {
                     return Err(Rejected::Exists(Noun::Script));
                 }
@@ -89,12 +89,14 @@ impl ScriptChange {
 
 impl ChangeScripts {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let (tenant, account) = (self.tenant, self.account);
+        let tenant = self.tenant;
+        let account = self.account;
         require_account(tenant, account, tx)?;
-        let list = self
-            .change
-            .applied_to(tx.find(&keys::list(tenant, account))?.unwrap_or_default())?;
+
+        let list: ScriptList = tx.find(&keys::list(tenant, account))?.unwrap_or_default();
+        let list = self.change.applied_to(list)?;
         tx.put(keys::list(tenant, account), &list)?;
+
         let key = |name| keys::source(tenant, account, name);
         match &self.change {
             ScriptChange::Put { name, source, .. } => tx.put(key(name), &ScriptSource(source.clone()))?,
@@ -105,28 +107,30 @@ impl ChangeScripts {
             }
             ScriptChange::Delete(name) => tx.delete(key(name)),
         }
+
         tx.notify(Change::Account(tenant, account));
         Ok(Outcome::Done)
     }
 }
 
-/// Replaces the rules of an account, unless they have changed since the caller has read them.
+/// Replaces the mail rules of an account, unless they have changed since the caller read them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetMailRules {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account.
+    /// The account that owns the rules.
     pub account: AccountId,
-    /// What the caller has read.
-    #[serde(serialize_with = "with_all_fields")]
+    /// The rules as the caller has read them. The command is `Stale` if the stored rules differ.
+    #[serde(serialize_with = "serialize_all_fields")]
     pub old: MailRules,
-    /// What replaces it.
-    #[serde(serialize_with = "with_all_fields")]
+    /// The new rules. Empty rules delete the record.
+    #[serde(serialize_with = "serialize_all_fields")]
     pub new: MailRules,
 }
 
-/// The record leaves out an empty last field. In a command more follows, which another node would read as that field.
-fn with_all_fields<S: Serializer>(record: &MailRules, serializer: S) -> Result<S::Ok, S::Error> {
+/// Serialises `MailRules` with all fields. The stored record omits an empty last field, but inside a command more data follows,
+/// which another node would misread as that field.
+fn serialize_all_fields<S: Serializer>(record: &MailRules, serializer: S) -> Result<S::Ok, S::Error> {
     let MailRules {
         rules,
         vacation,
@@ -139,12 +143,14 @@ fn with_all_fields<S: Serializer>(record: &MailRules, serializer: S) -> Result<S
 impl SetMailRules {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         require_account(self.tenant, self.account, tx)?;
-        bounded("the number of rules", self.new.rules.len(), MAX_RULES)?;
-        bounded("the size of the rules", self.new.source.len(), MAX_SCRIPT_OCTETS)?;
+        check_limit("the number of rules", self.new.rules.len(), MAX_RULES)?;
+        check_limit("the size of the rules", self.new.source.len(), MAX_SCRIPT_OCTETS)?;
+
         let key = keys::rules(self.tenant, self.account);
         if self.old != tx.find(&key)?.unwrap_or_default() {
             return Err(Rejected::Stale("the rules were changed at the same time"));
         }
+
         if self.new.is_empty() {
             tx.delete(key);
         } else {

@@ -14,7 +14,7 @@ use super::{
     references::release_blob,
 };
 use crate::{
-    apply::{Appended, Change, Outcome, Rejected, Transaction, bounded},
+    apply::{Appended, Change, Outcome, Rejected, Transaction, check_limit},
     key::{
         spool::{DueKey, message as message_key, pause as pause_key, recipient as recipient_key},
         trail::TrailKey,
@@ -29,29 +29,30 @@ use crate::{
     },
 };
 
-/// Ends an attempt to deliver a message to a recipient, other than by [`Append`](super::Append).
+/// Records the result of an attempt to deliver a message to a recipient. A delivery into a local mailbox uses
+/// [`Append`](super::Append) instead.
 ///
-/// A repetition under the same id returns the same outcome, and accepts nothing again. A held recipient is
+/// A repeated command with the same id returns the same outcome, and does not accept `accept` again. A held recipient is
 /// released by deferring it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Settle {
     /// The message's tenant.
     pub tenant: TenantId,
-    /// The message.
+    /// The message in the spool.
     pub message: MessageId,
-    /// The recipient.
+    /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
-    /// The number of the attempt: the recipient's `attempts` + 1. Of two commands for one attempt the second
-    /// is `Stale`.
+    /// The number of the attempt: the recipient's `attempts` + 1. If two commands settle the same attempt, the second is
+    /// `Stale`.
     pub attempt: u32,
     /// How the attempt ended.
     pub settlement: Settlement,
-    /// Another way for the recipient from now on.
+    /// A new route for the recipient's further attempts; `None` keeps the current route.
     pub route: Option<Route>,
-    /// The path of the delivering actor, for the message's history.
+    /// The path of the delivering actor in the supervision tree, for the message's history.
     pub actor: String,
-    /// A message to accept in the same transaction: a copy for another tenant, or a report to the sender. With
-    /// `Deferred` it tells of the delay, which is recorded.
+    /// A message to accept in the same transaction: a copy for another tenant, or a delivery report for the sender. With
+    /// `Deferred` the report is a delay warning, and the recipient is marked as warned.
     pub accept: Option<Accept>,
 }
 
@@ -59,6 +60,7 @@ impl Settle {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let pending = PendingRecipient::find(self.tenant, self.message, self.recipient, self.attempt, tx);
         let step = TrailKey::of_recipient(self.message, self.recipient, self.attempt);
+        // If the attempt has already ended, its step in the history tells whether this very command ended it.
         if pending.is_err()
             && let Some(step) = tx.find_undamaged::<TrailStep>(&step.key(self.tenant))?
         {
@@ -67,14 +69,16 @@ impl Settle {
             }
             return Err(Rejected::Stale("the attempt has ended"));
         }
-        bounded("reason", self.settlement.text().len(), MAX_FACT_OCTETS)?;
-        bounded("actor's path", self.actor.len(), MAX_ACTOR_OCTETS)?;
+
+        check_limit("reason", self.settlement.text().len(), MAX_FACT_OCTETS)?;
+        check_limit("actor's path", self.actor.len(), MAX_ACTOR_OCTETS)?;
         let mut pending = pending?;
         pending.publish(None, Some(&self.settlement), tx)?;
         if let Some(accept) = &self.accept {
             accept.apply(tx)?;
         }
-        let (state, why) = match &self.settlement {
+
+        let (state, reason) = match &self.settlement {
             Settlement::Delivered { .. } | Settlement::Bounced { .. } => {
                 if pending.is_last() {
                     release_blob(self.tenant, pending.message.blob(self.message), tx)?;
@@ -85,20 +89,23 @@ impl Settle {
             }
             Settlement::Deferred { next_due, why } => (RecipientState::Due(*next_due), why),
             Settlement::Held { why } => {
-                let (since, reason) = (tx.at, why.clone());
-                (RecipientState::Held { since, why: reason }, why)
+                let state = RecipientState::Held {
+                    since: tx.at,
+                    why: why.clone(),
+                };
+                (state, why)
             }
         };
-        pending.keep(state, why, self, tx)?;
+        pending.keep_pending(state, reason, self, tx)?;
         Ok(Outcome::Done)
     }
 }
 
 impl Accept {
-    /// Holds all recipients.
-    pub(super) fn quarantine(&self, why: &str, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    /// Puts all recipients of the accepted message on hold, as quarantined for this reason.
+    pub(super) fn quarantine(&self, reason: &str, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         for recipient in (0..self.spooled.recipients.len() as u16).map(RecipientNumber::new) {
-            let why = Reason::new(ReasonKind::Quarantined, why);
+            let why = Reason::new(ReasonKind::Quarantined, reason);
             let hold = Settle {
                 tenant: self.spooled.tenant,
                 message: self.spooled.message,
@@ -115,27 +122,29 @@ impl Accept {
     }
 }
 
-/// Deletes recipients of a message from the spool for an administrator, and the message with its last one.
+/// Deletes recipients of a message from the spool without delivering to them, as an administrator does. The message is deleted
+/// with its last recipient.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Remove {
     /// The message's tenant.
     pub tenant: TenantId,
-    /// The message.
+    /// The message in the spool.
     pub message: MessageId,
-    /// The recipients.
+    /// The numbers of the recipients to remove. All must be pending.
     pub recipients: Vec<RecipientNumber>,
-    /// The reason, at most [`MAX_FACT_OCTETS`].
+    /// The reason, for the message's history: at most [`MAX_FACT_OCTETS`] bytes.
     pub why: String,
-    /// The path of the proposing actor, for the message's history.
+    /// The path in the supervision tree of the actor that removes the recipients, for the message's history.
     pub actor: String,
 }
 
 impl Remove {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        // One more, for an archive.
-        bounded("recipients", self.recipients.len(), MAX_RECIPIENTS + 1)?;
-        bounded("reason", self.why.len(), MAX_FACT_OCTETS)?;
-        bounded("actor's path", self.actor.len(), MAX_ACTOR_OCTETS)?;
+        // The limit is one higher, because the copy for an external archive is an additional recipient.
+        check_limit("recipients", self.recipients.len(), MAX_RECIPIENTS + 1)?;
+        check_limit("reason", self.why.len(), MAX_FACT_OCTETS)?;
+        check_limit("actor's path", self.actor.len(), MAX_ACTOR_OCTETS)?;
+
         let key = message_key(self.tenant, self.message);
         let mut message: SpoolMessage = tx.get(&key, Rejected::NoSuchMessage)?;
         let recipients: BTreeSet<RecipientNumber> = self.recipients.iter().copied().collect();
@@ -149,9 +158,10 @@ impl Remove {
                 recipient: tx.get(&recipient_key, Rejected::NoSuchRecipient)?,
             };
             let why = self.why.clone();
-            pending.leave(&self.actor, TrailEvent::Removed { why }, tx)?;
+            pending.delete_recipient(&self.actor, TrailEvent::Removed { why }, tx)?;
             message.pending = message.pending.saturating_sub(1);
         }
+
         if message.pending == 0 {
             tx.delete(key);
             release_blob(self.tenant, message.blob(self.message), tx)?;
@@ -166,14 +176,14 @@ impl Remove {
     }
 }
 
-/// Pauses deliveries to a domain, or resumes them. Repeating it does no harm.
+/// Pauses deliveries to a remote domain, or resumes them. The command is idempotent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PauseDomain {
-    /// The tenant.
+    /// The tenant whose outgoing mail is paused.
     pub tenant: TenantId,
-    /// The domain.
+    /// The remote domain.
     pub domain: DomainName,
-    /// The pause; `None` ends it.
+    /// The pause to store; `None` resumes deliveries.
     pub pause: Option<Pause>,
 }
 
@@ -182,11 +192,12 @@ impl PauseDomain {
         let key = pause_key(self.tenant, &self.domain);
         match &self.pause {
             Some(pause) => {
-                bounded("reason", pause.why.text.len(), MAX_FACT_OCTETS)?;
+                check_limit("reason", pause.why.text.len(), MAX_FACT_OCTETS)?;
                 tx.put(key, pause)?;
             }
             None => tx.delete(key),
         }
+
         tx.notify(Change::Paused {
             tenant: self.tenant,
             domain: self.domain.clone(),
@@ -206,7 +217,8 @@ pub(super) struct PendingRecipient {
 }
 
 impl PendingRecipient {
-    /// The recipient, whose next attempt must be this one.
+    /// Reads a pending recipient and its message. Fails with `Stale` unless `attempt` is the number of the recipient's next
+    /// attempt.
     pub(super) fn find(
         tenant: TenantId,
         id: MessageId,
@@ -229,7 +241,8 @@ impl PendingRecipient {
         })
     }
 
-    /// Publishes the event of its attempt. This must come before [`Self::is_last`], because webhooks are recipients, too.
+    /// Publishes the event for the recipient's delivery attempt. Call this before [`Self::is_last`], because webhooks are added
+    /// to the message as recipients.
     pub(super) fn publish(
         &mut self,
         appended: Option<Appended>,
@@ -237,22 +250,23 @@ impl PendingRecipient {
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
         let message = (self.id, &mut self.message);
-        events::attempted(self.tenant, message, &self.recipient, (appended, settlement), tx)
+        events::publish_attempt(self.tenant, message, &self.recipient, (appended, settlement), tx)
     }
 
     pub(super) const fn is_last(&self) -> bool {
         self.message.pending <= 1
     }
 
-    /// Removes the recipient from the spool, and the message with the last one. The reference to the blob is
-    /// left to the caller.
+    /// Removes the recipient from the spool, and also the message if this was its last recipient. The caller must release or
+    /// take over the spool's reference to the blob.
     pub(super) fn finish(
         mut self,
         actor: &str,
         event: TrailEvent,
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
-        self.leave(actor, event, tx)?;
+        self.delete_recipient(actor, event, tx)?;
+
         let key = message_key(self.tenant, self.id);
         self.message.pending = self.message.pending.saturating_sub(1);
         if self.message.pending == 0 {
@@ -260,6 +274,7 @@ impl PendingRecipient {
         } else {
             tx.put(key, &self.message)?;
         }
+
         tx.notify(Change::RecipientDone {
             tenant: self.tenant,
             message: self.id,
@@ -269,18 +284,23 @@ impl PendingRecipient {
         Ok(())
     }
 
-    /// Deletes the record of the recipient, and adds the reason to the message's history.
-    fn leave(&self, actor: &str, event: TrailEvent, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    /// Deletes the record of the recipient, and adds `event` to the message's history.
+    fn delete_recipient(
+        &self,
+        actor: &str,
+        event: TrailEvent,
+        tx: &mut Transaction<'_>,
+    ) -> Result<(), Rejected> {
         self.add_step(actor, event, tx)?;
         tx.delete(recipient_key(self.tenant, self.id, self.number));
         Ok(())
     }
 
-    /// Keeps the recipient in the spool in another state.
-    fn keep(
+    /// Ends the attempt but keeps the recipient in the spool: scheduled for a retry, or held.
+    fn keep_pending(
         mut self,
         state: RecipientState,
-        why: &Reason,
+        reason: &Reason,
         command: &Settle,
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
@@ -289,6 +309,7 @@ impl PendingRecipient {
             TrailEvent::Settled(command.settlement.clone()),
             tx,
         )?;
+
         if let Some(route) = &command.route {
             self.recipient.route = route.clone();
         }
@@ -296,9 +317,12 @@ impl PendingRecipient {
         self.recipient.warned |= command.accept.is_some();
         self.recipient.last = Some(Attempt {
             at: tx.at,
-            why: why.clone(),
+            why: reason.clone(),
         });
-        let (tenant, message, recipient) = (self.tenant, self.id, self.number);
+
+        let tenant = self.tenant;
+        let message = self.id;
+        let recipient = self.number;
         self.recipient.state = state;
         if let Some(due) = self.due_key() {
             schedule(tenant, due, tx)?;
@@ -313,7 +337,7 @@ impl PendingRecipient {
         tx.put(recipient_key(tenant, message, recipient), &self.recipient)
     }
 
-    /// Ends the current attempt: adds it to the message's history and deletes its entry in the due index.
+    /// Ends the current attempt: adds a step to the message's history, and deletes the recipient's entry in the due index.
     fn add_step(&self, actor: &str, event: TrailEvent, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         let number = self.recipient.attempts.saturating_add(1);
         let step = TrailStep {

@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Addressee, Spooled, events,
-    references::{add_blob, count_reference},
+    references::{add_blob, add_reference},
 };
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit},
     blob::{BlobRef, SealedBlob},
     key::{
         Key,
@@ -37,22 +37,22 @@ use crate::{
     },
 };
 
-/// Accepts a message into the spool: the server is responsible for it from now on.
+/// Accepts a message into the spool. From then on the server is responsible for delivering the message.
 ///
-/// This happens once for each message: a repetition has no effect, whatever the id of the command. When the
-/// message's history was deleted, it is rejected with `Exists`.
+/// This happens once for each message: a repeated command has no effect, whatever its id. If the message's history was already
+/// deleted, the repetition is rejected with `Exists`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Accept {
-    /// The message. It is shared with the change feed, so that the queue need not read it.
+    /// The envelope and recipients. They are shared with the change feed, so that the queue need not read them from the store.
     pub spooled: Arc<Spooled>,
-    /// The last chunk of the message's blob, in its stored form. Empty if it shares the blob of another message.
+    /// The last chunk of the message's blob, in its stored form. Empty if the message shares the blob of another message.
     pub last_chunk: Bytes,
-    /// The path of the accepting actor, for the message's history.
+    /// The path of the accepting actor in the supervision tree, for the message's history.
     pub actor: String,
-    /// The reply to the client, for the message's history.
+    /// The SMTP reply to the client, for the message's history.
     pub reply: String,
     headline: Headline,
-    /// The records, encoded in the thread of the caller.
+    /// The message's spool records, which are encoded in the caller's thread to save the committer that work.
     #[serde(skip, default = "not_encoded")]
     records: Result<Vec<(Key, Bytes)>, Rejected>,
 }
@@ -62,7 +62,7 @@ fn not_encoded() -> Result<Vec<(Key, Bytes)>, Rejected> {
 }
 
 impl Spooled {
-    /// A message that this server has written, such as a bounce: from `<>`, due at once, and still without recipients.
+    /// Creates a message that this server has written, such as a bounce: from `<>`, due at once, and still without recipients.
     #[must_use]
     pub fn generated(tenant: TenantId, message: MessageId, blob: &BlobRef, at: Timestamp) -> Self {
         Self {
@@ -84,17 +84,20 @@ impl Spooled {
         }
     }
 
-    /// What the spool has for a recipient before its first attempt, so that the queue need not read it.
+    /// Returns the spool records of a recipient as they are before its first attempt, so that the queue need not read them.
     #[must_use]
     pub fn view(&self, number: RecipientNumber) -> Option<SpoolView> {
         Some(SpoolView {
-            recipient: self.recipients.get(usize::from(number.get()))?.pending(self.due),
-            message: self.record(),
+            recipient: self
+                .recipients
+                .get(usize::from(number.get()))?
+                .to_pending_recipient(self.due),
+            message: self.to_record(),
             blob: self.blob.clone(),
         })
     }
 
-    fn record(&self) -> SpoolMessage {
+    fn to_record(&self) -> SpoolMessage {
         let recipients = self.recipients.len() as u16;
         SpoolMessage {
             reverse_path: self.reverse_path.clone(),
@@ -114,8 +117,8 @@ impl Spooled {
 }
 
 impl Addressee {
-    /// Its record before the first attempt.
-    pub(super) fn pending(&self, due: Timestamp) -> SpoolRecipient {
+    /// Returns the recipient's spool record as it is before the first delivery attempt.
+    pub(super) fn to_pending_recipient(&self, due: Timestamp) -> SpoolRecipient {
         SpoolRecipient {
             address: self.address.clone(),
             original: self.original.clone(),
@@ -137,7 +140,7 @@ impl Accept {
         Self::new(spooled, sealed, actor, reply)
     }
 
-    /// Accepts a message from this server whose data is that of another message, which must still be in the spool.
+    /// Accepts a message from this server that shares the data of another message. The other message must still be in the spool.
     #[must_use]
     pub fn sharing(spooled: Spooled, headline: Headline, actor: &str) -> Self {
         let sealed = SealedBlob {
@@ -148,7 +151,7 @@ impl Accept {
         Self::generated(spooled, sealed, actor)
     }
 
-    /// Whether it was made by [`Self::sharing`].
+    /// Whether the message shares the data of another message, as after [`Self::sharing`].
     #[must_use]
     pub const fn is_sharing(&self) -> bool {
         self.last_chunk.is_empty()
@@ -173,12 +176,13 @@ impl Accept {
         }
     }
 
-    /// Encodes the records: two for the message, and two for each recipient.
+    /// Checks the limits and encodes the records: two for the message, and two for each recipient. An error is kept, and rejects
+    /// the command when it is applied.
     pub(super) fn encode(&mut self, at: Timestamp) {
-        self.records = self.check().and_then(|()| self.encoded(at));
+        self.records = self.check().and_then(|()| self.encode_records(at));
     }
 
-    /// Octets of the records and of the last chunk.
+    /// Returns the size in bytes of the encoded records and of the last chunk.
     pub(super) fn octets(&self) -> usize {
         let records = self.records.iter().flatten();
         let octets: usize = records.map(|(key, value)| key.bytes.len() + value.len()).sum();
@@ -187,13 +191,18 @@ impl Accept {
 
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let records = self.records.as_ref().map_err(Clone::clone)?;
-        let (tenant, blob) = (self.spooled.tenant, &self.spooled.blob);
+        let tenant = self.spooled.tenant;
+        let blob = &self.spooled.blob;
+
+        // The first step of the message's history shows that this is a repeated command.
         if tx.exists(&TrailKey::accepted(self.spooled.message).key(tenant))? {
             return Ok(Outcome::Done);
         }
-        match self.is_sharing() {
-            true => count_reference(tenant, blob.id, tx)?,
-            false => add_blob(tenant, blob, self.last_chunk.clone(), tx)?,
+
+        if self.is_sharing() {
+            add_reference(tenant, blob.id, tx)?;
+        } else {
+            add_blob(tenant, blob, self.last_chunk.clone(), tx)?;
         }
         super::plan::count_message(&self.spooled, tx)?;
         super::correspondents::remember(&self.spooled, tx)?;
@@ -204,8 +213,8 @@ impl Accept {
         tx.notify(Change::Accepted(Arc::clone(&self.spooled)));
         super::retention::archive(&self.spooled, self.is_sharing(), tx)?;
         match &self.spooled.screening.quarantine {
-            Some(why) => self.quarantine(why, tx)?,
-            None => events::received(&self.spooled, tx)?,
+            Some(reason) => self.quarantine(reason, tx)?,
+            None => events::publish_received(&self.spooled, tx)?,
         }
         Ok(Outcome::Done)
     }
@@ -222,33 +231,37 @@ impl Accept {
             return Err(Rejected::NotPermitted("a message needs a recipient"));
         }
 
-        bounded("recipients", recipients.len(), MAX_RECIPIENTS)?;
-        bounded("signatures", signatures.len(), MAX_SIGNATURES_OCTETS)?;
-        bounded(
+        check_limit("recipients", recipients.len(), MAX_RECIPIENTS)?;
+        check_limit("signatures", signatures.len(), MAX_SIGNATURES_OCTETS)?;
+        check_limit(
             "added header fields",
             screening.fields.len(),
             MAX_SCREENING_OCTETS,
         )?;
-        for why in screening.junk.iter().chain(&screening.quarantine) {
-            bounded("reason", why.len(), MAX_FACT_OCTETS)?;
+        for reason in screening.junk.iter().chain(&screening.quarantine) {
+            check_limit("reason", reason.len(), MAX_FACT_OCTETS)?;
         }
         for recipient in recipients {
-            bounded("recipient's path", recipient.original.len(), MAX_FACT_OCTETS)?;
+            check_limit("recipient's path", recipient.original.len(), MAX_FACT_OCTETS)?;
         }
-        bounded("actor's path", self.actor.len(), MAX_ACTOR_OCTETS)?;
-        bounded("reply", self.reply.len(), MAX_FACT_OCTETS)?;
-        bounded("verdicts", arrival.verdicts.len(), MAX_VERDICTS)?;
+
+        check_limit("actor's path", self.actor.len(), MAX_ACTOR_OCTETS)?;
+        check_limit("reply", self.reply.len(), MAX_FACT_OCTETS)?;
+        check_limit("verdicts", arrival.verdicts.len(), MAX_VERDICTS)?;
         let facts = [&arrival.helo, &arrival.protocol].into_iter();
         for fact in facts.chain(&arrival.tls).chain(&arrival.verdicts) {
-            bounded("fact about the client", fact.len(), MAX_FACT_OCTETS)?;
+            check_limit("fact about the client", fact.len(), MAX_FACT_OCTETS)?;
         }
         Ok(())
     }
 
-    fn encoded(&self, at: Timestamp) -> Result<Vec<(Key, Bytes)>, Rejected> {
+    fn encode_records(&self, at: Timestamp) -> Result<Vec<(Key, Bytes)>, Rejected> {
         let spooled = &*self.spooled;
-        let (tenant, message, blob) = (spooled.tenant, spooled.message, &spooled.blob);
-        let row = spooled.record();
+        let tenant = spooled.tenant;
+        let message = spooled.message;
+        let blob = &spooled.blob;
+
+        let row = spooled.to_record();
         let named = spooled.recipients.iter().take(MAX_TRAIL_RECIPIENTS);
         let named = named.map(|recipient| TrailRecipient {
             address: recipient.address.clone(),
@@ -268,13 +281,14 @@ impl Accept {
                 reply: without_id(&self.reply, Some(message.id())),
             },
         };
+
         let mut records = Vec::with_capacity(2 + 2 * spooled.recipients.len());
         let mut put = |key, value| records.push((key, value));
         put(message_key(tenant, message), record::encode(&row)?);
         put(TrailKey::accepted(message).key(tenant), record::encode(&step)?);
 
         for (number, addressee) in (0..).map(RecipientNumber::new).zip(&spooled.recipients) {
-            let row = addressee.pending(spooled.due);
+            let row = addressee.to_pending_recipient(spooled.due);
             let due = DueKey {
                 destination: addressee.route.destination(),
                 priority: spooled.priority,

@@ -1,4 +1,4 @@
-//! Whose records a command changes, which decides the shard that applies it.
+//! Finds the tenant whose records a command changes. That tenant decides which shard applies the command.
 
 use message::id::TenantId;
 
@@ -6,7 +6,8 @@ use super::{Batch, BulkAction, Command, Erase, Offload, Receivers};
 use crate::key::SYSTEM_TENANT;
 
 impl Command {
-    /// The tenant of most of its records; `None` if only stored records tell. It may change those of other tenants, too.
+    /// Returns the tenant of most records that the command changes; `None` if only stored records can tell. The command may also
+    /// change records of other tenants.
     #[must_use]
     pub fn tenant(&self) -> Option<TenantId> {
         Some(match self {
@@ -17,101 +18,105 @@ impl Command {
             | Self::SetMaintenanceJob(_) => SYSTEM_TENANT,
 
             Self::Batch(Batch(commands)) => return tenant_of_batch(commands),
-            Self::IfUnchanged(it) => return it.command.tenant(),
-            Self::Save(it) => return it.tenant(),
-            Self::RecordUsage(it) => it.tenants.first()?.0,
-            Self::Bulk(it) => match &it.action {
+            Self::IfUnchanged(command) => return command.command.tenant(),
+            Self::Save(command) => return command.tenant(),
+            Self::RecordUsage(command) => command.tenants.first()?.0,
+            Self::Bulk(command) => match &command.action {
                 BulkAction::Plan(_) | BulkAction::Forget(_) => SYSTEM_TENANT,
                 BulkAction::Copy(_, copy) => copy.to.tenant,
                 BulkAction::Run(_) => return None,
             },
-            Self::Emit(it) => match &it.to {
+            Self::Emit(command) => match &command.to {
                 Receivers::Webhook(owner, _) => *owner,
-                Receivers::All | Receivers::Streams => it.event.tenant,
+                Receivers::All | Receivers::Streams => command.event.tenant,
             },
-            // A copy for another tenant changes the counters of that one.
-            Self::Settle(it) => it.accept.as_ref().map_or(it.tenant, |copy| copy.spooled.tenant),
+            // A settlement that accepts a copy for another tenant changes the counters of that other tenant.
+            Self::Settle(command) => command
+                .accept
+                .as_ref()
+                .map_or(command.tenant, |copy| copy.spooled.tenant),
             Self::Erase(Erase::Begin(tenant) | Erase::Keys(tenant, _)) => *tenant,
             Self::Offload(Offload::Begin(name) | Offload::Abandon(name) | Offload::Forget(_, name)) => {
                 name.tenant
             }
             Self::Offload(Offload::Finish(object) | Offload::Replace(object)) => object.name.tenant,
 
-            Self::Accept(it) => it.spooled.tenant,
-            Self::SetWebhook(it) => it.owner,
-            Self::Train(it) => it.model.tenant,
-            Self::CopyMessages(it) => it.to.tenant,
-            Self::MoveItem(it) => it.to.tenant,
-            Self::Unexpunge(it) => it.to.tenant,
-            Self::RequireEmpty(it) => it.0.tenant,
-            Self::ExpungeForGood(it) => it.0.mailbox.tenant,
-            Self::ChangeOwnFlags(it) => it.change.mailbox.tenant,
+            Self::Accept(command) => command.spooled.tenant,
+            Self::SetWebhook(command) => command.owner,
+            Self::Train(command) => command.model.tenant,
+            Self::CopyMessages(command) => command.to.tenant,
+            Self::MoveItem(command) => command.to.tenant,
+            Self::Unexpunge(command) => command.to.tenant,
+            Self::RequireEmpty(command) => command.0.tenant,
+            Self::ExpungeForGood(command) => command.0.mailbox.tenant,
+            Self::ChangeOwnFlags(command) => command.change.mailbox.tenant,
 
-            Self::ChangeFlags(it) => it.mailbox.tenant,
-            Self::Expunge(it) => it.mailbox.tenant,
-            Self::ImportMessages(it) => it.mailbox.tenant,
-            Self::MarkRecent(it) => it.mailbox.tenant,
-            Self::SetAcl(it) => it.mailbox.tenant,
-            Self::DeleteMailbox(it) => it.mailbox.tenant,
-            Self::RequireMessage(it) => it.mailbox.tenant,
-            Self::AlignMailbox(it) => it.mailbox.tenant,
-            Self::PlaceMessages(it) => it.mailbox.tenant,
+            Self::ChangeFlags(command) => command.mailbox.tenant,
+            Self::Expunge(command) => command.mailbox.tenant,
+            Self::ImportMessages(command) => command.mailbox.tenant,
+            Self::MarkRecent(command) => command.mailbox.tenant,
+            Self::SetAcl(command) => command.mailbox.tenant,
+            Self::DeleteMailbox(command) => command.mailbox.tenant,
+            Self::RequireMessage(command) => command.mailbox.tenant,
+            Self::AlignMailbox(command) => command.mailbox.tenant,
+            Self::PlaceMessages(command) => command.mailbox.tenant,
 
-            Self::CreateCollection(it) => it.collection.tenant,
-            Self::ChangeCollection(it) => it.collection.tenant,
-            Self::PutItem(it) => it.collection.tenant,
-            Self::RemoveItem(it) => it.collection.tenant,
+            Self::CreateCollection(command) => command.collection.tenant,
+            Self::ChangeCollection(command) => command.collection.tenant,
+            Self::PutItem(command) => command.collection.tenant,
+            Self::RemoveItem(command) => command.collection.tenant,
 
-            Self::CreateTenant(it) => it.tenant,
-            Self::DeleteTenant(it) => it.tenant,
-            Self::LimitTenant(it) => it.tenant,
-            Self::SetPlan(it) => it.tenant,
-            Self::CreateDomain(it) => it.tenant,
-            Self::SetCatchAll(it) => it.tenant,
-            Self::DeleteDomain(it) => it.tenant,
-            Self::AddDkimKey(it) => it.tenant,
-            Self::RetireDkimKey(it) => it.tenant,
-            Self::CreateAlias(it) => it.tenant,
-            Self::DeleteAlias(it) => it.tenant,
-            Self::CreateAccount(it) => it.tenant,
-            Self::DeleteAccount(it) => it.tenant,
-            Self::LimitAccount(it) => it.tenant,
-            Self::RenameAccount(it) => it.tenant,
-            Self::SuspendAccount(it) => it.tenant,
-            Self::ResumeAccount(it) => it.tenant,
-            Self::SetPassword(it) => it.tenant,
-            Self::AddAppPassword(it) => it.tenant,
-            Self::RemoveAppPassword(it) => it.tenant,
-            Self::AddIdentity(it) => it.tenant,
-            Self::RemoveIdentity(it) => it.tenant,
-            Self::Remove(it) => it.tenant,
-            Self::PauseDomain(it) => it.tenant,
-            Self::Append(it) => it.tenant,
-            Self::Deliver(it) => it.tenant,
-            Self::Subscribe(it) => it.tenant,
-            Self::SetMetadata(it) => it.tenant,
-            Self::ChangeScripts(it) => it.tenant,
-            Self::SetMailRules(it) => it.tenant,
-            Self::CreateMailbox(it) => it.tenant,
-            Self::RenameMailbox(it) => it.tenant,
-            Self::Reap(it) => it.tenant,
-            Self::Sweep(it) => it.tenant,
-            Self::WakeAccount(it) => it.tenant,
-            Self::ChangeOutbox(it) => it.tenant,
-            Self::ChangeUploads(it) => it.tenant,
-            Self::ExpireArchived(it) => it.tenant,
-            Self::SetList(it) => it.tenant,
-            Self::SetProfile(it) => it.tenant,
-            Self::Rehash(it) => it.tenant,
-            Self::RetireAccount(it) => it.tenant,
-            Self::UndeleteAccount(it) => it.tenant,
-            Self::SetAlias(it) => it.tenant,
-            Self::ForgetExpunged(it) => it.tenant,
+            Self::CreateTenant(command) => command.tenant,
+            Self::DeleteTenant(command) => command.tenant,
+            Self::LimitTenant(command) => command.tenant,
+            Self::SetPlan(command) => command.tenant,
+            Self::CreateDomain(command) => command.tenant,
+            Self::SetCatchAll(command) => command.tenant,
+            Self::DeleteDomain(command) => command.tenant,
+            Self::AddDkimKey(command) => command.tenant,
+            Self::RetireDkimKey(command) => command.tenant,
+            Self::CreateAlias(command) => command.tenant,
+            Self::DeleteAlias(command) => command.tenant,
+            Self::CreateAccount(command) => command.tenant,
+            Self::DeleteAccount(command) => command.tenant,
+            Self::LimitAccount(command) => command.tenant,
+            Self::RenameAccount(command) => command.tenant,
+            Self::SuspendAccount(command) => command.tenant,
+            Self::ResumeAccount(command) => command.tenant,
+            Self::SetPassword(command) => command.tenant,
+            Self::AddAppPassword(command) => command.tenant,
+            Self::RemoveAppPassword(command) => command.tenant,
+            Self::AddIdentity(command) => command.tenant,
+            Self::RemoveIdentity(command) => command.tenant,
+            Self::Remove(command) => command.tenant,
+            Self::PauseDomain(command) => command.tenant,
+            Self::Append(command) => command.tenant,
+            Self::Deliver(command) => command.tenant,
+            Self::Subscribe(command) => command.tenant,
+            Self::SetMetadata(command) => command.tenant,
+            Self::ChangeScripts(command) => command.tenant,
+            Self::SetMailRules(command) => command.tenant,
+            Self::CreateMailbox(command) => command.tenant,
+            Self::RenameMailbox(command) => command.tenant,
+            Self::Reap(command) => command.tenant,
+            Self::Sweep(command) => command.tenant,
+            Self::WakeAccount(command) => command.tenant,
+            Self::ChangeOutbox(command) => command.tenant,
+            Self::ChangeUploads(command) => command.tenant,
+            Self::ExpireArchived(command) => command.tenant,
+            Self::SetList(command) => command.tenant,
+            Self::SetProfile(command) => command.tenant,
+            Self::Rehash(command) => command.tenant,
+            Self::RetireAccount(command) => command.tenant,
+            Self::UndeleteAccount(command) => command.tenant,
+            Self::SetAlias(command) => command.tenant,
+            Self::ForgetExpunged(command) => command.tenant,
         })
     }
 }
 
-/// The first real tenant: its records change often, those of the server seldom.
+/// Returns the first tenant in a batch other than the system tenant, because a real tenant's records change often and the
+/// server's seldom. Falls back to the system tenant.
 fn tenant_of_batch(commands: &[Command]) -> Option<TenantId> {
     let mut tenants = commands.iter().filter_map(Command::tenant);
     let first = tenants.clone().next();

@@ -4,7 +4,7 @@ use message::id::TenantId;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
     key::{
         Key, SYSTEM_TENANT,
         directory::{tenant, tenant_name},
@@ -17,21 +17,21 @@ use crate::{
     },
 };
 
-/// The tenant that always exists.
+/// The id of the default tenant, which always exists.
 pub const DEFAULT_TENANT: TenantId = TenantId::new(1);
-/// Its name.
+/// The name of [`DEFAULT_TENANT`].
 pub const DEFAULT_TENANT_NAME: &str = "default";
 
 /// Creates a tenant.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateTenant {
-    /// An unused number other than 0.
+    /// The number for the new tenant: unused, and not 0.
     pub tenant: TenantId,
-    /// An unused name.
+    /// The name for the new tenant, which must be unused.
     pub name: String,
-    /// What the tenant may store.
+    /// The tenant's storage quota.
     pub limits: Limits,
-    /// How many accounts it may have.
+    /// How many accounts the tenant may have; unlimited if `None`.
     pub max_accounts: Option<u32>,
 }
 
@@ -43,11 +43,14 @@ impl CreateTenant {
         if self.name.is_empty() {
             return Err(Rejected::NotPermitted("a tenant needs a name"));
         }
-        bounded("tenant's name", self.name.len(), MAX_TENANT_NAME_OCTETS)?;
-        let (key, name_key) = (tenant(self.tenant), tenant_name(&self.name));
+        check_limit("tenant's name", self.name.len(), MAX_TENANT_NAME_OCTETS)?;
+
+        let key = tenant(self.tenant);
+        let name_key = tenant_name(&self.name);
         if tx.exists(&key)? || tx.exists(&name_key)? {
             return Err(Rejected::Exists(Noun::Tenant));
         }
+
         let row = Tenant {
             name: self.name.clone(),
             created: tx.at,
@@ -60,6 +63,7 @@ impl CreateTenant {
             domains: 0,
             next_uid_validity: UidValidity::new(1),
         };
+
         tx.put(key, &row)?;
         tx.put(name_key, &Claim { tenant: self.tenant })?;
         tx.put(tenant_state(self.tenant), &state)?;
@@ -68,14 +72,14 @@ impl CreateTenant {
     }
 }
 
-/// Changes the limits of a tenant. What it has already stays.
+/// Changes the limits of a tenant. Existing accounts and mail are kept, even if they exceed the new limits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LimitTenant {
-    /// The tenant.
+    /// The tenant whose limits change.
     pub tenant: TenantId,
-    /// What it may store.
+    /// The new storage quota.
     pub limits: Limits,
-    /// How many accounts it may have.
+    /// How many accounts the tenant may have; unlimited if `None`.
     pub max_accounts: Option<u32>,
 }
 
@@ -94,9 +98,9 @@ impl LimitTenant {
 /// Deletes a tenant that has neither domains nor accounts.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteTenant {
-    /// The tenant.
+    /// The tenant to delete. The default tenant cannot be deleted.
     pub tenant: TenantId,
-    /// Its name.
+    /// The tenant's name as the caller has read it. The command is `Stale` if the stored name differs.
     pub name: String,
 }
 
@@ -105,6 +109,7 @@ impl DeleteTenant {
         if self.tenant == DEFAULT_TENANT {
             return Err(Rejected::NotPermitted("the default tenant cannot be deleted"));
         }
+
         let row: Tenant = tx.get(&tenant(self.tenant), Rejected::NoSuchTenant)?;
         let state: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
         if row.name != self.name {
@@ -113,6 +118,7 @@ impl DeleteTenant {
         if state.domains > 0 || state.accounts > 0 {
             return Err(Rejected::NotEmpty(Noun::Tenant));
         }
+
         tx.delete(tenant(self.tenant));
         release_name(tx, tenant_name(&row.name), self.tenant)?;
         tx.delete(crate::key::webhook::webhooks(self.tenant));
@@ -130,8 +136,8 @@ pub(super) fn reduce_usage(tenant: TenantId, by: Usage, tx: &mut Transaction<'_>
     tx.put(key, &state)
 }
 
-/// Deletes the claim on the name of a tenant or a domain, unless it is another tenant's. Two tenants can have the same name after
-/// one shard was restored alone.
+/// Deletes the record that reserves the name of a tenant or a domain, unless the record belongs to another tenant. Two tenants
+/// can have the same name after one shard was restored alone.
 pub(super) fn release_name(tx: &mut Transaction<'_>, key: Key, tenant: TenantId) -> Result<(), Rejected> {
     let claim: Option<Claim> = tx.find_undamaged(&key)?;
     if claim.is_none_or(|claim| claim.tenant == tenant) {

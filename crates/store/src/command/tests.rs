@@ -85,7 +85,7 @@ impl Map {
     }
 
     fn propose(&mut self, proposal: &Proposal) -> Result<Applied, Rejected> {
-        // As after the upload of the first chunks.
+        // Store the upload mark that a blob of several chunks has after its first chunks were written.
         if let Some(accept) = proposal
             .command
             .accepted()
@@ -233,7 +233,7 @@ fn settle(number: u64, attempt: u32, settlement: Settlement) -> Command {
     })
 }
 
-/// Each read and write costs time for every message. `--nocapture` shows them all.
+/// Each read and write costs time for every message, so their numbers are pinned. `--nocapture` prints all writes.
 #[test]
 fn a_delivery_reads_and_writes_few_records() {
     let mut map = Map::with_account(0);
@@ -322,7 +322,7 @@ fn a_message_is_accepted_together_with_the_end_of_another_and_only_once() {
             .contains_key(&key::spool::message(TENANT, message_id(number)))
     };
     assert!(!is_spooled(&map, 1) && is_spooled(&map, 3));
-    // Also after the accepted message has left the spool, and with it its blob.
+    // The repetition also writes nothing after the accepted message and its blob have left the spool.
     let Command::Settle(command) = settle(3, 1, delivered()) else {
         panic!("a settlement")
     };
@@ -880,7 +880,7 @@ fn the_most_that_follows_an_account_fits_a_batch() {
             limit: MAX_FOLLOWING
         })
     );
-    // The map itself looks at the size of what it is given.
+    // Applying a command checks the size of its writes, so success shows that they fit.
     map.must(Command::RenameAccount(with(MAX_FOLLOWING)));
     let domain = DomainName::parse(b"d7.example").unwrap();
     let domain: Domain = map.get(&key::directory::domain(TENANT, &domain));

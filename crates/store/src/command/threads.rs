@@ -1,7 +1,8 @@
-//! Finds the thread of a message that is new to an account: messages that have or name a common Message-ID belong together.
+//! Finds the thread of a message that is new to an account. Messages that have or refer to a common Message-ID belong to one
+//! thread.
 //!
-//! This is a union-find structure in two tables. It is kept in the command that adds the message, so messages that arrive at the
-//! same time cannot miss each other. A damaged record counts as absent, and never fails a delivery.
+//! The threads form a union-find structure in two tables. The command that adds a message also updates the structure, so
+//! messages that arrive at the same time cannot miss each other. A damaged record counts as absent, and never fails a delivery.
 
 use message::{id::ThreadId, references::MessageIds};
 
@@ -17,14 +18,15 @@ use crate::{
     },
 };
 
-/// Ids of one message that are looked up, and how many of them may be written. Both bound what a sender can cost.
+/// How many ancestors' Message-IDs are looked up for one message. This bounds the reads that a sender can cause.
 const MAX_READ_IDS: usize = 32;
+/// How many new Message-IDs are recorded for one message. This bounds the writes that a sender can cause.
 const MAX_WRITTEN_IDS: usize = 12;
-/// Merges that are followed from one thread.
-const MAX_MERGES: usize = 16;
+/// The longest chain of thread merges that a command follows to find a thread's root.
+const MAX_FOLLOWED_MERGES: usize = 16;
 
-/// Records the ids of a message, merges the threads that they connect, and returns the thread to store it with. That is
-/// `suggested` if the account knows none of them.
+/// Records the Message-IDs of a message, merges the threads that they connect, and returns the thread to store the message with.
+/// That thread is `suggested` if the account knows none of the Message-IDs.
 pub(super) fn join(
     mailbox: &MailboxKey,
     summary: &[u8],
@@ -35,7 +37,7 @@ pub(super) fn join(
     let mut known = Vec::new();
     let mut new_keys = Vec::new();
     let mut thread_of_own_id = None;
-    for (position, hash) in hashes(summary, suggested).into_iter().enumerate() {
+    for (position, hash) in hash_message_ids(summary, suggested).into_iter().enumerate() {
         let key = KNOWN_THREADS.entry(mailbox.tenant, mailbox.account, hash);
         let Some(thread) = tx.find_undamaged::<KnownThread>(&key)? else {
             new_keys.push(key);
@@ -57,13 +59,15 @@ pub(super) fn join(
         tx.put(key, &thread)?;
     }
 
-    // All copies of a message must have the same thread, also if that was merged between two of them.
+    // All copies of a message must be stored with the same thread, even if that thread was merged between the arrival of two
+    // copies.
     Ok(thread_of_own_id.unwrap_or(thread.id))
 }
 
-/// The hashes of the ids in a summary: the message's own, the suggested thread, and then its ancestors, the nearest first.
-fn hashes(summary: &[u8], suggested: ThreadId) -> Vec<ThreadId> {
-    // A summary begins with its version, the envelope and the usual header fields.
+/// Returns the hashes of the Message-IDs in a summary: the message's own, then the suggested thread, then the ancestors with the
+/// nearest first.
+fn hash_message_ids(summary: &[u8], suggested: ThreadId) -> Vec<ThreadId> {
+    // An encoded summary begins with its version, the IMAP envelope and the common header fields.
     let Ok((1, _, header)) = postcard::from_bytes::<(u8, &[u8], &[u8])>(summary) else {
         return Vec::new();
     };
@@ -87,7 +91,8 @@ fn hashes(summary: &[u8], suggested: ThreadId) -> Vec<ThreadId> {
     hashes
 }
 
-/// Merges threads into the oldest, and returns that. So a stranger who knows one id of a conversation cannot rename it.
+/// Merges threads into the oldest of them, and returns that thread. Because the oldest wins, a stranger who knows one Message-ID
+/// of a conversation cannot change the conversation's thread id.
 fn merge(
     mailbox: &MailboxKey,
     threads: &[KnownThread],
@@ -96,35 +101,37 @@ fn merge(
 ) -> Result<Option<KnownThread>, Rejected> {
     let mut roots = Vec::new();
     for &thread in threads {
-        roots.extend(root(mailbox, thread, tx)?);
+        if let Some(root) = find_root(mailbox, thread, tx)? {
+            roots.push(root);
+        }
     }
     let Some(&oldest) = roots.iter().min() else {
-        // Readers follow any number of merges, so a message can still join a thread whose root is too far away.
+        // All roots are more merges away than a command follows. The message can still join the first thread, because readers
+        // follow any number of merges.
         return Ok(threads.first().copied());
     };
 
     for root in roots {
         if root.id != oldest.id {
             let key = THREAD_MERGES.entry(mailbox.tenant, mailbox.account, root.id);
-            tx.put(
-                key,
-                &ThreadMerge {
-                    into: oldest,
-                    at: modseq,
-                },
-            )?;
+            let merge = ThreadMerge {
+                into: oldest,
+                at: modseq,
+            };
+            tx.put(key, &merge)?;
         }
     }
     Ok(Some(oldest))
 }
 
-/// The thread that another is now a part of, or itself. `None` after too many merges.
-fn root(
+/// Follows merges to the thread that `thread` is now a part of, which may be `thread` itself. Returns `None` if the chain of
+/// merges is too long.
+fn find_root(
     mailbox: &MailboxKey,
     mut thread: KnownThread,
     tx: &Transaction<'_>,
 ) -> Result<Option<KnownThread>, Rejected> {
-    for _ in 0..MAX_MERGES {
+    for _ in 0..MAX_FOLLOWED_MERGES {
         let key = THREAD_MERGES.entry(mailbox.tenant, mailbox.account, thread.id);
         match tx.find_undamaged::<ThreadMerge>(&key)? {
             Some(merge) => thread = merge.into,

@@ -1,7 +1,7 @@
-//! Blobs that an account has uploaded, to use them in later requests.
+//! Blobs that an account has uploaded through JMAP, to use them in later requests.
 //!
-//! One record lists them, and the command that adds one removes the oldest beyond the limits. They are outside of the
-//! quota, so that a user with a full mailbox can still write.
+//! One record lists an account's uploads, and the command that adds an upload removes the oldest ones beyond the limits. Uploads
+//! do not count for the quota, so that a user with a full mailbox can still write mail.
 
 use std::sync::Arc;
 
@@ -16,16 +16,16 @@ use crate::{
     record::jmap::{MAX_UPLOADS, UploadedBlobs, is_expired_upload},
 };
 
-/// Adds an upload. Removes those that have expired, and then the oldest ones until the others fit. RFC 8620 §6
+/// Adds an upload. Removes expired uploads, and then the oldest uploads until the rest fits the limits. RFC 8620 §6
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChangeUploads {
-    /// The tenant.
+    /// The account's tenant.
     pub tenant: TenantId,
-    /// The account. If it was deleted, all its uploads are removed.
+    /// The account that owns the uploads. If the account was deleted, all its uploads are removed.
     pub account: AccountId,
-    /// The new upload.
+    /// The new upload; `None` only removes old uploads.
     pub add: Option<Arc<PendingBlob>>,
-    /// Octets of all uploads of the account. They do not count for its quota.
+    /// The maximum total size in bytes of the account's uploads, which do not count for its quota.
     pub max_octets: u64,
 }
 
@@ -39,23 +39,31 @@ impl ChangeUploads {
         let UploadedBlobs(mut all) = tx.find_undamaged(&key)?.unwrap_or_default();
         let has_account = tx.exists(&account_state(self.tenant, self.account))?;
         if let Some(PendingBlob { sealed, .. }) = self.add.as_deref() {
-            has_account.then_some(()).ok_or(Rejected::NoSuchAccount)?;
+            if !has_account {
+                return Err(Rejected::NoSuchAccount);
+            }
             add_blob(self.tenant, &sealed.blob, sealed.last_chunk.clone(), tx)?;
             all.push((sealed.blob.id, sealed.blob.octets));
         }
-        let (mut kept, mut total) = (Vec::new(), 0_u64);
+
+        // The newest uploads are counted first, so the oldest exceed the limits.
+        let mut kept = Vec::new();
+        let mut total = 0_u64;
         for (blob, octets) in all.into_iter().rev() {
             total = total.saturating_add(octets);
             let fits = total <= self.max_octets && kept.len() < MAX_UPLOADS;
-            match has_account && fits && !is_expired_upload(blob, tx.at) {
-                true => kept.push((blob, octets)),
-                false => release_blob(self.tenant, blob, tx)?,
+            if has_account && fits && !is_expired_upload(blob, tx.at) {
+                kept.push((blob, octets));
+            } else {
+                release_blob(self.tenant, blob, tx)?;
             }
         }
         kept.reverse();
-        match kept.is_empty() {
-            true => tx.delete(key),
-            false => tx.put(key, &UploadedBlobs(kept))?,
+
+        if kept.is_empty() {
+            tx.delete(key);
+        } else {
+            tx.put(key, &UploadedBlobs(kept))?;
         }
         Ok(Outcome::Done)
     }

@@ -13,19 +13,20 @@ use crate::{
     view::View,
 };
 
-/// The keys of all of them, including damaged ones.
+/// Lists the keys of all second factors, roles, tokens and sessions, including those of damaged records.
 pub fn keys(view: &View) -> Result<Vec<Key>, StoreError> {
     let of_accounts = SECOND_FACTORS.keys(view)?.chain(ROLES.keys(view)?);
     of_accounts.chain(CREDENTIALS.keys(view)?).collect()
 }
 
-/// The keys of a tenant's epochs, passkeys, details of sessions, policy for sessions, login names, and restrictions of accounts and credentials.
+/// Lists the keys of a tenant's access epochs, passkeys, session details, session policy, login names, and restrictions of
+/// accounts and credentials.
 pub fn validity_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError> {
     let ranges = validity_tables().map(|table| table.of_tenant(tenant));
     ranges.into_iter().flat_map(|range| view.keys(range)).collect()
 }
 
-/// The name and the maker of each link and deferred action in the view.
+/// Lists each link and deferred action in the view, by name, with the credential that has created it.
 pub fn all_provenances(view: &View) -> Result<Vec<(String, CredentialRef)>, StoreError> {
     let mut all = Vec::new();
     for row in PROVENANCES.all(view)? {

@@ -1,7 +1,7 @@
-//! Reads of the audit log. The view of a tenant has only the entries of that tenant.
+//! Reads of the audit log. A view that is restricted to a tenant has only the entries of that tenant.
 //!
-//! Entries are sorted by their receipts, and each receipt is made higher than the one before. A receipt begins with the time at which
-//! it was made, unless an earlier receipt has a later time: then it begins with the millisecond after that.
+//! Entries are sorted by their receipts, and each new receipt is higher than the previous receipt. A receipt begins with the
+//! time at which it was made, unless an earlier receipt has a later time: then it begins with the millisecond after that time.
 
 use std::ops::Range;
 
@@ -18,10 +18,10 @@ use crate::{
     view::View,
 };
 
-/// Keys that are read at once in the search for the oldest entries.
-const KEYS_AT_ONCE: usize = 256;
+/// How many keys one read fetches in the search for the oldest audit entries.
+const MAX_KEYS_PER_READ: usize = 256;
 
-/// An entry.
+/// Reads the audit entry with this receipt. Returns `None` if the view's tenant may not see the entry.
 pub fn entry(view: &View, receipt: ReceiptId) -> Result<Option<AuditEntry>, ReadError> {
     if let Some(tenant) = view.tenant()
         && !view.has(&TENANT_AUDIT.named(tenant, &AuditKey(receipt).name()))?
@@ -31,7 +31,7 @@ pub fn entry(view: &View, receipt: ReceiptId) -> Result<Option<AuditEntry>, Read
     record(view, &audit_key(receipt))
 }
 
-/// At most `limit` entries, the newest first, that are older than one of an earlier page.
+/// Reads at most `limit` audit entries, the newest first. To continue a list, pass the previous page's `next` as `older_than`.
 pub fn newest(
     view: &View,
     older_than: Option<ReceiptId>,
@@ -49,8 +49,9 @@ pub fn newest(
             next: page.next.and(receipts.next_back()),
         });
     }
+
     let after = older_than.map(|receipt| audit_key(receipt).bytes);
-    let page = AUDIT.page(view, range().after(after.as_deref()), limit)?;
+    let page = AUDIT.page(view, audit_range().after(after.as_deref()), limit)?;
     let id = |key: Vec<u8>| AUDIT.parse(&key).map(|(_, AuditKey(id))| id);
     Ok(Page {
         rows: page.rows.into_iter().map(|(_, entry)| entry).collect(),
@@ -58,22 +59,22 @@ pub fn newest(
     })
 }
 
-/// At most `limit` entries whose receipts begin with a time before this one, the newest first.
+/// Lists at most `limit` receipts that begin with a time before `time`, the newest first.
 pub fn before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<ReceiptId>, StoreError> {
-    let old = AUDIT.ids(view, range().starting(audit_before(time).bytes), limit)?;
+    let old = AUDIT.ids(view, audit_range().starting(audit_before(time).bytes), limit)?;
     Ok(old.into_iter().map(|AuditKey(id)| id).collect())
 }
 
 /// The highest receipt in the audit log of all tenants.
 pub fn newest_receipt(view: &View) -> Result<Option<ReceiptId>, StoreError> {
-    Ok(AUDIT.ids(view, range(), 1)?.pop().map(|AuditKey(id)| id))
+    Ok(AUDIT.ids(view, audit_range(), 1)?.pop().map(|AuditKey(id)| id))
 }
 
-/// At most `limit` entries from before `time` that [`before`] misses, because their receipts begin with a time after `now`: the
-/// clock was ahead for them, or for an earlier entry. The oldest comes first.
+/// Lists at most `limit` audit entries from before `time` that [`before`] misses, because their receipts begin with a time after
+/// `now`: the clock was ahead for them, or for an earlier entry. The oldest entry comes first.
 ///
-/// No entry is older than the entries before it. So the first young entry protects all later ones, however those are dated. An entry
-/// that is dated in the future is old as soon as a later entry is.
+/// No entry is really older than the entries before it. So the first entry that is too young to expire protects all later
+/// entries, however those are dated. An entry that is dated in the future counts as old as soon as a later entry is old.
 pub fn misdated_before(
     view: &View,
     time: Timestamp,
@@ -98,7 +99,7 @@ pub fn misdated_before(
         match undamaged::<AuditEntry>(view, &audit_key(receipt))? {
             Some(entry) if entry.at < time => old_count = examined.len(),
             Some(entry) if entry.at <= now => break,
-            // The entry is damaged or dated in the future, so a later entry decides.
+            // The entry is damaged or dated in the future, so a later entry decides whether it is old.
             _ => {}
         }
     }
@@ -107,12 +108,13 @@ pub fn misdated_before(
     Ok(examined)
 }
 
-/// Reads receipts in rising order. Keys can only be read in the other order, so a span of time is halved until it has few of them.
+/// Reads receipts in ascending order. Keys can only be read newest first, so a span of time is halved until it has few enough
+/// receipts for one read.
 struct OldestFirst<'v> {
     view: &'v View,
     /// The spans of milliseconds that are still to be read, the oldest last.
     spans: Vec<Range<u64>>,
-    /// The rest of the span that was read last, the oldest last.
+    /// The receipts of the last read span that were not returned yet, the oldest last.
     receipts: Vec<ReceiptId>,
 }
 
@@ -131,7 +133,7 @@ impl<'v> OldestFirst<'v> {
         {
             let middle = span.start.midpoint(span.end);
             let limit = if middle > span.start {
-                KEYS_AT_ONCE
+                MAX_KEYS_PER_READ
             } else {
                 usize::MAX
             };
@@ -148,6 +150,6 @@ impl<'v> OldestFirst<'v> {
     }
 }
 
-fn range() -> KeyRange {
+fn audit_range() -> KeyRange {
     AUDIT.of_tenant(SYSTEM_TENANT)
 }

@@ -1,4 +1,4 @@
-//! Looks up the beginnings of many messages together, which takes a remote engine two round trips.
+//! Looks up the first chunks of many messages together, which takes only two round trips to a remote engine.
 
 use bytes::Bytes;
 use message::id::BlobId;
@@ -12,30 +12,37 @@ use crate::{
     view::View,
 };
 
-/// The first chunks that are looked up together have at most this size.
+/// Maximum total size in bytes of the first chunks that are looked up together.
 const MAX_BYTES: u64 = 2 << 20;
 
-/// What is needed to begin reading a message.
+/// The header prefix and first chunk of a message: all that is needed to begin reading it.
 #[derive(Clone, Debug)]
 pub struct Beginning {
-    /// Header fields that precede the data.
+    /// The header fields that the delivery added before the data.
     pub prefix: Bytes,
-    /// The data.
+    /// The blob with the message's data.
     pub blob: BlobId,
     /// The first chunk of the data.
     pub first: LocatedChunk,
 }
 
-/// The beginnings of the first of these messages. They end before a message that cannot be read: reading it alone tells why.
+/// Looks up the beginnings of the messages with these UIDs, in order. The result ends at the size limit, or before a message
+/// that cannot be read; reading that message alone gives the error.
 pub fn beginnings(view: &View, key: MailboxKey, uids: &[Uid]) -> Vec<Beginning> {
     view.preload(uids.iter().map(|uid| key.message(*uid)));
 
-    let mut bytes = 0;
-    let wanted = Vec::from_iter(uids.iter().map_while(|&uid| {
-        let row = message(view, key, uid).ok()??;
-        bytes += row.size.min(MAX_CHUNK_OCTETS as u64);
-        (bytes <= MAX_BYTES).then(|| (uid, row.blob()))
-    }));
+    let mut total_bytes = 0;
+    let mut wanted = Vec::new();
+    for &uid in uids {
+        let Ok(Some(row)) = message(view, key, uid) else {
+            break;
+        };
+        total_bytes += row.size.min(MAX_CHUNK_OCTETS as u64);
+        if total_bytes > MAX_BYTES {
+            break;
+        }
+        wanted.push((uid, row.blob()));
+    }
 
     view.preload(wanted.iter().flat_map(|&(uid, id)| {
         [
@@ -46,11 +53,11 @@ pub fn beginnings(view: &View, key: MailboxKey, uids: &[Uid]) -> Vec<Beginning> 
     }));
     wanted
         .into_iter()
-        .map_while(|(uid, id)| beginning(view, key, uid, id))
+        .map_while(|(uid, id)| read_beginning(view, key, uid, id))
         .collect()
 }
 
-fn beginning(view: &View, key: MailboxKey, uid: Uid, blob: BlobId) -> Option<Beginning> {
+fn read_beginning(view: &View, key: MailboxKey, uid: Uid, blob: BlobId) -> Option<Beginning> {
     let summary: Option<MessageSummary> = record(view, &key.summary(uid)).ok()?;
     let address = (key.tenant, blob, 0);
     let location = locate(view, address).ok()?;

@@ -1,4 +1,5 @@
-//! What is in the bucket, and what has to be moved there or deleted.
+//! Reads about object storage: which objects are in the bucket, which data has to move there, and which objects have to be
+//! deleted.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -20,18 +21,18 @@ use crate::{
     view::View,
 };
 
-/// Keys that one search for old chunks examines at once.
+/// How many keys one call of the search for movable chunks examines at most.
 const MAX_EXAMINED: usize = 1024;
 
-/// Other tables and partitions that one preload skips. Each of them costs a round trip.
+/// How often one preload may skip past another table or partition. Each skip costs a round trip.
 const MAX_SKIPPED: usize = 32;
 
-/// The objects that are in use.
+/// Reads the number and total size of the bucket objects that are in use.
 pub fn usage(view: &View) -> Result<BucketUsage, StoreError> {
     Ok(undamaged(view, &bucket::usage())?.unwrap_or_default())
 }
 
-/// The object that has a chunk, if the chunk was moved.
+/// Reads the record of the bucket object that holds a chunk; `None` if the chunk was not moved to the bucket.
 pub fn object(
     view: &View,
     tenant: TenantId,
@@ -41,13 +42,13 @@ pub fn object(
     undamaged(view, &bucket::object(tenant, blob, chunk))
 }
 
-/// The oldest objects whose upload is not finished.
+/// Lists at most `limit` objects whose upload is not finished, the oldest first.
 pub fn pending(view: &View, limit: usize) -> Result<Vec<ObjectName>, StoreError> {
     let rows = PENDING_OBJECTS.records(view, PENDING_OBJECTS.of_tenant(SYSTEM_TENANT));
     rows.take(limit).map(|row| Ok(row?.1)).collect()
 }
 
-/// The objects that have been unused for the longest time, and since when.
+/// Lists at most `limit` unused objects, each with the time since which it is unused, the longest unused first.
 pub fn unused(view: &View, limit: usize) -> Result<Vec<(Timestamp, ObjectName)>, StoreError> {
     let rows = UNUSED_OBJECTS.records(view, UNUSED_OBJECTS.of_tenant(SYSTEM_TENANT));
     rows.take(limit)
@@ -55,7 +56,7 @@ pub fn unused(view: &View, limit: usize) -> Result<Vec<(Timestamp, ObjectName)>,
         .collect()
 }
 
-/// The uploads of all pending and unused objects. Only keys are read, so a damaged record counts too.
+/// Returns the upload ids of all pending and unused objects. Only keys are read, so an object with a damaged record counts too.
 pub fn pending_or_unused(view: &View) -> Result<HashSet<Id>, StoreError> {
     let mut uploads = HashSet::new();
     for key in view.keys(PENDING_OBJECTS.of_tenant(SYSTEM_TENANT)) {
@@ -71,7 +72,7 @@ pub fn pending_or_unused(view: &View) -> Result<HashSet<Id>, StoreError> {
     Ok(uploads)
 }
 
-/// The uploads of those among these objects that are in use, or may be because their record is damaged.
+/// Returns the upload ids of those objects in `names` that are in use, or may be in use because their record is damaged.
 pub fn in_use(view: &View, names: &[ObjectName]) -> Result<HashSet<Id>, StoreError> {
     view.preload(names.iter().map(bucket::used));
 
@@ -88,7 +89,7 @@ pub fn in_use(view: &View, names: &[ObjectName]) -> Result<HashSet<Id>, StoreErr
     Ok(uploads)
 }
 
-/// A public name for this store and its copies, derived from the random key that a store gets when it is first used.
+/// Returns a public id for this store and its copies, derived from the random key that a store gets when it is first used.
 pub fn fingerprint(view: &View) -> Result<Option<Id>, ReadError> {
     let Some(secret) = decoy_key(view)? else {
         return Ok(None);
@@ -97,25 +98,30 @@ pub fn fingerprint(view: &View) -> Result<Option<Id>, ReadError> {
     Ok(hash.first_chunk().copied().map(Id::from_bytes))
 }
 
-/// A search for local data that was stored before a time and has left the spool. It reads only the keys of local chunks, so
-/// its cost does not depend on what has been moved already.
+/// A search for message data to move to the bucket: local chunks that were stored before a time, and whose message has left the
+/// spool. The search reads only the keys of local chunks, so its cost does not depend on how much was already moved.
 #[derive(Debug)]
 pub struct MovableSearch {
     before: Timestamp,
-    /// Old blobs in the spool that have another id than their message.
+    /// Old blobs that the spool still needs, and whose id differs from their message's id.
     spooled: BTreeSet<BlobId>,
     position: Option<Vec<u8>>,
 }
 
 impl MovableSearch {
-    /// Begins a search.
+    /// Begins a search for data that was stored before `before`.
     pub fn begin(view: &View, before: Timestamp) -> Result<Self, StoreError> {
         let mut spooled = BTreeSet::new();
         for row in spool::MESSAGES.all(view)? {
-            spooled.extend(row?.2.other_blob.filter(|blob| blob.id().timestamp() < before));
+            let (_, _, message) = row?;
+            if let Some(blob) = message.other_blob
+                && blob.id().timestamp() < before
+            {
+                spooled.insert(blob);
+            }
         }
 
-        // Chunks that are about to be encrypted must not reach the bucket in clear.
+        // Nothing moves while a sealed store is still being encrypted, because chunks must not reach the bucket unencrypted.
         let may_move = !view.is_sealed()? || view.is_all_encrypted()?;
         Ok(Self {
             before,
@@ -124,28 +130,28 @@ impl MovableSearch {
         })
     }
 
-    /// Whether everything has been examined.
+    /// Whether the search has examined all keys.
     #[must_use]
     pub const fn is_done(&self) -> bool {
         self.position.is_none()
     }
 
-    /// Announces the reads that decide about the next so many keys.
+    /// Lets a remote engine fetch at once the records that the search needs for its next `limit` keys.
     pub fn preload(&self, view: &View, limit: usize) {
         self.preload_among(view, limit, &|_| true);
     }
 
-    /// The same for [`Self::next_among`].
+    /// Like [`Self::preload`], for a search that continues with [`Self::next_among`].
     pub fn preload_among(&self, view: &View, limit: usize, is_wanted: &dyn Fn(BlobId) -> bool) {
         // The keys are read lazily, because only a remote engine asks for them.
-        let blobs = std::iter::once_with(|| self.upcoming(view, limit, is_wanted)).flatten();
+        let blobs = std::iter::once_with(|| self.find_upcoming_blobs(view, limit, is_wanted)).flatten();
         view.preload(
             blobs.flat_map(|(tenant, id)| [blob::blob(tenant, id), spool::message(tenant, id.id().into())]),
         );
     }
 
     /// The blobs of the next chunks that the search will examine.
-    fn upcoming(
+    fn find_upcoming_blobs(
         &self,
         view: &View,
         limit: usize,
@@ -157,7 +163,7 @@ impl MovableSearch {
             let Some(start) = position.take() else { break };
             let keys = view.keys(KeyRange::all(Keyspace::Blob).starting(start));
             for key in keys.map_while(Result::ok).take(limit - blobs.len()) {
-                let Some((tenant, (blob, _))) = self.old_chunk(&key.bytes, is_wanted) else {
+                let Some((tenant, (blob, _))) = self.parse_old_chunk(&key.bytes, is_wanted) else {
                     position = after_partition(&key.bytes);
                     break;
                 };
@@ -167,18 +173,24 @@ impl MovableSearch {
         blobs
     }
 
-    /// `None` also holds for the rest of the key's table in its partition, because ids sort by time.
-    fn old_chunk(&self, key: &[u8], is_wanted: &dyn Fn(BlobId) -> bool) -> Option<(TenantId, (BlobId, u32))> {
+    /// Parses the key of a chunk that is old enough and wanted. After `None`, the rest of the key's table in that partition can
+    /// be skipped, because ids sort by time.
+    fn parse_old_chunk(
+        &self,
+        key: &[u8],
+        is_wanted: &dyn Fn(BlobId) -> bool,
+    ) -> Option<(TenantId, (BlobId, u32))> {
         let chunk = CHUNKS.parse(key);
         chunk.filter(|(_, (blob, _))| blob.id().timestamp() < self.before && is_wanted(*blob))
     }
 
-    /// The name for the next object. `None` at the end, or after many keys without a result.
+    /// Finds the next chunks to move, and returns the name for their object. Returns `None` at the end of the search, or after
+    /// many keys without a result; [`Self::is_done`] tells which.
     pub fn next(&mut self, view: &View, upload: Id) -> Result<Option<ObjectName>, StoreError> {
         self.next_among(view, upload, &|_| true)
     }
 
-    /// The same for some partitions. `is_wanted` must give one answer for all blobs of a partition.
+    /// Like [`Self::next`], but only in some partitions. `is_wanted` must give the same answer for all blobs of a partition.
     pub fn next_among(
         &mut self,
         view: &View,
@@ -190,10 +202,11 @@ impl MovableSearch {
             let Some(key) = view.first_key(KeyRange::all(Keyspace::Blob).starting(start))? else {
                 break;
             };
-            let Some((tenant, (blob, first))) = self.old_chunk(&key.bytes, is_wanted) else {
+            let Some((tenant, (blob, first))) = self.parse_old_chunk(&key.bytes, is_wanted) else {
                 self.position = after_partition(&key.bytes);
                 continue;
             };
+
             self.position = Some(successor(&key.bytes));
             if first.is_multiple_of(CHUNKS_PER_OBJECT)
                 && view.has(&blob::blob(tenant, blob))?
@@ -212,7 +225,7 @@ impl MovableSearch {
     }
 }
 
-/// The first key after those with the same tenant, partition and table.
+/// Returns the first key after all keys with the same tenant, partition and table as `key`.
 fn after_partition(key: &[u8]) -> Option<Vec<u8>> {
     after_prefix(key.get(..PREFIX_OCTETS).unwrap_or(key))
 }

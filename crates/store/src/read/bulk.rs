@@ -4,7 +4,7 @@ use message::id::CommandId;
 
 use super::{ReadError, directory::account_state, record};
 use crate::{
-    apply::{Rejected, bounded, rejected::Noun},
+    apply::{Rejected, check_limit, rejected::Noun},
     command::{CopyMessages, MAX_BULK_STEPS},
     engine::StoreError,
     key::{
@@ -18,7 +18,7 @@ use crate::{
     view::View,
 };
 
-/// The jobs that have steps left, the oldest first.
+/// Lists the bulk jobs that have steps left, the oldest first.
 pub fn jobs(view: &View) -> Result<Vec<CommandId>, StoreError> {
     let steps = BULK_STEPS.ids(view, BULK_STEPS.of_tenant(SYSTEM_TENANT), usize::MAX)?;
     let mut jobs: Vec<_> = steps.into_iter().map(|(job, _)| job).collect();
@@ -26,14 +26,15 @@ pub fn jobs(view: &View) -> Result<Vec<CommandId>, StoreError> {
     Ok(jobs)
 }
 
-/// The numbers of the steps that a job has left, in order.
+/// Lists the numbers of the steps that a bulk job has left, in order.
 pub fn steps(view: &View, job: CommandId) -> Result<Vec<u32>, StoreError> {
     let range = BULK_STEPS.sibling(&step(job, 0)).into_range();
     let steps = BULK_STEPS.ids(view, range, MAX_BULK_STEPS)?;
     Ok(steps.into_iter().map(|(_, number)| number).collect())
 }
 
-/// The limit of the destination that would stop a move of any number of messages halfway, if there is one.
+/// Checks in advance whether a move of any number of messages would exceed the destination's quota or its limit of keywords.
+/// Returns the rejection that would otherwise stop the move halfway.
 pub fn obstacle_to_move(view: &View, moving: &CopyMessages) -> Result<Option<Rejected>, ReadError> {
     let CopyMessages { from, to, .. } = moving;
     let names: Keywords = record(view, &from.keywords())?.unwrap_or_default();
@@ -59,10 +60,11 @@ pub fn obstacle_to_move(view: &View, moving: &CopyMessages) -> Result<Option<Rej
     {
         return Ok(Some(Rejected::OverQuota { whose: Noun::Account }));
     }
-    Ok(bounded(
+
+    let within_limit = check_limit(
         "keywords of the mailbox",
         keywords.all().len(),
         MAX_MAILBOX_KEYWORDS,
-    )
-    .err())
+    );
+    Ok(within_limit.err())
 }

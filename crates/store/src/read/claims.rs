@@ -1,4 +1,5 @@
-//! The tenants as the claims on their names list them. These records are in the main shard, so they can be read while another is down.
+//! Lists tenants through the records that reserve their names. These records are in the main shard, so they can be read while
+//! another shard is down.
 
 use message::id::TenantId;
 
@@ -8,7 +9,7 @@ use crate::{
     view::View,
 };
 
-/// All tenants with their names, also in the view of one tenant.
+/// Lists all tenants with their names, even in a view that is restricted to one tenant.
 pub fn tenant_names(view: &View) -> Result<Vec<(TenantId, String)>, StoreError> {
     let mut tenants = Vec::new();
     for row in TENANT_NAMES.records(view, TENANT_NAMES.of_tenant(SYSTEM_TENANT)) {
@@ -18,8 +19,8 @@ pub fn tenant_names(view: &View) -> Result<Vec<(TenantId, String)>, StoreError> 
     Ok(tenants)
 }
 
-/// The first of the `candidates` that `has` a record. If they could not be listed because a shard is down, all tenants are asked,
-/// so that the outage is an error only if no other shard has the record.
+/// Finds the first tenant among `candidates` for which `has` is true. If the candidates could not be listed because a shard is
+/// down, all tenants are tried, so that the outage is an error only if no other shard has the record.
 pub(super) fn find_owner(
     view: &View,
     candidates: Result<Vec<TenantId>, StoreError>,
@@ -43,5 +44,8 @@ pub(super) fn find_owner(
             Err(error) => return Err(error),
         }
     }
-    outage.map_or(Ok(None), Err)
+    match outage {
+        Some(error) => Err(error),
+        None => Ok(None),
+    }
 }

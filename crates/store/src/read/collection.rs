@@ -1,4 +1,4 @@
-//! Reads of collections and their items. They check no rights.
+//! Reads of collections and their items. These functions check no access rights.
 
 use message::{
     id::{AccountId, TenantId},
@@ -21,12 +21,12 @@ use crate::{
     view::View,
 };
 
-/// The collections of an account.
+/// Reads the ids of the collections that an account owns or has access to.
 pub fn list(view: &View, tenant: TenantId, account: AccountId) -> Result<CollectionList, ReadError> {
     Ok(record(view, &keys::list(tenant, account))?.unwrap_or_default())
 }
 
-/// A collection with its counters.
+/// Reads a collection with its counters; `None` unless it belongs to the account that `key` names.
 pub fn collection(
     view: &View,
     key: MailboxKey,
@@ -36,32 +36,35 @@ pub fn collection(
     Ok(row.zip(record(view, &key.collection_state())?))
 }
 
-/// The item with an id.
+/// Reads the item with this id in a collection.
 pub fn item(view: &View, key: MailboxKey, id: Uid) -> Result<Option<Item>, ReadError> {
     record(view, &key.item(id))
 }
 
-/// The item with a name in a folder.
+/// Looks up an item by its folder and name.
 pub fn by_name(view: &View, key: MailboxKey, parent: Uid, name: &str) -> Result<Option<Item>, ReadError> {
-    indexed(view, key, &key.item_name(parent, name))
+    read_indexed_item(view, key, &key.item_name(parent, name))
 }
 
-/// The item with an iCalendar or vCard UID.
+/// Looks up an item by its iCalendar or vCard UID.
 pub fn by_uid(view: &View, key: MailboxKey, uid: &str) -> Result<Option<Item>, ReadError> {
-    indexed(view, key, &key.item_uid(uid))
+    read_indexed_item(view, key, &key.item_uid(uid))
 }
 
-fn indexed(view: &View, key: MailboxKey, entry: &Key) -> Result<Option<Item>, ReadError> {
-    record(view, entry)?.map_or(Ok(None), |IndexedItem(id)| item(view, key, id))
+fn read_indexed_item(view: &View, key: MailboxKey, entry: &Key) -> Result<Option<Item>, ReadError> {
+    match record(view, entry)? {
+        Some(IndexedItem(id)) => item(view, key, id),
+        None => Ok(None),
+    }
 }
 
-/// The items after an id, in the order of their ids.
+/// Iterates over a collection's items whose ids are above `after`, in the order of their ids.
 pub fn items(view: &View, key: MailboxKey, after: Uid) -> impl Iterator<Item = Result<Item, StoreError>> {
     let range = key.all(&ITEMS).after(Some(&key.item(after).bytes));
     ITEMS.records(view, range).map(|row| Ok(row?.1))
 }
 
-/// The items of a folder after a name, in the order of their names.
+/// Iterates over the items in a folder whose names sort after `after`, in the order of their names.
 pub fn children<'v>(
     view: &'v View,
     key: MailboxKey,
@@ -71,7 +74,7 @@ pub fn children<'v>(
     let after = after.map(|name| key.item_name(parent, name).bytes);
     let range = key.item_name(parent, "").into_range().after(after.as_deref());
     let entries = ITEM_NAMES.records(view, range);
-    entries.filter_map(move |row| follow(view, key, row.map(|(_, entry)| entry)))
+    entries.filter_map(move |row| follow_index_entry(view, key, row.map(|(_, entry)| entry)))
 }
 
 /// The items that were added or changed after a MODSEQ, in the order of their MODSEQs.
@@ -82,10 +85,10 @@ pub fn changed(
 ) -> impl Iterator<Item = Result<Item, StoreError>> {
     let range = key.all(&ITEM_CHANGES).after(Some(&key.item_change(after).bytes));
     let entries = ITEM_CHANGES.records(view, range);
-    entries.filter_map(move |row| follow(view, key, row.map(|(_, entry)| entry)))
+    entries.filter_map(move |row| follow_index_entry(view, key, row.map(|(_, entry)| entry)))
 }
 
-fn follow(
+fn follow_index_entry(
     view: &View,
     key: MailboxKey,
     entry: Result<IndexedItem, StoreError>,
@@ -94,7 +97,8 @@ fn follow(
     item.transpose()
 }
 
-/// The items that were removed after a MODSEQ, in order. They are complete from the collection's floor on.
+/// Iterates over the records of items that were removed after a MODSEQ, in order. The records are complete only from the
+/// collection's `floor` on.
 pub fn removed(
     view: &View,
     key: MailboxKey,
@@ -106,7 +110,8 @@ pub fn removed(
     REMOVED_ITEMS.records(view, range).map(|row| Ok(row?.1))
 }
 
-/// Records of items that were removed from a collection of an account before a time, if there are any.
+/// Finds a collection of an account with records of items that were removed before `time`, and returns these records for a
+/// sweep.
 pub fn removed_before(
     view: &View,
     tenant: TenantId,
@@ -118,7 +123,9 @@ pub fn removed_before(
         let collection = MailboxKey::new(tenant, account, id);
         let old = removed(view, collection, ModSeq::default()).take(MAX_SWEEP);
         let old = old.take_while(|row| row.as_ref().map_or(true, |row| row.at < time));
-        let modseqs: Vec<_> = old.map(|row| row.map(|it| it.modseq)).collect::<Result<_, _>>()?;
+        let modseqs: Vec<_> = old
+            .map(|row| row.map(|item| item.modseq))
+            .collect::<Result<_, _>>()?;
         if !modseqs.is_empty() {
             return Ok(Some(SweepRows::RemovedItems { collection, modseqs }));
         }

@@ -1,4 +1,5 @@
-//! The records that an [`IfUnchanged`](crate::command::IfUnchanged) must name to notice every change of a part of an account.
+//! Lists the records that an [`IfUnchanged`](crate::command::IfUnchanged) must watch to notice every change of a part of an
+//! account.
 
 use message::id::{AccountId, TenantId};
 
@@ -14,32 +15,32 @@ use crate::{
     view::View,
 };
 
-/// A part of an account.
+/// A part of an account's data whose changes a conditional command can watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AccountPart {
-    /// Messages with their flags and places.
+    /// Messages, with their flags and the mailboxes that they are in.
     Messages,
-    /// These, and the names, rights, metadata and subscriptions of mailboxes.
+    /// Messages, and also the names, rights, metadata and subscriptions of mailboxes.
     Mailboxes,
     /// Calendars with their events.
     Calendars,
     /// Address books with their cards.
     Contacts,
-    /// Sieve scripts.
+    /// The account's Sieve scripts.
     Scripts,
     /// Rules and the vacation reply.
     Rules,
     /// Submissions and snoozes.
     Outbox,
-    /// Names and signatures of senders.
+    /// Sender identities, with their display names and signatures.
     Identities,
-    /// The settings of the app.
+    /// The user's settings for the web app.
     Preferences,
 }
 
 impl AccountPart {
-    /// The keys for this part of the account `owner`, as `user` sees it.
+    /// Lists the keys of the records that change with this part of the account `owner`, as `user` sees it.
     pub fn keys(
         self,
         view: &View,
@@ -64,8 +65,8 @@ impl AccountPart {
                 }
                 keys
             }
-            Self::Calendars => collections(view, tenant, owner, CollectionKind::Calendar)?,
-            Self::Contacts => collections(view, tenant, owner, CollectionKind::Contacts)?,
+            Self::Calendars => collect_collection_keys(view, tenant, owner, CollectionKind::Calendar)?,
+            Self::Contacts => collect_collection_keys(view, tenant, owner, CollectionKind::Contacts)?,
             Self::Scripts => {
                 let names = script_list(view, tenant, owner)?.names;
                 let sources = names.iter().map(|name| script::source(tenant, owner, name));
@@ -79,7 +80,7 @@ impl AccountPart {
     }
 }
 
-fn collections(
+fn collect_collection_keys(
     view: &View,
     tenant: TenantId,
     owner: AccountId,
@@ -89,9 +90,10 @@ fn collections(
     let list: Option<CollectionList> = record(view, &list_key)?;
 
     let mut keys = vec![list_key];
-    for id in list.into_iter().flat_map(|it| it.own) {
+    for id in list.into_iter().flat_map(|list| list.own) {
         let key = MailboxKey::new(tenant, owner, id);
-        if super::undamaged::<CollectionRow>(view, &key.collection())?.is_some_and(|it| it.kind == kind) {
+        let row: Option<CollectionRow> = super::undamaged(view, &key.collection())?;
+        if row.is_some_and(|row| row.kind == kind) {
             keys.extend([key.collection(), key.collection_state()]);
         }
     }

@@ -1,19 +1,20 @@
 //! The ActiveSync devices of accounts.
 //!
-//! Encryption does not cover keys, and the id of a device may be its serial number. So the record of a device is named by a keyed
-//! hash of the id. Version 1.1 used the id itself, and such records stay until the sweeper renames them. A device is therefore
-//! found by the id in its record, among the few of its account, and never by the name of that record.
+//! Encryption does not cover the keys of records, and the id of a device may be its serial number. So the record of a device is
+//! named by a keyed hash of the id. Version 1.1 used the id itself, and such records stay until the sweeper renames them. A
+//! device is therefore found by comparing the id inside each of its account's few device records, and never by the record's
+//! name.
 
 use message::id::{AccountId, TenantId};
 
 use super::{ReadError, directory::decoy_key, outbound::saved_after};
 use crate::{engine::StoreError, key::collection::DEVICES, record::collection::Device, view::View};
 
-/// The format level from which all nodes find a device under its [`hidden_name`]. An older node would take it for a new device,
-/// which is neither blocked nor to be wiped.
+/// The cluster format level from which all nodes find a device under its [`hidden_name`]. An older node would treat such a
+/// device as a new device, which is neither blocked nor to be wiped.
 pub const HIDDEN_NAMES_FORMAT_LEVEL: u32 = 10;
 
-/// The devices of an account by id, each with the name of its record.
+/// Lists the devices of an account, sorted by device id, each with the name of its record.
 pub fn devices(
     view: &View,
     tenant: TenantId,
@@ -33,14 +34,14 @@ pub fn devices(
     Ok(devices)
 }
 
-/// The name of a device's record in version 1.1.
+/// Returns the name that version 1.1 gave to a device's record, which contains the device id in clear.
 #[must_use]
 pub fn clear_name(account: AccountId, id: &str) -> String {
     format!("{account}/{id}")
 }
 
-/// The name of a device's record that does not tell its id, nor that two accounts use the same device. `None` if the store has no
-/// secret yet, which it gets at its first start.
+/// Returns a name for a device's record that reveals neither the device id nor that two accounts use the same device. `None` if
+/// the store has no secret yet, which it gets at its first start.
 pub fn hidden_name(view: &View, account: AccountId, id: &str) -> Result<Option<String>, ReadError> {
     let Some(secret) = decoy_key(view)? else {
         return Ok(None);

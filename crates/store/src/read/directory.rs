@@ -27,36 +27,36 @@ use crate::{
     view::View,
 };
 
-/// An account in a list.
+/// An entry in a list of accounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccountEntry {
-    /// Its id.
+    /// The account's id, which is stored only in the record's key.
     pub id: AccountId,
-    /// Its record.
+    /// The account's directory record.
     pub account: Account,
-    /// Its INBOX; absent only when the record of its name is damaged.
+    /// The id of the account's INBOX; `None` only if the index entry for that name is damaged.
     pub inbox: Option<MailboxId>,
 }
 
 /// A record of the directory, with its tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DirectoryRecord {
-    /// A tenant.
+    /// The record of a tenant.
     Tenant(TenantId, Tenant),
-    /// The name of a domain.
+    /// The reservation of a domain's name for a tenant.
     DomainName(TenantId, DomainName),
-    /// A domain.
+    /// The record of a domain.
     Domain(TenantId, Domain),
-    /// An address.
+    /// The record of an address of an account, alias or mailing list.
     Address(TenantId, Address),
-    /// An account.
+    /// The record of an account.
     Account(TenantId, AccountId, Account),
 }
 
 impl DirectoryRecord {
-    /// `None` for records of other kinds.
+    /// Decodes a row of the directory keyspace. Returns `None` for a row of any other table than those of the variants.
     fn decode(key: &Key, octets: &[u8]) -> Result<Option<Self>, Damaged> {
-        Ok(Some(if TENANTS.has(key) {
+        let record = if TENANTS.has(key) {
             let (tenant, (), record) = TENANTS.decode(&key.bytes, octets)?;
             Self::Tenant(tenant, record)
         } else if DOMAIN_NAMES.has(key) {
@@ -73,22 +73,25 @@ impl DirectoryRecord {
             Self::Account(tenant, id, record)
         } else {
             return Ok(None);
-        }))
+        };
+        Ok(Some(record))
     }
 }
 
-/// Every tenant, domain, address and account of all tenants that can be read; the names of domains come first. Returns how many
-/// parts are unreadable, in which there may be others; a damaged address is one.
+/// Calls `each` for every readable tenant, domain, address and account of all tenants; the names of domains come first. Returns
+/// the number of unreadable parts of the directory, which may hide further records. A damaged address counts as such a part.
 pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
     let space = Keyspace::Directory;
-    let (mut after, mut lost) = (Vec::new(), 0);
+    let mut after = Vec::new();
+    let mut lost = 0;
     let mut rows = view.rows(KeyRange::all(space));
     while let Some(row) = rows.next() {
         match row {
             Ok((key, value)) => {
                 let key = Key::new(space, &*key);
                 match DirectoryRecord::decode(&key, &value) {
-                    Ok(record) => record.into_iter().for_each(&mut each),
+                    Ok(Some(record)) => each(record),
+                    Ok(None) => {}
                     Err(damaged) => {
                         view.report(&damaged);
                         lost += usize::from(ADDRESSES.has(&key));
@@ -97,10 +100,10 @@ pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
                 after = key.bytes;
             }
             Err(StoreError::Unavailable(_)) => return lost + 1,
-            Err(why) => {
-                tracing::error!(%why, "a part of the directory cannot be read: run `check store`");
+            Err(error) => {
+                tracing::error!(why = %error, "a part of the directory cannot be read: run `check store`");
                 lost += 1;
-                after = end_of_unreadable(view, space, &after);
+                after = find_end_of_unreadable(view, space, &after);
                 rows = view.rows(KeyRange::all(space).after(Some(&after)));
             }
         }
@@ -108,16 +111,17 @@ pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
     lost
 }
 
-/// Announces the reads that the directory makes for these accounts.
+/// Lets a remote engine fetch at once the records that the directory reads for these accounts.
 pub fn preload_accounts(view: &View, accounts: impl Iterator<Item = (TenantId, AccountId)>) {
-    view.preload(accounts.flat_map(|(tenant, id)| keys_beside_account(tenant, id)));
+    view.preload(accounts.flat_map(|(tenant, id)| related_account_keys(tenant, id)));
 }
 
-/// Announces those that it makes after these changes, as far as they may be many.
+/// Lets a remote engine fetch at once the records that the directory reads after these changes. Only the kinds of changes that
+/// can come in large numbers are covered.
 pub fn preload_changed(view: &View, changes: &[Change]) {
     view.preload(changes.iter().flat_map(|change| match change {
         Change::Account(tenant, id) => {
-            let beside = keys_beside_account(*tenant, *id).into_iter();
+            let beside = related_account_keys(*tenant, *id).into_iter();
             beside.chain([keys::account(*tenant, *id)]).collect()
         }
         Change::Address(tenant, address) => {
@@ -130,7 +134,7 @@ pub fn preload_changed(view: &View, changes: &[Change]) {
     }));
 }
 
-fn keys_beside_account(tenant: TenantId, id: AccountId) -> [Key; 5] {
+fn related_account_keys(tenant: TenantId, id: AccountId) -> [Key; 5] {
     [
         mailbox::name(tenant, id, &MailboxName::inbox()),
         mailbox::account_state(tenant, id),
@@ -140,44 +144,51 @@ fn keys_beside_account(tenant: TenantId, id: AccountId) -> [Key; 5] {
     ]
 }
 
-/// Octets of a key that are compared to find the end of an unreadable part.
+/// How many leading bytes of a key the bisection for the end of an unreadable part considers.
 const COMPARED_OCTETS: usize = 40;
 
-/// The key after which the directory can be read again, found by bisection.
-fn end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8> {
+/// Finds by bisection the key after which the directory can be read again, when reading fails behind `after`.
+fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8> {
     let is_unreadable = |place: &[u8]| view.first_key(KeyRange::all(space).after(Some(place))).is_err();
-    let set = |place: &mut [u8; COMPARED_OCTETS], bit: usize| {
+    let set_bit = |place: &mut [u8; COMPARED_OCTETS], bit: usize| {
         if let Some(octet) = place.get_mut(bit / 8) {
             *octet |= 0x80 >> (bit % 8);
         }
     };
-    // How many bits the next readable place has in common with `after`. There may be other unreadable parts further on.
-    let (mut common, mut readable) = (COMPARED_OCTETS * 8, [0; COMPARED_OCTETS]);
-    readable.iter_mut().zip(after).for_each(|(to, from)| *to = *from);
+
+    // First, jump ever further from `after` until a read succeeds. `common` is the number of leading bits that this readable
+    // position shares with `after`. A search of the whole keyspace could end behind another unreadable part further on.
+    let mut common = COMPARED_OCTETS * 8;
+    let mut readable = [0; COMPARED_OCTETS];
+    for (to, from) in readable.iter_mut().zip(after) {
+        *to = *from;
+    }
     while common > 0 && is_unreadable(&readable) {
         common -= 1;
-        set(&mut readable, common);
+        set_bit(&mut readable, common);
     }
-    // The last place before it at which the next record is unreadable.
+
+    // Then build, bit by bit, the last position before the readable one at which the next record is still unreadable.
     let mut last = [0; COMPARED_OCTETS];
     for bit in 0..COMPARED_OCTETS * 8 {
         let mut further = last;
-        set(&mut further, bit);
+        set_bit(&mut further, bit);
         if further.as_slice() <= after || (bit >= common && is_unreadable(&further)) {
             last = further;
         }
     }
+
     let end = after_prefix(&last).unwrap_or_else(|| last.to_vec());
-    // Always further on, even if the record can be read by now.
+    // The result always lies behind `after`, so that the caller makes progress even if the record has become readable meanwhile.
     end.max([after, &[u8::MAX]].concat())
 }
 
-/// A tenant.
+/// Reads the record of a tenant.
 pub fn tenant(view: &View, tenant: TenantId) -> Result<Option<Tenant>, ReadError> {
     record(view, &keys::tenant(tenant))
 }
 
-/// The tenant of this name.
+/// Looks up a tenant by its name.
 pub fn find_tenant(view: &View, name: &str) -> Result<Option<(TenantId, Tenant)>, ReadError> {
     let claim: Option<Claim> = record(view, &keys::tenant_name(name))?;
     match claim {
@@ -186,7 +197,7 @@ pub fn find_tenant(view: &View, name: &str) -> Result<Option<(TenantId, Tenant)>
     }
 }
 
-/// All tenants.
+/// Lists all tenants that the view may read.
 pub fn tenants(view: &View) -> Result<Vec<(TenantId, Tenant)>, StoreError> {
     TENANTS
         .all(view)?
@@ -199,13 +210,13 @@ pub fn tenant_state(view: &View, tenant: TenantId) -> Result<Option<TenantState>
     record(view, &mailbox::tenant_state(tenant))
 }
 
-/// Every domain of a tenant, by name.
+/// Calls `each` for every domain of a tenant, sorted by name.
 pub fn domains(view: &View, tenant: TenantId, mut each: impl FnMut(Domain)) -> Result<(), StoreError> {
     let mut records = DOMAINS.records(view, DOMAINS.of_tenant(tenant));
     records.try_for_each(|row| row.map(|(_, domain)| each(domain)))
 }
 
-/// The domains of a tenant that come after one, by name.
+/// Iterates over the domains of a tenant whose names sort after `after`.
 pub fn domains_after<'v>(
     view: &'v View,
     tenant: TenantId,
@@ -218,19 +229,19 @@ pub fn domains_after<'v>(
         .map(|row| row.map(|(_, domain)| domain))
 }
 
-/// A domain.
+/// Reads the record of one of a tenant's domains.
 pub fn domain(view: &View, tenant: TenantId, name: &DomainName) -> Result<Option<Domain>, ReadError> {
     record(view, &keys::domain(tenant, name))
 }
 
-/// The tenant that has a domain.
+/// Looks up the tenant that owns a domain. A view that is restricted to one tenant does not find the domains of others.
 pub fn tenant_of_domain(view: &View, name: &DomainName) -> Result<Option<TenantId>, ReadError> {
     let claim: Option<Claim> = record(view, &keys::domain_name(name))?;
     let tenant = claim.map(|claim| claim.tenant);
     Ok(tenant.filter(|tenant| view.tenant().is_none_or(|own| own == *tenant)))
 }
 
-/// A domain of any tenant.
+/// Looks up a domain without knowing its tenant.
 pub fn find_domain(view: &View, name: &DomainName) -> Result<Option<(TenantId, Domain)>, ReadError> {
     let Some(tenant) = tenant_of_domain(view, name)? else {
         return Ok(None);
@@ -238,7 +249,7 @@ pub fn find_domain(view: &View, name: &DomainName) -> Result<Option<(TenantId, D
     Ok(domain(view, tenant, name)?.map(|domain| (tenant, domain)))
 }
 
-/// An address of any tenant.
+/// Looks up an address without knowing its tenant.
 pub fn find_address(view: &View, wanted: &EmailAddress) -> Result<Option<(TenantId, Address)>, ReadError> {
     let tenant = match wanted.domain().name() {
         Some(name) => tenant_of_domain(view, name)?,
@@ -250,18 +261,19 @@ pub fn find_address(view: &View, wanted: &EmailAddress) -> Result<Option<(Tenant
     Ok(address(view, tenant, &wanted.lookup_key())?.map(|address| (tenant, address)))
 }
 
-/// Every address of a tenant.
+/// Calls `each` for every address of a tenant.
 pub fn addresses(view: &View, tenant: TenantId, mut each: impl FnMut(Address)) -> Result<(), StoreError> {
     let mut records = ADDRESSES.records(view, ADDRESSES.of_tenant(tenant));
     records.try_for_each(|row| row.map(|(_, address)| each(address)))
 }
 
-/// An address, by its [`lookup_key`](message::address::EmailAddress::lookup_key).
+/// Reads the record of an address, by its [`lookup_key`](message::address::EmailAddress::lookup_key).
 pub fn address(view: &View, tenant: TenantId, lookup_key: &str) -> Result<Option<Address>, ReadError> {
     record(view, &keys::address(tenant, lookup_key))
 }
 
-/// Those addresses with these lookup keys that exist and are not damaged. A database is asked for all of them at once.
+/// Reads the addresses with these lookup keys, and leaves out missing and damaged ones. A remote engine is asked for all
+/// addresses at once.
 pub fn addresses_by_key(
     view: &View,
     tenant: TenantId,
@@ -271,13 +283,14 @@ pub fn addresses_by_key(
 
     let mut found = Vec::new();
     for key in lookup_keys {
-        let address: Option<Address> = undamaged(view, &keys::address(tenant, key))?;
-        found.extend(address);
+        if let Some(address) = undamaged(view, &keys::address(tenant, key))? {
+            found.push(address);
+        }
     }
     Ok(found)
 }
 
-/// Every account of a tenant, the oldest first.
+/// Calls `each` for every account of a tenant, the oldest first.
 pub fn accounts(view: &View, tenant: TenantId, mut each: impl FnMut(AccountEntry)) -> Result<(), StoreError> {
     for row in ACCOUNTS.records(view, ACCOUNTS.of_tenant(tenant)) {
         let (id, account) = row?;
@@ -298,7 +311,7 @@ pub fn accounts_page(
     ACCOUNTS.page(view, ACCOUNTS.of_tenant(tenant).after(after), limit)
 }
 
-/// An account.
+/// Reads the directory record of an account.
 pub fn account(view: &View, tenant: TenantId, account: AccountId) -> Result<Option<Account>, ReadError> {
     record(view, &keys::account(tenant, account))
 }
@@ -323,7 +336,7 @@ pub fn decoy_key(view: &View) -> Result<Option<DecoyKey>, ReadError> {
     record(view, &keys::decoy_key())
 }
 
-/// Every ban, also those that have ended.
+/// Calls `each` for every ban, including bans that have ended.
 pub fn bans(view: &View, mut each: impl FnMut(Network, Ban)) -> Result<(), StoreError> {
     let mut records = BANS.records(view, BANS.of_tenant(SYSTEM_TENANT));
     records.try_for_each(|row| row.map(|(network, ban)| each(network, ban)))
@@ -340,7 +353,7 @@ pub fn lapsed_before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<N
     Ok(lapsed)
 }
 
-/// The maintenance job that has not ended.
+/// Reads the unfinished maintenance job of a node, if there is one.
 pub fn maintenance_job(view: &View, node: NodeId) -> Result<Option<MaintenanceJob>, ReadError> {
     record(view, &keys::maintenance_job(node))
 }

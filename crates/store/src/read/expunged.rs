@@ -1,10 +1,10 @@
-//! Reads of deleted messages that can come back.
+//! Reads of deleted messages that can still be restored.
 
 use message::id::{AccountId, TenantId};
 
 use crate::{engine::StoreError, key::expunged::EXPUNGED, record::expunged::ExpungedMessage, view::View};
 
-/// The deleted messages of an account with their names, the one that was deleted first before the others.
+/// Iterates over the deleted messages of an account with the names of their records, the earliest deletion first.
 pub fn of_account(
     view: &View,
     tenant: TenantId,
@@ -13,13 +13,13 @@ pub fn of_account(
     EXPUNGED.records(view, EXPUNGED.named(tenant, &format!("{account}/")).into_range())
 }
 
-/// The first account after this one that has deleted messages. It need not exist any more.
+/// Finds the first account after `after` that has deleted messages. The account itself may no longer exist.
 pub fn next_account(
     view: &View,
     tenant: TenantId,
     after: Option<AccountId>,
 ) -> Result<Option<AccountId>, StoreError> {
-    // The digit follows the slash, so this is after all names of the account.
+    // In ASCII `0` follows `/`, so this key sorts after all of the account's records, whose names begin with `{account}/`.
     let end = after.map(|account| EXPUNGED.named(tenant, &format!("{account}0")).bytes);
     let first = view.first_key(EXPUNGED.of_tenant(tenant).after(end.as_deref()))?;
 

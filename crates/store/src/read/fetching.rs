@@ -16,7 +16,7 @@ use crate::{
     view::View,
 };
 
-/// The sources of an account, oldest first.
+/// Reads the connected accounts of a local account, the oldest first.
 pub fn connected_accounts(
     view: &View,
     tenant: TenantId,
@@ -26,12 +26,12 @@ pub fn connected_accounts(
     Ok(record.unwrap_or_default().0)
 }
 
-/// The sources of all accounts of the server.
+/// Lists the connected accounts of all local accounts of the server.
 pub fn all_connected_accounts(
     view: &View,
 ) -> Result<Vec<(TenantId, AccountId, ConnectedAccounts)>, StoreError> {
     let mut found = Vec::new();
-    // Tenant by tenant, because a scan of the whole table would seek in each partition that has mail.
+    // Read tenant by tenant, because a scan of the whole table would seek in each partition that has mail.
     for (tenant, _) in directory::tenants(view)? {
         for row in saved_after(view, &CONNECTED_ACCOUNTS, tenant, None) {
             let (name, sources) = row?;
@@ -43,7 +43,7 @@ pub fn all_connected_accounts(
     Ok(found)
 }
 
-/// The fetched messages whose names have a prefix, with these names.
+/// Iterates over the records of fetched messages whose names begin with `prefix`, each with its name.
 pub fn fetched_messages<'v>(
     view: &'v View,
     tenant: TenantId,
@@ -53,7 +53,7 @@ pub fn fetched_messages<'v>(
     FETCHED_MESSAGES.records(view, KeyRange::prefix(start.space, start.bytes))
 }
 
-/// Whether the fetched message with this name belongs to a source that was deleted.
+/// Whether the record of a fetched message with this name belongs to a connected account that was deleted.
 #[must_use]
 pub fn is_of_deleted_source(view: &View, tenant: TenantId, name: &str) -> bool {
     let source = Vec::from_iter(name.split('/').take(2)).join("/");

@@ -1,4 +1,4 @@
-//! Reads of what the spam filter has learned. Damaged records count as absent.
+//! Reads of the spam filter's training data. Damaged records count as absent.
 
 use message::id::MessageId;
 
@@ -11,12 +11,12 @@ use crate::{
     view::View,
 };
 
-/// The state of a model.
+/// Reads the counters and settings of a spam model; the defaults if it was never trained.
 pub fn training(view: &View, model: ModelKey) -> Result<Training, StoreError> {
     Ok(undamaged(view, &model.training())?.unwrap_or_default())
 }
 
-/// Calls `each` with the state of every model.
+/// Calls `each` with the counters and settings of every spam model.
 pub fn each_training(view: &View, mut each: impl FnMut(ModelKey, Training)) -> Result<(), StoreError> {
     for row in TRAININGS.all(view)? {
         let (tenant, name, training) = row?;
@@ -27,31 +27,33 @@ pub fn each_training(view: &View, mut each: impl FnMut(ModelKey, Training)) -> R
     Ok(())
 }
 
-/// The event of a message.
+/// Reads the training event of a message in a spam model.
 pub fn event(view: &View, model: ModelKey, message: MessageId) -> Result<Option<TrainingEvent>, StoreError> {
     undamaged(view, &model.event(message))
 }
 
-/// At most `limit` events of a model, by descending id of the message.
+/// Reads at most `limit` training events of a spam model, the newest message first.
 pub fn events(
     view: &View,
     model: ModelKey,
     limit: usize,
 ) -> Result<Vec<(MessageId, TrainingEvent)>, StoreError> {
-    let rows = TRAINING_EVENTS
-        .page(view, model.events().into_range(), limit)?
-        .rows;
-    Ok(rows
+    let page = TRAINING_EVENTS.page(view, model.events().into_range(), limit)?;
+    let events = page
+        .rows
         .into_iter()
-        .map(|((_, message), event)| (inverted(message), event))
-        .collect())
+        .map(|((_, message), event)| (inverted(message), event));
+    Ok(events.collect())
 }
 
-/// A command that deletes some events of a model, also damaged ones; `None` if none are left.
+/// Builds a command that deletes the next training events of a model, including damaged ones; `None` if no events are left.
 pub fn next_forget(view: &View, model: ModelKey) -> Result<Option<Train>, StoreError> {
     let ids = TRAINING_EVENTS.ids(view, model.events().into_range(), MAX_TRAINED)?;
     let messages: Vec<_> = ids.into_iter().map(|(_, message)| inverted(message)).collect();
-    Ok((!messages.is_empty()).then_some(Train {
+    if messages.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(Train {
         model,
         change: TrainingChange::Forget(messages),
     }))

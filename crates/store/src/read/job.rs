@@ -17,19 +17,20 @@ use crate::{
     view::View,
 };
 
-/// How many tombstones are read to find one that has records left. More than one are needed only if records
-/// are damaged.
-const TOMBSTONES_READ: usize = 64;
+/// How many tombstones are read to find a tombstone that has records left. More than one is needed only if records are damaged.
+const MAX_TOMBSTONES_READ: usize = 64;
 
-/// The next step of removing what deletions left; `None` when nothing is left.
+/// Builds the next command that removes the remains of a tenant's deleted mailboxes, collections and blobs; `None` when nothing
+/// is left.
 pub fn next_reap(view: &View, tenant: TenantId) -> Result<Option<Reap>, StoreError> {
     let range = TOMBSTONES.of_tenant(tenant);
-    for (mailbox, rest) in TOMBSTONES.page(view, range, TOMBSTONES_READ)?.rows {
+    for (mailbox, rest) in TOMBSTONES.page(view, range, MAX_TOMBSTONES_READ)?.rows {
         let key = MailboxKey::new(tenant, rest.owner, mailbox);
-        if let Some(step) = mailbox_step(view, &key)? {
+        if let Some(step) = find_mailbox_step(view, &key)? {
             return Ok(Some(Reap { tenant, step }));
         }
     }
+
     let range = COLLECTION_TOMBSTONES.of_tenant(tenant);
     if let Some((id, rest)) = COLLECTION_TOMBSTONES.records(view, range).next().transpose()? {
         let key = MailboxKey::new(tenant, rest.owner, id);
@@ -39,14 +40,15 @@ pub fn next_reap(view: &View, tenant: TenantId) -> Result<Option<Reap>, StoreErr
         let step = ReapStep::Collection(id, records.take(MAX_SWEEP).collect::<Result<_, _>>()?);
         return Ok(Some(Reap { tenant, step }));
     }
+
     let range = BLOB_TOMBSTONES.of_tenant(tenant);
-    let blobs = BLOB_TOMBSTONES.page(view, range, TOMBSTONES_READ)?.rows;
+    let blobs = BLOB_TOMBSTONES.page(view, range, MAX_TOMBSTONES_READ)?.rows;
     let step = blobs.first().map(|(blob, _)| ReapStep::Chunks(*blob));
     Ok(step.map(|step| Reap { tenant, step }))
 }
 
-fn mailbox_step(view: &View, key: &MailboxKey) -> Result<Option<ReapStep>, StoreError> {
-    let (account, mailbox) = (key.account, key.mailbox);
+fn find_mailbox_step(view: &View, key: &MailboxKey) -> Result<Option<ReapStep>, StoreError> {
+    let MailboxKey { account, mailbox, .. } = *key;
     let ids = MESSAGES.ids(view, key.all(&MESSAGES), MAX_EXPUNGED)?;
     let uids: Vec<_> = ids.into_iter().map(|(_, uid)| uid).collect();
     if !uids.is_empty() {
@@ -56,16 +58,20 @@ fn mailbox_step(view: &View, key: &MailboxKey) -> Result<Option<ReapStep>, Store
             uids,
         }));
     }
+
     let ids = VANISHED.ids(view, key.all(&VANISHED), MAX_SWEEP)?;
     let modseqs: Vec<_> = ids.into_iter().map(|(_, modseq)| modseq).collect();
-    Ok((!modseqs.is_empty()).then_some(ReapStep::Vanished {
+    if modseqs.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(ReapStep::Vanished {
         account,
         mailbox,
         modseqs,
     }))
 }
 
-/// At most `limit` outcomes of commands from before a time, the oldest first.
+/// Lists the ids of at most `limit` commands from before `time` whose outcomes are stored, the oldest first.
 pub fn results_before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<CommandId>, StoreError> {
     let range = RESULTS.of_tenant(SYSTEM_TENANT);
     let ids = RESULTS.ids(view, range, limit)?.into_iter();

@@ -13,6 +13,7 @@ use crate::{
     blob::BlobRef,
     engine::StoreError,
     key::{
+        Key,
         mailbox::{self as keys, CHANGED, MESSAGES, MailboxKey, NAMES, SUMMARIES, VANISHED},
         people::deleted_account,
     },
@@ -29,30 +30,31 @@ use crate::{
     view::View,
 };
 
-/// Later chunks of a message follow these in their file, where the kernel reads ahead by itself.
+/// How many chunks of each message are prefetched. Later chunks follow these in their file, where the kernel reads ahead by
+/// itself.
 const MAX_PREFETCHED_CHUNKS: u64 = 8;
 
-/// A mailbox in a list.
+/// An entry in a list of mailboxes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MailboxEntry {
-    /// Its id.
+    /// The mailbox's id, which is stored only in the keys of its records.
     pub id: MailboxId,
-    /// Its properties.
+    /// The mailbox's name, owner and special use.
     pub mailbox: Mailbox,
-    /// Its counters.
+    /// The mailbox's counters, such as UIDNEXT and usage.
     pub state: MailboxState,
 }
 
-/// What clients read as a message.
+/// A message as clients read it: the added header fields, followed by the data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {
-    /// Header fields that precede the data.
+    /// The header fields that the delivery added before the data.
     pub prefix: Bytes,
-    /// The data.
+    /// The blob with the message's data.
     pub blob: BlobRef,
 }
 
-/// All mailboxes of an account, by name.
+/// Lists all mailboxes of an account, sorted by name.
 pub fn mailboxes(view: &View, tenant: TenantId, account: AccountId) -> Result<Vec<MailboxEntry>, StoreError> {
     let names = names(view, tenant, account)?;
     let keys = names.iter().map(|(_, id)| MailboxKey::new(tenant, account, *id));
@@ -60,12 +62,14 @@ pub fn mailboxes(view: &View, tenant: TenantId, account: AccountId) -> Result<Ve
 
     let mut entries = Vec::new();
     for key in keys {
-        entries.extend(entry(view, key)?);
+        if let Some(entry) = entry(view, key)? {
+            entries.push(entry);
+        }
     }
     Ok(entries)
 }
 
-/// A mailbox with its counters.
+/// Reads a mailbox with its counters; `None` if either record is missing or damaged.
 pub fn entry(view: &View, key: MailboxKey) -> Result<Option<MailboxEntry>, StoreError> {
     let id = key.mailbox;
     let records = undamaged(view, &key.mailbox())?.zip(undamaged(view, &key.state())?);
@@ -84,7 +88,7 @@ pub fn names(
         .collect()
 }
 
-/// The mailbox that has a name.
+/// Looks up the id of an account's mailbox by its name.
 pub fn by_name(
     view: &View,
     tenant: TenantId,
@@ -100,15 +104,15 @@ pub fn state(view: &View, key: MailboxKey) -> Result<Option<MailboxState>, ReadE
     record(view, &key.state())
 }
 
-/// The keywords of the messages of a mailbox, to which the numbers in their flags refer.
+/// Reads a mailbox's list of keywords, to which the numbers in its messages' flags refer.
 pub fn keywords(view: &View, key: MailboxKey) -> Result<Keywords, ReadError> {
     Ok(record(view, &key.keywords())?.unwrap_or_default())
 }
 
-/// All UIDs.
+/// The range of all possible UIDs, to read a whole mailbox.
 pub const ALL_UIDS: RangeInclusive<Uid> = Uid::new(0)..=Uid::new(u32::MAX);
 
-/// The first `limit` messages of a mailbox with these UIDs, and the UIDs that are left to read.
+/// Reads the first `limit` messages of a mailbox in a range of UIDs. The page's `next` is the range that is left to read.
 pub fn messages(
     view: &View,
     key: MailboxKey,
@@ -125,7 +129,7 @@ pub fn messages(
     })
 }
 
-/// Calls `each` for all messages with these UIDs, in order. Faster than [`messages`]: nothing is copied.
+/// Calls `each` for all messages with these UIDs, in order. This is faster than [`messages`], because no list is built.
 pub fn each_message(
     view: &View,
     key: MailboxKey,
@@ -136,36 +140,42 @@ pub fn each_message(
     messages.try_for_each(|row| row.map(|((_, uid), message)| each(uid, message)))
 }
 
-/// The stored IMAP summaries of the messages with these UIDs, which are ascending.
+/// Reads the stored IMAP summaries of the messages with these UIDs, which must be ascending.
 pub fn summaries(view: &View, key: MailboxKey, uids: &[u32]) -> Result<Vec<Option<Bytes>>, ReadError> {
-    // One scan is faster than single reads, as far as it finds the messages that are wanted.
+    // One range scan is faster than single reads. It reads at most as many rows as are wanted, so with gaps in `uids` the
+    // remaining summaries are read singly.
     let mut scanned = Vec::with_capacity(uids.len());
     if let [first, _, .., last] = *uids {
         let range = key.uids(&SUMMARIES, &(Uid::new(first)..=Uid::new(last)));
         for row in view.rows(range).take(uids.len()) {
             let (key, value) = row?;
-            scanned.extend(SUMMARIES.parse(&key).map(|(_, (_, uid))| (uid, value)));
+            if let Some((_, (_, uid))) = SUMMARIES.parse(&key) {
+                scanned.push((uid, value));
+            }
         }
     }
-    let (mut scanned, mut summaries) = (scanned.into_iter().peekable(), Vec::with_capacity(uids.len()));
+
+    let mut scanned = scanned.into_iter().peekable();
+    let mut summaries = Vec::with_capacity(uids.len());
     for uid in uids.iter().copied().map(Uid::new) {
         while scanned.next_if(|(other, _)| *other < uid).is_some() {}
         let found = scanned.next_if(|(other, _)| *other == uid);
-        summaries.push(match found.and_then(|(_, value)| decode_summary(value)) {
+        let summary = match found.and_then(|(_, value)| decode_summary(value)) {
             Some(summary) => summary,
-            // This also reports a damaged record.
+            // The scan has missed the record, or the record is damaged. A single read also reports the damage.
             None => record::<MessageSummary>(view, &key.summary(uid))?.and_then(|record| record.summary),
-        });
+        };
+        summaries.push(summary);
     }
     Ok(summaries)
 }
 
-/// A message.
+/// Reads the record of the message with this UID.
 pub fn message(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<MailboxMessage>, ReadError> {
     record(view, &key.message(uid))
 }
 
-/// What clients read as a message.
+/// Reads the added header fields and the blob reference of a message, which together are the message as clients read it.
 pub fn content(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<Content>, ReadError> {
     let Some(message) = message(view, key, uid)? else {
         return Ok(None);
@@ -185,33 +195,37 @@ pub fn prefetch(view: &View, messages: impl IntoIterator<Item = (MailboxKey, Uid
             |&(key, uid): &(MailboxKey, Uid)| Some((key.tenant, message(view, key, uid).ok()??.blob()));
         let rows = messages.iter().map(|(key, uid)| key.message(*uid));
         view.preload(rows.clone());
+
         let objects = messages
             .iter()
             .map_while(blob_of)
             .map(|(tenant, id)| crate::key::bucket::object(tenant, id, 0));
         view.preload(objects.chain(rows));
 
-        // Mail moves by age, so the messages after a local one are mostly local too.
+        // Stop at the first message that is not in the bucket. Mail moves there by age, so later messages are mostly local too.
         let object = |(tenant, id)| super::bucket::object(view, tenant, id, 0).ok()?;
         bucket.prefetch(&mut messages.iter().map_while(blob_of).map_while(object));
     }
 
     let keys = messages.into_iter().flat_map(|(key, uid)| {
         let row = message(view, key, uid).ok().flatten();
-        row.into_iter().flat_map(move |row| {
-            let chunks = row
-                .size
-                .div_ceil(MIN_CHUNK_OCTETS as u64)
-                .min(MAX_PREFETCHED_CHUNKS) as u32;
-            let chunks =
-                (0..chunks).map(move |number| crate::key::blob::chunk(key.tenant, row.blob(), number));
-            chunks.chain([key.summary(uid)])
-        })
+        row.into_iter()
+            .flat_map(move |row| list_prefetch_keys(key, uid, row))
     });
     view.prefetch(keys);
 }
 
-/// The messages whose flags were changed after a MODSEQ. Those that were only appended are not among them.
+/// Returns the keys of a message's first chunks and of its summary.
+fn list_prefetch_keys(key: MailboxKey, uid: Uid, row: MailboxMessage) -> impl Iterator<Item = Key> {
+    let chunk_count = row
+        .size
+        .div_ceil(MIN_CHUNK_OCTETS as u64)
+        .min(MAX_PREFETCHED_CHUNKS) as u32;
+    let chunks = (0..chunk_count).map(move |number| crate::key::blob::chunk(key.tenant, row.blob(), number));
+    chunks.chain([key.summary(uid)])
+}
+
+/// Lists the messages whose flags were changed after a MODSEQ. Messages that were only appended since then are not listed.
 pub fn changed_since(view: &View, key: MailboxKey, modseq: ModSeq) -> Result<BTreeSet<Uid>, StoreError> {
     let Some(next) = modseq.next() else {
         return Ok(BTreeSet::new());
@@ -223,8 +237,8 @@ pub fn changed_since(view: &View, key: MailboxKey, modseq: ModSeq) -> Result<BTr
     changed.map(|row| row.map(|((.., uid), _)| uid)).collect()
 }
 
-/// The UIDs that were expunged after a MODSEQ: VANISHED of RFC 7162 §3.2. `None` if records of that time were
-/// deleted: then all missing UIDs have vanished.
+/// Lists the ranges of UIDs that were expunged after a MODSEQ: VANISHED of RFC 7162 §3.2. Returns `None` if the records from
+/// that time were deleted; then all missing UIDs must be reported as vanished.
 pub fn vanished_since(
     view: &View,
     key: MailboxKey,
@@ -246,11 +260,8 @@ pub fn vanished_since(
 /// At most `limit` records of expunged messages, the oldest first.
 pub fn vanished(view: &View, key: MailboxKey, limit: usize) -> Result<Vec<(ModSeq, Vanished)>, StoreError> {
     let page = VANISHED.page(view, key.all(&VANISHED), limit)?;
-    Ok(page
-        .rows
-        .into_iter()
-        .map(|((_, modseq), row)| (modseq, row))
-        .collect())
+    let records = page.rows.into_iter().map(|((_, modseq), row)| (modseq, row));
+    Ok(records.collect())
 }
 
 /// The records of messages that were expunged after a MODSEQ, the oldest first.
@@ -264,7 +275,7 @@ pub fn vanished_after(
     records.map(|row| row.map(|((_, modseq), vanished)| (modseq, vanished)))
 }
 
-/// The names that an account is subscribed to.
+/// Reads the mailbox names that an account is subscribed to.
 pub fn subscriptions(
     view: &View,
     tenant: TenantId,
@@ -274,7 +285,7 @@ pub fn subscriptions(
     Ok(names)
 }
 
-/// The rights of all accounts to a mailbox, except those of its owner.
+/// Reads the ACL of a mailbox: the rights of all existing accounts except the mailbox's owner.
 pub fn acl(view: &View, key: MailboxKey) -> Result<Vec<(AccountId, Rights)>, ReadError> {
     let mut current = Vec::new();
     for (grantee, rights) in record::<Acl>(view, &key.acl())?.unwrap_or_default().0 {
@@ -285,8 +296,9 @@ pub fn acl(view: &View, key: MailboxKey) -> Result<Vec<(AccountId, Rights)>, Rea
     Ok(current)
 }
 
-/// The rights of an account to a mailbox: all, without a read, if the key names it as the owner. Otherwise those that it, its
-/// groups and anyone have together. A damaged ACL grants nothing.
+/// Computes the rights of an account to a mailbox. If `key` names the account as the owner, it has all rights, and nothing is
+/// read. Otherwise it has the union of its own rights, its groups' rights, and the rights of anyone. A damaged ACL grants
+/// nothing.
 pub fn rights(view: &View, key: MailboxKey, account: AccountId) -> Result<Rights, StoreError> {
     if account == key.account {
         return Ok(Rights::ALL);
@@ -294,16 +306,16 @@ pub fn rights(view: &View, key: MailboxKey, account: AccountId) -> Result<Rights
     if !view.has(&keys::account_state(key.tenant, account))? {
         return Ok(Rights::NONE);
     }
-    rights_with(view, key, account, &groups_of(view, key.tenant, account)?)
+    compute_rights(view, key, account, &groups_of(view, key.tenant, account)?)
 }
 
-fn rights_with(
+fn compute_rights(
     view: &View,
     key: MailboxKey,
     account: AccountId,
     groups: &BTreeMap<AccountId, Group>,
 ) -> Result<Rights, StoreError> {
-    // Nobody reads the mail of a deleted account, although it can come back.
+    // Nobody may read the mail of a soft-deleted account, although its mailboxes still exist.
     if view.has(&deleted_account(key.tenant, key.account))? {
         return Ok(Rights::NONE);
     }
@@ -319,7 +331,7 @@ fn rights_with(
     Ok(rights)
 }
 
-/// The mailboxes of others that an account has rights to, by owner.
+/// Lists the mailboxes of other accounts to which an account has rights, sorted by owner.
 pub fn shared_with(
     view: &View,
     tenant: TenantId,
@@ -341,9 +353,11 @@ pub fn shared_with(
     let mut shared = Vec::new();
     for (owner, mailbox) in candidates.into_iter().filter(|(owner, _)| *owner != account) {
         let key = MailboxKey::new(tenant, owner, mailbox);
-        let rights = rights_with(view, key, account, &groups)?;
-        if rights != Rights::NONE {
-            shared.extend(entry(view, key)?.map(|entry| (entry, rights)));
+        let rights = compute_rights(view, key, account, &groups)?;
+        if rights != Rights::NONE
+            && let Some(entry) = entry(view, key)?
+        {
+            shared.push((entry, rights));
         }
     }
     Ok(shared)
@@ -362,7 +376,7 @@ pub fn metadata(
     Ok(visible.into_iter().flatten().collect())
 }
 
-/// The bytes of all metadata of an account and its mailboxes, with the private entries of all users.
+/// Sums the stored size in bytes of all metadata of an account and its mailboxes, including the private entries of all users.
 pub fn metadata_bytes(view: &View, tenant: TenantId, account: AccountId) -> Result<usize, StoreError> {
     let mailboxes = names(view, tenant, account)?.into_iter().map(|(_, id)| Some(id));
     let mut bytes = 0;
@@ -373,7 +387,7 @@ pub fn metadata_bytes(view: &View, tenant: TenantId, account: AccountId) -> Resu
     Ok(bytes)
 }
 
-/// The UID up to which messages were reported as `\Recent`; 0 at first.
+/// Reads the UID up to which a mailbox's messages were reported as `\Recent`; 0 if none were.
 pub fn recent_mark(view: &View, key: MailboxKey) -> Result<Uid, StoreError> {
     let RecentMark(mark) = undamaged(view, &key.recent())?.unwrap_or_default();
     Ok(mark)

@@ -1,4 +1,4 @@
-//! Reads of accounts that are copies from another server.
+//! Reads of the migration state of accounts whose mail is copied from another server.
 
 use message::id::{AccountId, TenantId};
 
@@ -10,12 +10,12 @@ use crate::{
     view::View,
 };
 
-/// The mirror of an account, if it ever was one.
+/// Reads the migration state of an account; `None` if the account was never mirrored from another server.
 pub fn mirror(view: &View, tenant: TenantId, account: AccountId) -> Result<Option<Mirror>, ReadError> {
     record(view, &MIRRORS.named(tenant, &account.to_string()))
 }
 
-/// The unique-ids of POP3 that messages in the INBOX of an account have brought along, with the names of their records.
+/// Lists the POP3 unique-ids that the messages in an account's INBOX had on another server, with the names of their records.
 pub fn unique_ids(
     view: &View,
     tenant: TenantId,

@@ -1,11 +1,11 @@
-//! Reads of what sending to other servers remembers over a restart.
+//! Generic reads of any table whose records are stored by name, such as the state of outbound delivery.
 
 use message::id::TenantId;
 
 use super::{Page, undamaged};
 use crate::{engine::StoreError, key::Table, record::Record, view::View};
 
-/// The record with a name; a damaged one counts as absent.
+/// Reads the record with this name from a table. A damaged record counts as absent.
 pub fn saved<R: Record>(
     view: &View,
     table: &Table<String, R>,
@@ -15,7 +15,7 @@ pub fn saved<R: Record>(
     undamaged(view, &table.named(tenant, name))
 }
 
-/// The records of a tenant after a name, by name.
+/// Iterates over a tenant's records in a table, sorted by name, beginning after the name `after`.
 pub fn saved_after<'v, R: Record>(
     view: &'v View,
     table: &'v Table<String, R>,
@@ -26,7 +26,7 @@ pub fn saved_after<'v, R: Record>(
     table.records(view, table.of_tenant(tenant).after(after.as_deref()))
 }
 
-/// At most `limit` records of a tenant after a name, by name.
+/// Reads a page of at most `limit` of a tenant's records in a table, sorted by name, beginning after the name `after`.
 pub fn all_saved<R: Record>(
     view: &View,
     table: &Table<String, R>,

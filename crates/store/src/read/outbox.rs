@@ -33,8 +33,9 @@ pub fn accounts_with_outbox(view: &View) -> Result<Vec<(TenantId, AccountId)>, S
     let mut accounts = Vec::new();
     for row in OUTBOXES.all(view)? {
         let (tenant, name, outbox) = row?;
-        if !outbox.submissions.is_empty() || !outbox.snoozes.is_empty() {
-            accounts.extend(name.parse().ok().map(|account| (tenant, account)));
+        let is_empty = outbox.submissions.is_empty() && outbox.snoozes.is_empty();
+        if !is_empty && let Ok(account) = name.parse() {
+            accounts.push((tenant, account));
         }
     }
     Ok(accounts)

@@ -19,12 +19,12 @@ use crate::{
     view::View,
 };
 
-/// The profile of an account. A damaged one grants nothing.
+/// Reads the profile of an account. A missing or damaged profile yields the default, which grants nothing.
 pub fn profile(view: &View, tenant: TenantId, account: AccountId) -> Result<Profile, StoreError> {
     Ok(undamaged(view, &keys::profile(tenant, account))?.unwrap_or_default())
 }
 
-/// The groups that an account is in, also through other groups.
+/// Lists the groups that an account is in, directly or through other groups.
 pub fn groups_of(
     view: &View,
     tenant: TenantId,
@@ -34,7 +34,7 @@ pub fn groups_of(
     let mut waiting = Vec::from_iter(profile(view, tenant, account)?.groups);
 
     while let Some(id) = waiting.pop() {
-        // A deleted group keeps its profile for as long as it can come back.
+        // A soft-deleted group keeps its profile, so check that the group's account still exists.
         if found.contains_key(&id) || !view.has(&directory::account(tenant, id))? {
             continue;
         }
@@ -47,8 +47,8 @@ pub fn groups_of(
     Ok(found)
 }
 
-/// The `\Seen` of a reader in the mailboxes of another account, if each reader has their own there, or this one has brought their own
-/// from another server.
+/// Reads a reader's private `\Seen` flags in the mailboxes of another account. Returns `None` if the reader uses the shared
+/// flag. A reader has private flags if the group gives them to each reader, or if they were migrated from another server.
 pub fn own_seen(
     view: &View,
     tenant: TenantId,
@@ -63,12 +63,13 @@ pub fn own_seen(
     }
 
     let group = profile(view, tenant, owner)?.group;
-    Ok(group
-        .is_some_and(|group| group.has_own_seen)
-        .then(OwnSeen::default))
+    if group.is_some_and(|group| group.has_own_seen) {
+        return Ok(Some(OwnSeen::default()));
+    }
+    Ok(None)
 }
 
-/// An account that can be undeleted.
+/// Reads the record of a soft-deleted account, which can be undeleted.
 pub fn deleted_account(
     view: &View,
     tenant: TenantId,
@@ -87,7 +88,8 @@ pub fn deleted_accounts(
         .collect()
 }
 
-/// The keys of a tenant's alias domains and sender rules, or of the server's sender rules and scripts.
+/// Lists the keys of a tenant's alias domains, sender rules, and rules on second factors and self-service; for the system
+/// tenant, of the server's sender rules and scripts.
 pub fn policy_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError> {
     let ranges: [KeyRange; 5] = [
         *ALIAS_DOMAINS,

@@ -17,7 +17,8 @@ pub fn all_recoveries(view: &View) -> Result<Vec<(AccountId, Recovery)>, StoreEr
     Ok(found)
 }
 
-/// The recovery records of a tenant, or of one of its accounts, that have a link. Each comes with its name in the table.
+/// Lists the recovery records of a tenant, or of one of its accounts, that have a confirmation or reset link. Each record comes
+/// with its name in the table.
 pub fn with_links(
     view: &View,
     tenant: TenantId,

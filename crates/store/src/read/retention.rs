@@ -12,7 +12,7 @@ use crate::{
     view::View,
 };
 
-/// The policy of a tenant.
+/// Reads the retention policy of a tenant; the default if it has none.
 pub fn policy(view: &View, tenant: TenantId) -> Result<RetentionPolicy, ReadError> {
     Ok(record(view, &RETENTION_POLICIES.named(tenant, ONLY))?.unwrap_or_default())
 }

@@ -9,7 +9,7 @@ use crate::{
     view::View,
 };
 
-/// What the script that is made of the rules is called in the history of a message.
+/// The name by which a message's history refers to the script that is generated from the mail rules.
 pub const RULES_NAME: &str = "(rules)";
 
 /// The names of the scripts of an account.
@@ -47,9 +47,15 @@ pub fn read_active_scripts(
     account: AccountId,
 ) -> Result<Vec<(String, String)>, ReadError> {
     let rules: Option<MailRules> = record(view, &keys::rules(tenant, account))?;
-    let mut scripts = Vec::from_iter(rules.map(|rules| (RULES_NAME.to_owned(), rules.source)));
-    if let Some(name) = script_list(view, tenant, account)?.active {
-        scripts.extend(read_script(view, tenant, account, &name)?.map(|source| (name, source)));
+    let mut scripts = Vec::new();
+    if let Some(rules) = rules {
+        scripts.push((RULES_NAME.to_owned(), rules.source));
+    }
+
+    if let Some(name) = script_list(view, tenant, account)?.active
+        && let Some(source) = read_script(view, tenant, account, &name)?
+    {
+        scripts.push((name, source));
     }
     Ok(scripts)
 }

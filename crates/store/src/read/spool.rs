@@ -20,7 +20,7 @@ use crate::{
     view::View,
 };
 
-/// The pause of a domain, also if it has ended: it is kept until a connection succeeds.
+/// Reads the pause of a remote domain, even if the pause has ended. The record is kept until a connection succeeds.
 pub fn pause(view: &View, tenant: TenantId, domain: &DomainName) -> Result<Option<Pause>, StoreError> {
     undamaged(view, &keys::pause(tenant, domain))
 }
@@ -30,7 +30,8 @@ pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
     MESSAGES.tenants(view)
 }
 
-/// The tenants with recipients that are due, now or later. If the due index cannot be read, those with messages.
+/// Lists the tenants that have scheduled recipients, due now or later. If the due index cannot be read, lists the tenants that
+/// have messages in the spool.
 pub fn tenants_with_due(view: &View) -> Result<Vec<TenantId>, StoreError> {
     tenants_with_due_in(view, |_| true)
 }
@@ -46,15 +47,17 @@ pub fn tenants_with_due_in(
 
     let mut found = Vec::new();
     for prefix in prefixes {
-        if is_wanted(key::partition_of(prefix)) {
-            found.extend(key::tenant_of(&prefix));
+        if is_wanted(key::partition_of(prefix))
+            && let Some(tenant) = key::tenant_of(&prefix)
+        {
+            found.push(tenant);
         }
     }
     found.dedup();
     Ok(found)
 }
 
-/// The tenant that has a message in the spool.
+/// Finds the tenant in whose spool a message is.
 pub fn tenant_of(view: &View, id: MessageId) -> Result<Option<TenantId>, StoreError> {
     super::claims::find_owner(view, tenants(view), |tenant| view.has(&keys::message(tenant, id)))
 }
@@ -79,12 +82,12 @@ pub fn recipient(
     }))
 }
 
-/// A message.
+/// Reads the spool record of a message.
 pub fn message(view: &View, tenant: TenantId, message: MessageId) -> Result<Option<SpoolMessage>, ReadError> {
     record(view, &keys::message(tenant, message))
 }
 
-/// All pending recipients of a message that was read.
+/// Lists all pending recipients of a message whose spool record the caller has already read.
 pub fn recipients_of(
     view: &View,
     tenant: TenantId,
@@ -94,7 +97,8 @@ pub fn recipients_of(
     if message.recipients > 1 {
         return recipients(view, tenant, id);
     }
-    // Most messages have one. To read a record takes less time than a range.
+
+    // Most messages have only one recipient, and reading a single record is faster than scanning a range.
     let only = RecipientNumber::default();
     let recipient = undamaged(view, &keys::recipient(tenant, id, only))?;
     Ok(recipient.map(|recipient| (only, recipient)).into_iter().collect())
@@ -123,7 +127,7 @@ pub fn messages(
     MESSAGES.page(view, MESSAGES.range(tenant, partition).after(after), limit)
 }
 
-/// The oldest message of all tenants.
+/// Finds the oldest message in the spools of all tenants.
 pub fn oldest_message(view: &View) -> Result<Option<MessageId>, StoreError> {
     let mut oldest = None;
     for tenant in tenants(view)? {

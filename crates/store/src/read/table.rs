@@ -1,4 +1,4 @@
-//! Reads of ranges of any table.
+//! Range scans that work on any table.
 
 use message::id::TenantId;
 
@@ -14,38 +14,45 @@ use crate::{
 };
 
 impl<I: KeyPart, R: Record> Table<I, R> {
-    /// Decodes a row, or reports it as damaged.
+    /// Decodes a row. A damaged row is reported to the view, and yields `None`.
     pub(super) fn undamaged(&self, view: &View, (key, value): &Row) -> Option<(TenantId, I, R)> {
         let decoded = self.decode(key, value);
         decoded.inspect_err(|damaged| view.report(damaged)).ok()
     }
 
-    /// At most `limit` records of a range.
+    /// Reads at most `limit` rows of a range. Damaged rows count for the limit, but are left out of the page.
     pub(crate) fn page(
         &self,
         view: &View,
         range: KeyRange,
         limit: usize,
     ) -> Result<Page<(I, R)>, StoreError> {
-        let (mut rows, mut next) = (Vec::new(), None);
+        let mut rows = Vec::new();
+        let mut next = None;
         for (number, row) in (1..=limit).zip(view.rows(range)) {
             let row = row?;
-            rows.extend(self.undamaged(view, &row).map(|(_, id, record)| (id, record)));
-            next = (number == limit).then(|| row.0.to_vec());
+            if let Some((_, id, record)) = self.undamaged(view, &row) {
+                rows.push((id, record));
+            }
+            if number == limit {
+                next = Some(row.0.to_vec());
+            }
         }
         Ok(Page { rows, next })
     }
 
-    /// The ids in at most `limit` keys of a range, also those of damaged records.
+    /// Parses the ids from at most `limit` keys of a range. Only keys are read, so damaged records are included.
     pub(crate) fn ids(&self, view: &View, range: KeyRange, limit: usize) -> Result<Vec<I>, StoreError> {
         let mut ids = Vec::new();
         for key in view.keys(range).take(limit) {
-            ids.extend(self.parse(&key?.bytes).map(|(_, id)| id));
+            if let Some((_, id)) = self.parse(&key?.bytes) {
+                ids.push(id);
+            }
         }
         Ok(ids)
     }
 
-    /// All records of a range.
+    /// Iterates over the records of a range. Damaged records are reported and left out.
     pub(crate) fn records<'v>(
         &'v self,
         view: &'v View,
@@ -56,7 +63,7 @@ impl<I: KeyPart, R: Record> Table<I, R> {
             .filter_map(move |row| row.map(decode).transpose())
     }
 
-    /// All records of all tenants.
+    /// Iterates over this table's records of all tenants. Damaged records are reported and left out.
     pub(crate) fn all<'v>(
         &'v self,
         view: &'v View,
@@ -67,7 +74,7 @@ impl<I: KeyPart, R: Record> Table<I, R> {
 }
 
 impl TableId {
-    /// The rows of all tenants.
+    /// Iterates over this table's undecoded rows of all tenants.
     pub(crate) fn rows(
         self,
         view: &View,
@@ -76,7 +83,7 @@ impl TableId {
         Ok(prefixes.flat_map(move |prefix| view.rows(KeyRange::prefix(self.space, prefix))))
     }
 
-    /// The keys of all tenants.
+    /// Iterates over this table's keys of all tenants.
     pub(crate) fn keys(
         self,
         view: &View,
@@ -85,13 +92,13 @@ impl TableId {
         Ok(prefixes.flat_map(move |prefix| view.keys(KeyRange::prefix(self.space, prefix))))
     }
 
-    /// The partitions in which a tenant has records.
+    /// Lists the partitions in which a tenant has records in this table.
     pub(crate) fn partitions(self, view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
         let prefixes = self.prefixes(view, Some(tenant))?;
         Ok(prefixes.into_iter().map(partition_of).collect())
     }
 
-    /// The tenants that have records.
+    /// Lists the tenants that have records in this table.
     pub(crate) fn tenants(self, view: &View) -> Result<Vec<TenantId>, StoreError> {
         let prefixes = self.prefixes(view, None)?;
         let mut tenants: Vec<_> = prefixes.iter().filter_map(|prefix| tenant_of(prefix)).collect();
@@ -99,12 +106,14 @@ impl TableId {
         Ok(tenants)
     }
 
-    /// The prefixes of all records, or of those of one tenant. Records of other tables are skipped without reading them.
+    /// Lists the key prefixes (tenant, partition and kind) under which this table has records, for all tenants or for one. This
+    /// is a skip scan: the records of other tables are skipped without reading them.
     pub(crate) fn prefixes(self, view: &View, tenant: Option<TenantId>) -> Result<Vec<Prefix>, StoreError> {
         let mut rest = match tenant {
             Some(tenant) => KeyRange::prefix(self.space, tenant.get().to_be_bytes()),
             None => KeyRange::all(self.space),
         };
+
         let mut found = Vec::new();
         while let Some(Key { bytes, .. }) = view.first_key(rest.clone())? {
             let Some(prefix @ [partition @ .., kind]) = bytes.first_chunk::<PREFIX_OCTETS>() else {
@@ -114,9 +123,12 @@ impl TableId {
             if *kind == self.kind {
                 found.push(*prefix);
             }
-            let next = match *kind < self.kind {
-                true => Some(partition.to_vec()),
-                false => after_prefix(partition),
+
+            // Seek to this table in the same partition if the table is still ahead, or else in the next partition.
+            let next = if *kind < self.kind {
+                Some(partition.to_vec())
+            } else {
+                after_prefix(partition)
             };
             let Some(mut next) = next else { break };
             next.resize(partition.len(), 0);

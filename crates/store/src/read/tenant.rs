@@ -1,4 +1,4 @@
-//! Reads of plans and usage of tenants, and of what is left to erase.
+//! Reads of the plans and usage of tenants, and of the records that remain to be erased of a deleted tenant.
 
 use message::{id::TenantId, time::Timestamp};
 
@@ -22,39 +22,41 @@ use crate::{
     view::View,
 };
 
-/// The plan of a tenant.
+/// Reads the plan of a tenant. For a tenant without a stored plan, the plan is derived from its quota.
 pub fn plan(view: &View, tenant: TenantId) -> Result<TenantPlan, ReadError> {
-    Ok(match record(view, &PLANS.named(tenant, ONLY))? {
-        Some(plan) => plan,
-        None => TenantPlan::of_state(&undamaged(view, &tenant_state(tenant))?.unwrap_or_default()),
-    })
+    if let Some(plan) = record(view, &PLANS.named(tenant, ONLY))? {
+        return Ok(plan);
+    }
+
+    let state = undamaged(view, &tenant_state(tenant))?.unwrap_or_default();
+    Ok(TenantPlan::of_state(&state))
 }
 
-/// The usage on the day of a time.
+/// Reads a tenant's usage on the day (UTC) that contains `time`.
 pub fn day(view: &View, tenant: TenantId, time: Timestamp) -> Result<Option<DayUsage>, StoreError> {
     saved(view, &DAYS, tenant, &day_name(Day::of(time)))
 }
 
-/// How much of a limit is used.
+/// How much of one of its limits a tenant uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meter {
-    /// What is limited.
+    /// The limited resource, which also decides the unit of `used` and `limit`.
     pub resource: Resource,
-    /// How much is used.
+    /// How much of the resource the tenant uses.
     pub used: u64,
-    /// The limit.
+    /// How much of the resource the tenant's plan allows.
     pub limit: u64,
 }
 
 impl Meter {
-    /// The used part, rounded down. It may be more than 100.
+    /// Returns the used share of the limit in percent, rounded down. The result may exceed 100.
     #[must_use]
     pub fn percent(&self) -> u64 {
         self.used.saturating_mul(100) / self.limit.max(1)
     }
 }
 
-/// The limits that a tenant can use up.
+/// Lists a tenant's current usage for each limit in its plan, except the limit on concurrent deliveries.
 pub fn meters(view: &View, tenant: TenantId, now: Timestamp) -> Result<Vec<Meter>, ReadError> {
     let state = directory::tenant_state(view, tenant)?.unwrap_or_default();
     let mut meters = Vec::new();
@@ -76,20 +78,20 @@ pub fn meters(view: &View, tenant: TenantId, now: Timestamp) -> Result<Vec<Meter
     Ok(meters)
 }
 
-/// Commands of one step of an erasure.
-const STEP: usize = 32;
+/// How many records one step of erasing a tenant reads from a table or partition. Each record becomes one command.
+const ERASURE_PAGE_SIZE: usize = 32;
 
-/// The next commands that erase a tenant, in any order; none when no key is left. Records that depend on each other are removed
-/// by the usual commands, so that the store is consistent after each.
+/// Builds the next commands that erase a tenant. They may be applied in any order, and the list is empty when no key is left.
+/// Records that depend on each other are removed by the usual commands, so that the store is consistent after each command.
 pub fn next_erasure(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     for step in [
-        queued_mail,
-        accounts,
-        archive,
-        stored_mail,
-        deleted_mail,
-        names,
-        other_keys,
+        erase_queued_mail,
+        erase_accounts,
+        erase_archive,
+        erase_stored_mail,
+        erase_deleted_mail,
+        erase_names,
+        erase_other_keys,
     ] {
         let commands = step(view, tenant)?;
         if !commands.is_empty() {
@@ -99,12 +101,13 @@ pub fn next_erasure(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadE
     Ok(Vec::new())
 }
 
-fn queued_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn erase_queued_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
     for partition in spool::partitions_with_messages(view, tenant)? {
-        for (message, _) in spool::messages(view, tenant, partition, None, STEP)?.rows {
+        for (message, _) in spool::messages(view, tenant, partition, None, ERASURE_PAGE_SIZE)?.rows {
             let recipients = spool::recipients(view, tenant, message)?;
-            // If their records are damaged, the message is among the other keys.
+            // A message whose recipient records are damaged is skipped here, and is deleted later with the tenant's remaining
+            // keys.
             if !recipients.is_empty() {
                 commands.push(Command::Remove(Remove {
                     tenant,
@@ -119,12 +122,12 @@ fn queued_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError>
     Ok(commands)
 }
 
-fn accounts(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn erase_accounts(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
     let retired = DELETED_ACCOUNTS
-        .page(view, DELETED_ACCOUNTS.of_tenant(tenant), STEP)?
+        .page(view, DELETED_ACCOUNTS.of_tenant(tenant), ERASURE_PAGE_SIZE)?
         .rows;
-    let mut rows = directory::accounts_page(view, tenant, None, STEP)?.rows;
+    let mut rows = directory::accounts_page(view, tenant, None, ERASURE_PAGE_SIZE)?.rows;
     rows.extend(retired.into_iter().map(|(id, deleted)| (id, deleted.account)));
 
     for (account, row) in rows {
@@ -141,34 +144,44 @@ fn accounts(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     Ok(commands)
 }
 
-fn archive(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn erase_archive(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let rows = ARCHIVED
         .page(view, ARCHIVED.of_tenant(tenant), MAX_EXPUNGED)?
         .rows;
-    let messages = Vec::from_iter(rows.into_iter().map(|(id, _)| id));
-    let expire = (!messages.is_empty()).then_some(ExpireArchived { tenant, messages });
-    Ok(Vec::from_iter(expire.map(Command::ExpireArchived)))
+    let messages: Vec<_> = rows.into_iter().map(|(id, _)| id).collect();
+    if messages.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(vec![Command::ExpireArchived(ExpireArchived { tenant, messages })])
 }
 
-fn stored_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn erase_stored_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     Ok(Vec::from_iter(next_reap(view, tenant)?.map(Command::Reap)))
 }
 
-fn deleted_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn erase_deleted_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let names = EXPUNGED.ids(view, EXPUNGED.of_tenant(tenant), MAX_EXPUNGED)?;
-    let forget = (!names.is_empty()).then_some(ForgetExpunged { tenant, names });
-    Ok(Vec::from_iter(forget.map(Command::ForgetExpunged)))
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(vec![Command::ForgetExpunged(ForgetExpunged { tenant, names })])
 }
 
-/// Aliases, then domains, then the tenant.
-fn names(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+/// Builds the commands that delete a tenant's aliases; when none are left, its domains; and finally the tenant itself.
+fn erase_names(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
-    for (_, row) in ADDRESSES.page(view, ADDRESSES.of_tenant(tenant), STEP)?.rows {
+    for (_, row) in ADDRESSES
+        .page(view, ADDRESSES.of_tenant(tenant), ERASURE_PAGE_SIZE)?
+        .rows
+    {
         let address = row.address;
         commands.push(Command::DeleteAlias(DeleteAlias { tenant, address }));
     }
     if commands.is_empty() {
-        for (name, _) in DOMAINS.page(view, DOMAINS.of_tenant(tenant), STEP)?.rows {
+        for (name, _) in DOMAINS
+            .page(view, DOMAINS.of_tenant(tenant), ERASURE_PAGE_SIZE)?
+            .rows
+        {
             commands.push(Command::DeleteDomain(DeleteDomain { tenant, name }));
         }
     }
@@ -180,7 +193,7 @@ fn names(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     Ok(commands)
 }
 
-fn other_keys(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn erase_other_keys(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
     for space in Keyspace::with_tables() {
         let keys = view.keys(KeyRange::prefix(space, tenant.get().to_be_bytes()));

@@ -1,4 +1,4 @@
-//! Reads of what accounts know about their conversations.
+//! Reads of the records that assign an account's messages to threads.
 
 use std::{
     cmp::Reverse,
@@ -24,12 +24,12 @@ use crate::{
     view::View,
 };
 
-/// The threads that were parts of others at one moment.
+/// A snapshot of an account's thread merges: maps each merged thread to the root thread that it is a part of.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MergedThreads(HashMap<ThreadId, ThreadId>);
 
 impl MergedThreads {
-    /// Those of an account at a MODSEQ.
+    /// Reads the thread merges of an account that had happened by the MODSEQ `at`.
     pub fn read(view: &View, tenant: TenantId, account: AccountId, at: ModSeq) -> Result<Self, StoreError> {
         let mut merges: Vec<(ThreadId, ThreadMerge)> = Vec::new();
         for row in THREAD_MERGES.records(view, THREAD_MERGES.of_account(tenant, account)) {
@@ -39,7 +39,7 @@ impl MergedThreads {
             }
         }
 
-        // With the newest merge first, the root of each target is known already.
+        // With the newest merge first, the root of each merge's target is already known when the merge is processed.
         merges.sort_unstable_by_key(|(_, merge)| Reverse(merge.at));
         let mut merged = Self::default();
         for (thread, merge) in merges {
@@ -48,13 +48,13 @@ impl MergedThreads {
         Ok(merged)
     }
 
-    /// The thread that a stored one is a part of, or itself.
+    /// Returns the thread into which a stored thread was merged, or `thread` itself if it was not merged.
     #[must_use]
     pub fn root(&self, thread: ThreadId) -> ThreadId {
         self.0.get(&thread).copied().unwrap_or(thread)
     }
 
-    /// The roots, here or there, of the threads that have another root there.
+    /// Finds the threads whose root differs between the two snapshots, and returns their roots in both snapshots.
     #[must_use]
     pub fn differences(&self, other: &Self) -> HashSet<ThreadId> {
         let mut roots = HashSet::new();
@@ -67,7 +67,7 @@ impl MergedThreads {
     }
 }
 
-/// The first account that has a record after a key. It need not exist any more.
+/// Finds the first account that has a record in a thread table after the key `after`. The account may no longer exist.
 pub fn next_account<R: Record>(
     view: &View,
     table: &ThreadTable<R>,
@@ -80,7 +80,7 @@ pub fn next_account<R: Record>(
         .map(|(_, (account, _))| account))
 }
 
-/// A command that deletes some records of a deleted account, if it has any.
+/// Builds a command that deletes the next records of a deleted account from a thread table; `None` if none are left.
 pub fn forget_account<R: Record>(
     view: &View,
     table: &ThreadTable<R>,
@@ -88,10 +88,11 @@ pub fn forget_account<R: Record>(
     account: AccountId,
 ) -> Result<Option<Command>, StoreError> {
     let keys = view.keys(table.of_account(tenant, account)).take(MAX_BATCH);
-    Ok(deletion(keys.collect::<Result<_, _>>()?))
+    Ok(build_deletion(keys.collect::<Result<_, _>>()?))
 }
 
-/// A command that deletes some Message-IDs and merges of threads without messages, if there are any. Reads all messages of the account.
+/// Builds a command that deletes the next Message-ID and merge records of threads without messages; `None` if there are none.
+/// This reads all messages of the account.
 pub fn forget_empty_threads(
     view: &View,
     tenant: TenantId,
@@ -104,9 +105,15 @@ pub fn forget_empty_threads(
         mailbox::each_message(view, key, Uid::new(0)..=Uid::new(u32::MAX), |_, message| {
             used.insert(merged.root(message.thread));
         })?;
-        // JMAP needs the merges to name the emails that were destroyed.
+        // The threads of expunged messages count as used, because JMAP needs the merges to name the emails that were destroyed.
         for record in mailbox::vanished_after(view, key, ModSeq::new(0)) {
-            used.extend(record?.1.messages.iter().map(|it| merged.root(it.thread)));
+            let (_, vanished) = record?;
+            used.extend(
+                vanished
+                    .messages
+                    .iter()
+                    .map(|message| merged.root(message.thread)),
+            );
         }
     }
 
@@ -127,10 +134,18 @@ pub fn forget_empty_threads(
         .filter(|(_, root)| !used.contains(root))
         .take(MAX_BATCH - keys.len());
     keys.extend(merges.map(|(thread, _)| THREAD_MERGES.entry(tenant, account, *thread)));
-    Ok(deletion(keys))
+    Ok(build_deletion(keys))
 }
 
-fn deletion(keys: Vec<Key>) -> Option<Command> {
-    let commands = Vec::from_iter(keys.into_iter().map(Save::delete_key).map(Command::Save));
-    (!commands.is_empty()).then_some(Command::Batch(Batch(commands)))
+fn build_deletion(keys: Vec<Key>) -> Option<Command> {
+    if keys.is_empty() {
+        return None;
+    }
+
+    let commands = keys
+        .into_iter()
+        .map(Save::delete_key)
+        .map(Command::Save)
+        .collect();
+    Some(Command::Batch(Batch(commands)))
 }

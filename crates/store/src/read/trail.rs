@@ -10,7 +10,7 @@ use message::{
 
 use super::{ReadError, record};
 use crate::{
-    engine::StoreError,
+    engine::{Row, StoreError},
     key::{
         KeyRange, PREFIX_OCTETS,
         trail::{STEPS, TrailKey, steps},
@@ -19,7 +19,8 @@ use crate::{
     view::View,
 };
 
-/// The history of a message, by time. Whatever the clock said, the acceptance is first and the attempts for a recipient are in order.
+/// Reads the history of a message, sorted by time. Even if the clock has jumped, the acceptance comes first, and the attempts
+/// for each recipient stay in order.
 pub fn of_message(
     view: &View,
     tenant: TenantId,
@@ -28,7 +29,8 @@ pub fn of_message(
     let found = STEPS.records(view, steps(tenant, message));
     let found = found.map(|row| row.map(|(key, step)| (key, step.with_ids(message))));
 
-    // The steps are read by recipient and number. None is sorted before the acceptance, or before its recipient's previous attempt.
+    // The steps are stored by recipient and number. Each step's sort time is raised, if necessary, to the time of the acceptance
+    // or of its recipient's previous attempt.
     let mut sorted = Vec::new();
     let mut accepted = Timestamp::EPOCH;
     let mut previous = (None, Timestamp::EPOCH);
@@ -54,7 +56,7 @@ pub fn of_message(
     Ok(sorted.into_iter().map(|(_, key, step)| (key, step)).collect())
 }
 
-/// The tenant with the history of a message.
+/// Finds the tenant that has the history of a message.
 pub fn tenant_of(view: &View, message: MessageId) -> Result<Option<TenantId>, StoreError> {
     super::claims::find_owner(view, tenants(view), |tenant| {
         Ok(view.first_key(steps(tenant, message))?.is_some())
@@ -66,13 +68,13 @@ pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
     STEPS.tenants(view)
 }
 
-/// The first step in the history of a message, which says from whom it came.
+/// Reads the first step in the history of a message, which says from whom the message came.
 pub fn accepted(view: &View, tenant: TenantId, message: MessageId) -> Result<Option<TrailStep>, ReadError> {
     let step: Option<TrailStep> = record(view, &TrailKey::accepted(message).key(tenant))?;
     Ok(step.map(|step| step.with_ids(message)))
 }
 
-/// The arrival of the first message that came at a time or later.
+/// Finds the arrival time of a tenant's first message that came at `time` or later.
 pub fn first_from(view: &View, tenant: TenantId, time: Timestamp) -> Result<Option<Timestamp>, StoreError> {
     let lowest = Id::compose(time, NodeId::new(0), 0).to_bytes();
     let mut first = None;
@@ -85,7 +87,8 @@ pub fn first_from(view: &View, tenant: TenantId, time: Timestamp) -> Result<Opti
     Ok(first)
 }
 
-/// At most `limit` steps of messages that came before a time, without those of messages that `is_kept`.
+/// Lists at most `limit` history steps of messages that came before `time`. Messages for which `is_kept` returns true are
+/// skipped.
 pub fn before(
     view: &View,
     tenant: TenantId,
@@ -110,37 +113,30 @@ pub fn before(
     Ok(found)
 }
 
-/// Steps of one partition that [`newest_first`] reads at once. It begins with one, because there may be thousands of tenants.
+/// The most steps that [`newest_first`] reads at once from one partition. The first read takes only one step, because there may
+/// be thousands of tenants.
 const MAX_READ_BACK: usize = 256;
 
-/// Calls `each` with the first steps of the messages of all tenants that are older than one, the newest first.
+/// Calls `each` with the first history step of each message of all tenants, the newest message first. With `older_than`, begins
+/// at the next older message.
 pub fn newest_first(
     view: &View,
     older_than: Option<MessageId>,
     each: &mut dyn FnMut(TenantId, MessageId, TrailStep) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
     let end = older_than.map_or([u8::MAX; _], MessageId::to_bytes);
-    // Steps by the rest of their keys. The last one that was read of a partition has the number of those to read next.
-    let mut steps = BinaryHeap::new();
-    let read = |before: &[u8], limit: usize, steps: &mut BinaryHeap<_>| {
-        let prefix = before
-            .get(..PREFIX_OCTETS)
-            .expect_or_default("the key begins with a prefix of the table");
-        let rows = view.rows(KeyRange::prefix(STEPS.space, prefix).before(before.to_vec()));
-        for (number, row) in (1..=limit).zip(rows.rev()) {
-            let row = row?;
-            let next = (number == limit).then_some(MAX_READ_BACK.min(limit * 4));
-            steps.push((row.0.get(PREFIX_OCTETS..).map(<[u8]>::to_vec), row, next));
-        }
-        Ok::<_, StoreError>(())
-    };
+
+    // Merge all partitions, each of which is read backwards in growing batches.
+    let mut heap = BinaryHeap::new();
     for prefix in STEPS.prefixes(view, None)? {
-        read(&[&prefix[..], &end].concat(), 1, &mut steps)?;
+        read_backwards(view, &[&prefix[..], &end].concat(), 1, &mut heap)?;
     }
-    while let Some((_, row, next)) = steps.pop() {
-        if let Some(limit) = next {
-            read(&row.0, limit, &mut steps)?;
+
+    while let Some((_, row, next_limit)) = heap.pop() {
+        if let Some(limit) = next_limit {
+            read_backwards(view, &row.0, limit, &mut heap)?;
         }
+
         let is_first = STEPS.parse(&row.0).is_none_or(|(_, key)| key.recipient.is_none());
         if is_first
             && let Some((tenant, key, step)) = STEPS.undamaged(view, &row)
@@ -148,6 +144,34 @@ pub fn newest_first(
         {
             break;
         }
+    }
+    Ok(())
+}
+
+/// A history step in the heap of [`newest_first`]: the step's key without the prefix, by which the heap sorts; the row; and, for
+/// the last step of a full batch, how many steps to read next from the same partition.
+type QueuedStep = (Option<Vec<u8>>, Row, Option<usize>);
+
+/// Adds to the heap at most `limit` steps that directly precede the key `before` in its partition.
+fn read_backwards(
+    view: &View,
+    before: &[u8],
+    limit: usize,
+    heap: &mut BinaryHeap<QueuedStep>,
+) -> Result<(), StoreError> {
+    let prefix = before
+        .get(..PREFIX_OCTETS)
+        .expect_or_default("the key begins with a prefix of the table");
+    let rows = view.rows(KeyRange::prefix(STEPS.space, prefix).before(before.to_vec()));
+
+    for (number, row) in (1..=limit).zip(rows.rev()) {
+        let row = row?;
+        let next_limit = if number == limit {
+            Some(MAX_READ_BACK.min(limit * 4))
+        } else {
+            None
+        };
+        heap.push((row.0.get(PREFIX_OCTETS..).map(<[u8]>::to_vec), row, next_limit));
     }
     Ok(())
 }

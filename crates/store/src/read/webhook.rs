@@ -27,7 +27,7 @@ pub fn owners(view: &View) -> Result<Vec<TenantId>, StoreError> {
     WEBHOOKS.tenants(view)
 }
 
-/// At most `limit` attempts of a webhook that are older than an id, the newest first.
+/// Reads at most `limit` attempts to call a webhook, the newest first. With `older_than`, begins after the attempt with that id.
 pub fn attempts(
     view: &View,
     tenant: TenantId,
@@ -35,13 +35,14 @@ pub fn attempts(
     older_than: Option<Id>,
     limit: usize,
 ) -> Result<Page<WebhookAttempt, Id>, StoreError> {
-    let page = WEBHOOK_ATTEMPTS.page(view, range(tenant, webhook, older_than), limit)?;
+    let page = WEBHOOK_ATTEMPTS.page(view, attempts_range(tenant, webhook, older_than), limit)?;
     let rows: Vec<_> = page.rows.into_iter().map(|(_, attempt)| attempt).collect();
     let next = page.next.and(rows.last()).map(|last| last.id);
     Ok(Page { rows, next })
 }
 
-/// The names of at most `limit` attempts from before a time, also of deleted webhooks.
+/// Lists the record names of at most `limit` webhook attempts from before `time`, including those of deleted webhooks. One call
+/// returns the attempts of only one webhook.
 pub fn attempts_before(
     view: &View,
     tenant: TenantId,
@@ -55,17 +56,17 @@ pub fn attempts_before(
         .first()
         .and_then(|name| name.split_once('/'))
     {
-        let old = names(range(tenant, webhook, Some(lowest)), limit)?;
+        let old = names(attempts_range(tenant, webhook, Some(lowest)), limit)?;
         if !old.is_empty() {
             return Ok(old);
         }
-        // `0` follows `/`.
+        // Continue with the next webhook. In ASCII `0` follows `/`, so this key sorts after all attempts of the current webhook.
         rest = rest.starting(WEBHOOK_ATTEMPTS.named(tenant, &format!("{webhook}0")).bytes);
     }
     Ok(Vec::new())
 }
 
-fn range(tenant: TenantId, webhook: &str, older_than: Option<Id>) -> KeyRange {
+fn attempts_range(tenant: TenantId, webhook: &str, older_than: Option<Id>) -> KeyRange {
     let key = |name: String| WEBHOOK_ATTEMPTS.named(tenant, &name).bytes;
     let after = older_than.map(|id| key(attempt_name(webhook, id)));
     KeyRange::prefix(WEBHOOK_ATTEMPTS.space, key(format!("{webhook}/"))).after(after.as_deref())

@@ -1,8 +1,8 @@
-//! Reads one tenant's part of the directory in pages, each of which may come from another view.
+//! Reads one tenant's part of the directory in pages. Each page may come from another view.
 
 use message::id::TenantId;
 
-use super::{COMPARED_OCTETS, DirectoryRecord, end_of_unreadable};
+use super::{COMPARED_OCTETS, DirectoryRecord, find_end_of_unreadable};
 use crate::{
     engine::StoreError,
     key::{
@@ -15,34 +15,35 @@ use crate::{
     view::View,
 };
 
-/// Consecutive records of one tenant.
+/// A page of consecutive directory records of one tenant.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct DirectoryPage {
     /// Tenants, domains, addresses and accounts.
     pub records: Vec<DirectoryRecord>,
-    /// The names of tenants. Only the system tenant has these.
+    /// The names of tenants. Only pages of the system tenant have any.
     pub tenant_names: Vec<(TenantId, String)>,
     /// The keys of roles, credentials, second factors and rules.
     pub access_keys: Vec<Key>,
-    /// The keys of all of the above and of damaged records, in order.
+    /// The keys of all records in this page, including damaged records, in order.
     pub keys: Vec<Key>,
-    /// How many parts are unreadable, as in [`everything`](super::everything).
+    /// How many parts of the directory are unreadable, counted as in [`everything`](super::everything).
     pub unreadable: usize,
-    /// The place after which the next page begins. `None` on the last page.
+    /// The position after which the next page begins. `None` on the last page.
     pub next: Option<Vec<u8>>,
 }
 
 impl DirectoryPage {
-    /// Reads at most `limit` records after a place, which is empty for the first page.
-    /// The page is valid only if [`View::check_available`] passes afterwards.
+    /// Reads at most `limit` records after the position `after`, which is empty for the first page. The page is valid only if
+    /// [`View::check_available`] passes afterwards.
     #[must_use]
     pub fn read(view: &View, tenant: TenantId, after: &[u8], limit: usize) -> Self {
         let mut page = Self::default();
         let mut after = after.to_vec();
 
-        // Access histories and members of lists lie between the wanted tables, so a new scan skips each such table.
-        while let Some(start) = next_wanted(tenant, &after) {
+        // Access histories and members of lists lie between the wanted tables. A scan ends at such a table, and the next scan
+        // begins behind it.
+        while let Some(start) = find_next_scan_start(tenant, &after) {
             after = start;
             match page.scan(view, tenant, &mut after, limit) {
                 Ok(ScanEnd::OtherTable) => {}
@@ -58,12 +59,13 @@ impl DirectoryPage {
                 Err(error) => {
                     tracing::error!(%error, "a part of the directory cannot be read: run `check store`");
                     page.unreadable += 1;
-                    after = end_of_unreadable(view, Keyspace::Directory, &after);
+                    after = find_end_of_unreadable(view, Keyspace::Directory, &after);
                 }
             }
         }
 
-        // A second factor counts even if only its key can be read.
+        // An account's second factor must be enforced even if only the key of its record is readable, so list the keys
+        // separately.
         if page.unreadable > 0 {
             for table in access_tables() {
                 let keys = view.keys(table.of_tenant(tenant));
@@ -73,7 +75,7 @@ impl DirectoryPage {
         page
     }
 
-    /// Adds rows, and moves `after` past each of them.
+    /// Adds rows to the page until it is full or an unwanted table begins, and moves `after` past each row.
     fn scan(
         &mut self,
         view: &View,
@@ -147,8 +149,9 @@ fn wanted_tables() -> impl Iterator<Item = TableId> {
     tables.into_iter().chain(access_tables())
 }
 
-/// `after` itself if that is in a wanted table, or else a place just before the next wanted table.
-fn next_wanted(tenant: TenantId, after: &[u8]) -> Option<Vec<u8>> {
+/// Returns the position after which the next scan begins: `after` itself if that is in a wanted table, or else a position just
+/// before the next wanted table.
+fn find_next_scan_start(tenant: TenantId, after: &[u8]) -> Option<Vec<u8>> {
     let mut before = wanted_tables()
         .filter(|table| table.of_tenant(tenant).end().is_some_and(|end| after < end))
         .min()?;

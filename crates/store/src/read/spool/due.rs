@@ -23,13 +23,13 @@ use crate::{
 /// A recipient whose next attempt is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DueRow {
-    /// The message's priority.
+    /// The message's priority in the queue.
     pub priority: Priority,
     /// When the attempt fell due.
     pub due: Timestamp,
-    /// The message.
+    /// The message in the spool.
     pub message: MessageId,
-    /// The recipient.
+    /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
 }
 
@@ -44,14 +44,14 @@ impl From<DueKey> for DueRow {
     }
 }
 
-/// What is due in a queue.
+/// A page of the recipients that are due in a delivery queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DuePage {
-    /// The recipients, by priority and time.
+    /// The due recipients, sorted by priority and due time.
     pub rows: Vec<DueRow>,
-    /// Whether more are due.
+    /// Whether more recipients are due than the page holds.
     pub more: bool,
-    /// When the next recipient falls due that is not due yet.
+    /// The earliest due time among the recipients that are not due yet.
     pub next: Option<Timestamp>,
 }
 
@@ -64,70 +64,71 @@ pub fn due_rows(
     limit: usize,
 ) -> Result<DuePage, StoreError> {
     let mut page = DuePage::default();
-    for all in due_prefixes(view, tenant, destination)? {
-        let later = first_after(&all, now);
-        let range = KeyRange::prefix(DUE.space, &*all).before(later.clone());
-        // One more than asked for shows whether there are more.
+    for prefix in due_prefixes(view, tenant, destination)? {
+        let later = first_key_after(&prefix, now);
+        let range = KeyRange::prefix(DUE.space, &*prefix).before(later.clone());
+        // Reading one more entry than the limit shows whether more recipients are due.
         let due = DUE.page(view, range, limit.saturating_add(1))?;
         page.rows
             .extend(due.rows.into_iter().map(|(key, _)| DueRow::from(key)));
         page.more |= due.next.is_some();
-        let next = DUE
-            .page(view, KeyRange::prefix(DUE.space, &*all).starting(later), 1)?
-            .rows;
-        let next = next.first().map(|(key, _)| key.due);
+
+        let upcoming = DUE.page(view, KeyRange::prefix(DUE.space, &*prefix).starting(later), 1)?;
+        let next = upcoming.rows.first().map(|(key, _)| key.due);
         page.next = next.into_iter().chain(page.next).min();
     }
+
     page.rows.sort_unstable();
     page.more |= page.rows.len() > limit;
     page.rows.truncate(limit);
     Ok(page)
 }
 
-/// What is left to read of the due index of a queue. Deleted entries stay as tombstones until the next compaction, and a
-/// read from the beginning would have to skip them all.
+/// A cursor into the due index of one queue, which remembers the entries that are left to read. Deleted entries stay as
+/// tombstones until the next compaction, and a read from the beginning would have to skip them all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DueCursor(Vec<DueRest>);
+pub struct DueCursor(Vec<UnreadRange>);
 
-/// The rest of one priority in one partition.
+/// The unread part of the due index for one priority in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct DueRest {
-    /// The beginning of all its keys.
-    all: Vec<u8>,
-    /// The next key.
+struct UnreadRange {
+    /// The prefix that all keys of this queue, priority and partition share.
+    prefix: Vec<u8>,
+    /// The key at which the next read begins.
     from: Vec<u8>,
 }
 
 impl DueCursor {
-    /// The recipients in a partition that are due at a time or later.
+    /// Creates a cursor for the recipients of a queue in one partition that are due at `since` or later.
     #[must_use]
     pub fn new(tenant: TenantId, partition: Partition, destination: &Destination, since: Timestamp) -> Self {
-        let rest = |priority| {
-            let all = DueKey::all(tenant, partition, destination, priority);
-            let from = first_at(&all, since);
-            DueRest { all, from }
-        };
-        Self(Priority::ALL.map(rest).into())
+        let ranges = Priority::ALL.map(|priority| {
+            let prefix = DueKey::all(tenant, partition, destination, priority);
+            let from = first_key_at(&prefix, since);
+            UnreadRange { prefix, from }
+        });
+        Self(ranges.into())
     }
 
-    /// Whether something is left to read from its beginning.
+    /// Whether any of the cursor's ranges is still to be read from its very beginning.
     #[must_use]
     pub fn is_unread(&self) -> bool {
-        let first = |rest: &DueRest| rest.from == first_at(&rest.all, Timestamp::EPOCH);
-        self.0.iter().any(first)
+        self.0
+            .iter()
+            .any(|rest| rest.from == first_key_at(&rest.prefix, Timestamp::EPOCH))
     }
 
-    /// Adds what is left to another.
+    /// Adds the unread entries of `other` to this cursor. Where both cover the same range, the earlier position wins.
     pub fn merge(&mut self, other: Self) {
         for rest in other.0 {
-            match self.0.iter_mut().find(|known| known.all == rest.all) {
+            match self.0.iter_mut().find(|known| known.prefix == rest.prefix) {
                 Some(known) => known.from = rest.from.min(std::mem::take(&mut known.from)),
                 None => self.0.push(rest),
             }
         }
     }
 
-    /// At most `limit` recipients that are due, and whether there may be more. Later reads continue after them.
+    /// Reads at most `limit` due recipients and advances the cursor past them. The flag says whether more may be due.
     pub fn read(
         &mut self,
         view: &View,
@@ -136,18 +137,19 @@ impl DueCursor {
     ) -> Result<(Vec<DueRow>, bool), StoreError> {
         let mut rows = Vec::new();
         for rest in &mut self.0 {
-            let later = first_after(&rest.all, now);
-            let range = KeyRange::prefix(DUE.space, &*rest.all)
+            let later = first_key_after(&rest.prefix, now);
+            let range = KeyRange::prefix(DUE.space, &*rest.prefix)
                 .starting(rest.from.clone())
                 .before(later.clone());
             if rest.from >= later {
                 continue;
             }
+
             let page = DUE.page(view, range, limit.saturating_sub(rows.len()))?;
             rows.extend(page.rows.into_iter().map(|(key, _)| DueRow::from(key)));
             if let Some(last) = page.next {
                 rest.from = successor(&last);
-                // The partitions take turns, so that the mail of one node does not hold up that of the others.
+                // The partitions take turns, so that the mail of one node does not hold up the mail of other nodes.
                 self.0.rotate_left(Priority::ALL.len());
                 return Ok((rows, true));
             }
@@ -166,19 +168,20 @@ pub fn due_from(
     limit: usize,
 ) -> Result<Vec<DueRow>, StoreError> {
     let mut rows = Vec::new();
-    for all in due_prefixes(view, tenant, destination)? {
-        let from = first_at(&all, time);
-        let range = KeyRange::prefix(DUE.space, &*all).starting(from);
+    for prefix in due_prefixes(view, tenant, destination)? {
+        let from = first_key_at(&prefix, time);
+        let range = KeyRange::prefix(DUE.space, &*prefix).starting(from);
         let page = DUE.page(view, range, limit.saturating_sub(rows.len()))?;
         rows.extend(page.rows.into_iter().map(|(key, _)| DueRow::from(key)));
     }
     Ok(rows)
 }
 
-/// A domain on other servers that has recipients in the due index. The order is that of the index.
+/// The position of a remote domain in the due index: its partition and name. Domains are visited in the order of the index.
 pub type DomainPlace = (Partition, DomainName);
 
-/// The first domain after a place that has pending recipients, due now or later. A domain can be in several partitions.
+/// Finds the first remote domain after the position `after` that has scheduled recipients, due now or later. A domain can appear
+/// in several partitions.
 pub fn domain_after(
     view: &View,
     tenant: TenantId,
@@ -204,7 +207,7 @@ pub fn domain_after(
     Ok(None)
 }
 
-/// At most `limit` messages of a queue that are due and that `is_wanted`.
+/// Lists at most `limit` due messages of a queue for which `is_wanted` returns true.
 pub fn due_messages(
     view: &View,
     tenant: TenantId,
@@ -214,9 +217,9 @@ pub fn due_messages(
     limit: usize,
 ) -> Result<Vec<MessageId>, StoreError> {
     let mut found = Vec::new();
-    for all in due_prefixes(view, tenant, destination)? {
-        let later = first_after(&all, now);
-        for row in DUE.records(view, KeyRange::prefix(DUE.space, &*all).before(later)) {
+    for prefix in due_prefixes(view, tenant, destination)? {
+        let later = first_key_after(&prefix, now);
+        for row in DUE.records(view, KeyRange::prefix(DUE.space, &*prefix).before(later)) {
             let message = row?.0.message;
             if found.last() != Some(&message) && is_wanted(message) {
                 found.push(message);
@@ -229,8 +232,9 @@ pub fn due_messages(
     Ok(found)
 }
 
-/// The partitions in which a tenant has recipients. They are searched once for each view: the search passes over deleted
-/// records, and repeating it for each of 10,000 domains takes minutes, during which the view keeps all new mail in memory.
+/// Returns the partitions in which a tenant has entries in the due index. The result is cached in the view: the search passes
+/// over deleted records, and repeating it for each of 10,000 domains takes minutes, during which the view keeps all new mail in
+/// memory.
 fn due_partitions(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
     let mut known = view.due_partitions.lock();
     Ok(match known.entry(tenant) {
@@ -251,7 +255,7 @@ pub fn restrict_due_index(
     Ok(())
 }
 
-/// The beginnings of the keys of a queue in the due index, by partition and priority.
+/// Returns the key prefixes of a queue in the due index, one for each partition and priority.
 fn due_prefixes(
     view: &View,
     tenant: TenantId,
@@ -264,7 +268,7 @@ fn due_prefixes(
     Ok(prefixes.collect())
 }
 
-/// The same as [`due_rows`] without the due index, for when it cannot be read: reads the whole spool.
+/// A fallback for [`due_rows`] when the due index cannot be read. Scans the tenant's whole spool instead.
 pub fn due_without_index(
     view: &View,
     tenant: TenantId,
@@ -303,12 +307,12 @@ pub fn due_without_index(
     Ok(page)
 }
 
-/// The first key after a prefix of [`due_prefixes`] that is due at this time.
-fn first_at(prefix: &[u8], time: Timestamp) -> Vec<u8> {
+/// Returns the first key under a prefix from [`due_prefixes`] whose due time is `time` or later.
+fn first_key_at(prefix: &[u8], time: Timestamp) -> Vec<u8> {
     [prefix, &time.as_millis().to_be_bytes()].concat()
 }
 
-/// The first key that is not due yet.
-fn first_after(prefix: &[u8], now: Timestamp) -> Vec<u8> {
-    first_at(prefix, Timestamp::from_millis(now.as_millis().saturating_add(1)))
+/// Returns the first key under a prefix of the due index that is not yet due at `now`.
+fn first_key_after(prefix: &[u8], now: Timestamp) -> Vec<u8> {
+    first_key_at(prefix, Timestamp::from_millis(now.as_millis().saturating_add(1)))
 }
