@@ -306,7 +306,8 @@ fn with_queue_state(
             explanation.since = time.map_or(due, |time| now - time);
             explanation.next = Some(now);
             explanation.setting = None;
-            explanation.advice = format!("none needed; actor restart {actor}, if it does not finish");
+            explanation.advice =
+                format!("none needed: delivery is in progress; if it hangs, run actor restart {actor}");
         }
         QueueState::Running {
             is_busy: true,
