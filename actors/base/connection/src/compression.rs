@@ -1,6 +1,6 @@
 //! DEFLATE in both directions of a connection, above TLS (RFC 4978).
 //!
-//! It belongs to the I/O task, because its state must survive a crash of the session. Input is inflated only as the
+//! The compression state belongs to the I/O task, because it must survive a crash of the session. Input is inflated only as the
 //! session needs it, so the limits of the protocol also bound a decompression bomb.
 
 use std::{io, time::Duration};
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::stream::{READ_BUFFER, Stream};
 
-/// Higher levels take several times as long for a few per cent.
+/// The DEFLATE compression level. Higher levels take several times as long, and save only a few per cent more.
 const LEVEL: i32 = 2;
 /// A window of 32 KiB; negative for a stream without the header of zlib.
 const WINDOW_BITS: i32 = -15;
@@ -33,7 +33,7 @@ pub(crate) struct Compression {
 }
 
 impl Compression {
-    /// Begins with input that was read already.
+    /// `compressed` is input that has already been read from the socket, and is inflated first.
     pub(crate) fn new(compressed: Bytes) -> Self {
         Self {
             inflater: InflateState::new_boxed(DataFormat::Raw),
@@ -42,7 +42,8 @@ impl Compression {
         }
     }
 
-    /// As [`Stream::read`], and never more at once, however well the input is compressed. Can be cancelled.
+    /// Like [`Stream::read`], but inflates the input. One call returns at most one read buffer, however well the input is
+    /// compressed. Can be cancelled.
     pub(crate) async fn read(&mut self, stream: &mut Stream, unread: &Bytes) -> io::Result<Option<Bytes>> {
         loop {
             let (status, joined) = READ_BUFFER.with_borrow_mut(|buffer| {
@@ -57,7 +58,7 @@ impl Compression {
                 (Ok(_) | Err(MZError::Buf), None) if self.compressed.is_empty() => {}
                 _ => return Err(io::Error::other("the input is not a DEFLATE stream")),
             }
-            // An empty slice would keep its buffer.
+            // An empty `Bytes` slice would keep its whole buffer allocated.
             self.compressed = Bytes::new();
             let read = match self.deflater {
                 Some(_) => timeout(DEFLATER_IDLE, stream.read(&self.compressed)).await,

@@ -1,4 +1,4 @@
-//! The I/O task of a connection. It knows nothing of the protocol.
+//! The I/O task of a connection. The task knows nothing of the protocol.
 
 use std::{io, pin::pin, sync::Arc, time::Duration};
 
@@ -21,8 +21,8 @@ use crate::{
     trace::TraceWriter,
 };
 
-/// The longest time for one turn: that for which SMTP clients wait for the reply to a message (RFC 5321 §4.5.3.2.6).
-/// The store may be slow while it compacts. A crash of the session is noticed at once.
+/// The timeout for one turn of the session. It is as long as SMTP clients wait for the reply to a message (RFC 5321 §4.5.3.2.6),
+/// because the store may be slow while it compacts. A crash of the session is noticed at once.
 const TURN_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// How often it is checked during a long turn whether the client is still connected.
@@ -34,10 +34,10 @@ const CLOSE_LIMIT: Duration = Duration::from_secs(5);
 /// The connection is closed when the session has crashed this often on the same input.
 const MAX_CRASHES: usize = 2;
 
-/// How often a session is asked for a turn, including those for which it was not running.
+/// The most attempts to get one turn from a session, including attempts while the session was not running.
 const MAX_ATTEMPTS: usize = 4;
 
-/// If more output waits, in bytes, it is sent before the next turn.
+/// Pending output above this many bytes is sent before the next turn.
 const OUTPUT_HIGH_WATER: usize = 64 << 10;
 
 pub(crate) struct IoTask {
@@ -49,7 +49,7 @@ pub(crate) struct IoTask {
     unread: Bytes,
     /// Whether the client has sent anything. Only its first input can be a PROXY header.
     has_received: bool,
-    /// Nothing was sent since the last input.
+    /// Whether nothing has been sent to the client since its last input.
     is_unanswered: bool,
     /// Output that was not sent yet.
     output: Vec<u8>,
@@ -74,9 +74,9 @@ enum Step {
     End,
 }
 
-/// What became of a request for a turn. The turn itself is in the [`ConnectionState`].
+/// The outcome of asking the session for a turn. The turn itself is in the [`ConnectionState`].
 enum Asked {
-    /// The session may have seen the input. If it has left no turn, it has crashed.
+    /// The session may have seen the input. If no finished turn is in the [`ConnectionState`], the session has crashed.
     Reached,
     /// The session is being restarted, or it is parked, which the next attempt reports at once.
     NotRunning,
@@ -190,7 +190,8 @@ impl IoTask {
         Ok(Step::Turn(input))
     }
 
-    /// Closes the connection if the client begins with a PROXY header: a trusted proxy's was removed before.
+    /// Chooses the step after input has arrived. Closes the connection if the first input is a PROXY header: the header of a
+    /// trusted proxy has been removed before this point.
     fn received(&mut self) -> Step {
         self.is_unanswered = true;
         let is_first = !self.has_received;
@@ -205,7 +206,7 @@ impl IoTask {
         Step::End
     }
 
-    /// Asks the session for one turn, again if it has crashed.
+    /// Asks the session for one turn, and retries if the session has crashed.
     async fn turn(&mut self, input: Input) -> io::Result<Step> {
         let expected = self.trace.as_ref().map(|_| self.state.expects());
         let began = Instant::now();
@@ -216,7 +217,7 @@ impl IoTask {
 
             // A session may crash after it has finished the turn, but before it has answered.
             if let Some(mut turn) = self.state.take_turn() {
-                // The time of the client starts when the reply is sent.
+                // The client's timeout starts only when the reply is sent, so the time spent in the turn is added.
                 turn.deadline += began.elapsed();
                 if let Some((trace, expected)) = self.trace.as_mut().zip(expected) {
                     let consumed = self.unread.get(..turn.consumed).unwrap_or_default();
@@ -270,7 +271,7 @@ impl IoTask {
     async fn apply_turn(&mut self, turn: Turn, had_input: bool) -> io::Result<Step> {
         self.unread.advance(turn.consumed.min(self.unread.len()));
         if self.unread.is_empty() {
-            // An empty slice would keep its buffer while the connection is idle.
+            // An empty `Bytes` slice would keep its whole buffer allocated while the connection is idle.
             self.unread = Bytes::new();
         }
 
@@ -283,7 +284,7 @@ impl IoTask {
         self.deadline.set(turn.deadline);
 
         match turn.next {
-            // Otherwise a session that consumes nothing would be asked forever.
+            // Read more first: a session that consumes nothing would otherwise be given the same input forever.
             Next::Read if had_input && turn.consumed == 0 => Ok(Step::ReadMore),
             Next::Read => Ok(Step::Read),
             Next::Continue => Ok(Step::Continue),
@@ -345,7 +346,7 @@ impl IoTask {
         }
 
         self.is_unanswered = false;
-        // Taken, so that an idle connection keeps no buffer.
+        // The output buffer is moved out, so that an idle connection keeps no buffer.
         let mut output = std::mem::take(&mut self.output);
         if let Some(compression) = &mut self.compression {
             output = compression.deflate(&output)?;
@@ -365,7 +366,7 @@ impl IoTask {
                 input: Input::Gone,
                 reply,
             });
-            // If this fails, the next start of the server removes the incomplete message.
+            // If the call fails, the next start of the server removes the incomplete message.
             let _ = told.await;
         }
 

@@ -9,7 +9,7 @@ use telemetry::metric::{Counter, Gauge};
 
 use crate::{listener::refusal::RefusalReplies, trace::TracedProtocol};
 
-/// The mechanisms without TLS, where they are allowed.
+/// The SASL mechanisms that are offered without TLS, where unencrypted logins are allowed.
 const IN_CLEAR: [Mechanism; 5] = [
     Mechanism::ScramSha256,
     Mechanism::Plain,
@@ -20,19 +20,19 @@ const IN_CLEAR: [Mechanism; 5] = [
 
 /// What listeners and I/O tasks need to know about a protocol.
 pub struct ProtocolInfo {
-    /// The class of its session actors. It ends in `_session`, by which `who` finds them.
+    /// The actor class of the protocol's sessions. It ends in `_session`, by which the command `who` finds them.
     pub class: &'static str,
-    /// How traces hide its passwords.
+    /// Selects the rules by which traces hide passwords.
     pub traced: TracedProtocol,
     /// The last reply, if the session cannot be restarted; a complete line.
     pub session_lost: &'static [u8],
     /// The replies to refused clients.
     pub refusals: RefusalReplies,
-    /// Counts its connections.
+    /// The metric that counts opened connections.
     pub opened: &'static Counter,
     /// The number of open connections.
     pub open: &'static Gauge,
-    /// Whether sessions are idle for long, so that TCP must detect clients that are gone.
+    /// Whether to enable TCP keepalive, which detects vanished clients of protocols whose sessions are idle for long.
     pub keepalive: bool,
     /// Whether input without a reply is acknowledged at once. A client that writes a command in pieces otherwise waits 40 ms
     /// for the delayed ACK before it sends the next one (Nagle's algorithm).
@@ -42,11 +42,11 @@ pub struct ProtocolInfo {
 /// The settings of the sessions of a listener.
 #[derive(Clone)]
 pub struct SessionSettings<S> {
-    /// For clients on other hosts.
+    /// The settings for clients on other hosts.
     pub remote: Arc<S>,
     /// For clients on this host, which may be allowed to log in without TLS.
     pub loopback: Arc<S>,
-    /// The same two without SCRAM.
+    /// The `remote` and `loopback` settings without the SCRAM mechanisms.
     without_scram: [Arc<S>; 2],
 }
 

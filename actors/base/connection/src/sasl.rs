@@ -42,14 +42,14 @@ pub struct Logins {
     pub limits: Limits,
     /// Verifies access tokens.
     pub provider: Option<Arc<OpenIdProvider>>,
-    /// The time, for their expiry.
+    /// The clock for checking the expiry of access tokens.
     pub clock: Clock,
     /// Writes the access history of accounts.
     pub recorder: LoginRecorder,
 }
 
 impl Logins {
-    /// The name of an app password of an account, if this is one.
+    /// The name of the account's app password that matches `given`; `None` if there is no match.
     #[must_use]
     pub fn app_password(&self, account: AccountId, given: &AppPassword) -> Option<String> {
         let directory = self.directory.snapshot();
@@ -88,7 +88,8 @@ impl Logins {
         }
     }
 
-    /// Whether a connection must end, because the credential with which it has logged in no longer holds. This reads only memory.
+    /// Whether a connection must end, because the credential with which it has logged in is no longer valid. This reads only
+    /// memory.
     #[must_use]
     pub fn has_ended(&self, connection: &ConnectionState) -> bool {
         let held = connection.held_credential();
@@ -129,7 +130,7 @@ struct Dialogue {
     exchange: Exchange,
     /// The password whose verifier is used; `None` if it is a decoy, which no password matches.
     credential: Option<CredentialRef>,
-    /// The name whose verifier is used. A further login name has the address of its account in it.
+    /// The login name whose SCRAM verifier is used. An additional login name has been replaced by the address of its account.
     name: Option<LoginName>,
     /// The client was told that its token is refused, and only has to confirm that. RFC 7628 §3.2.3
     is_refused: bool,
@@ -165,7 +166,7 @@ impl Sasl {
     /// Answers a step of a log-in.
     pub async fn step(&mut self, request: LoginRequest) -> LoginStep {
         let started = Instant::now();
-        // Boxed, so that it does not enlarge the future of every turn.
+        // Boxed, so that the answer's future does not enlarge the future of every turn.
         let answer = Box::pin(self.answer(request)).await;
         self.count(answer, started)
     }
@@ -261,7 +262,8 @@ impl Sasl {
             ExchangeStep::Proven(name) => match (dialogue.credential, dialogue.name.unwrap_or(name)) {
                 (Some(credential), name) => {
                     let proven = Msg::Succeeded(self.attempt(name.clone()));
-                    // If the message is lost, the address does not become known to the account.
+                    // If this actor message is lost, the client's IP address is just not remembered as a known address of the
+                    // account.
                     let _ = self.logins.authenticator.cast(proven);
                     self.accept(credential, &name, mechanism, None)
                 }
@@ -277,14 +279,14 @@ impl Sasl {
         }
     }
 
-    /// Replaces a further login name by the address of its account. The error is the answer to the client.
+    /// Replaces an additional login name by the address of its account. The error is the answer to the client.
     async fn resolve(&self, name: LoginName, mechanism: &str) -> Result<LoginName, LoginStep> {
         let resolved = self.logins.directory.resolve_login_name(name.clone()).await;
         resolved.map_err(|error| self.defer(&name, mechanism, &error.message))
     }
 
     /// Like [`Self::resolve`], for the name that a client may give beside its token or certificate. The address in the token or
-    /// certificate is never read as a further login name: an administrator could then claim other people's logins.
+    /// certificate is never read as an additional login name: an administrator could then claim other people's logins.
     async fn resolve_wanted(
         &self,
         wanted: Option<LoginName>,
@@ -357,7 +359,8 @@ impl Sasl {
         }
     }
 
-    /// The password of an account that has this verifier; `None` if it has just been changed.
+    /// A reference to the account's password, if `verifier` is still its SCRAM verifier; `None` if the password has just been
+    /// changed.
     fn password_of(&self, account: AccountId, verifier: &ScramVerifier) -> Option<CredentialRef> {
         let directory = self.logins.directory.snapshot();
         if directory.credentials(account)?.scram.as_ref() != Some(verifier) {
@@ -366,7 +369,7 @@ impl Sasl {
         directory.password_credential(account, None)
     }
 
-    /// OAUTHBEARER and XOAUTH2: the client is the account in its token.
+    /// Logs in with OAUTHBEARER or XOAUTH2, as the account that the access token names.
     async fn bearer(
         &mut self,
         mut dialogue: Box<Dialogue>,
@@ -397,7 +400,8 @@ impl Sasl {
                 }
                 let is_wanted = wanted.as_ref().is_none_or(|wanted| wanted.key() == name.key());
                 let directory = self.logins.directory.snapshot();
-                // A token that does not say when it was issued may be older than any break-in.
+                // A token without the claim `iat` counts as issued in 1970, because it may be older than any compromise of the
+                // account.
                 let issued = claims.get("iat").and_then(|seconds| seconds.as_u64());
                 let issued = issued.map_or(Timestamp::EPOCH, Timestamp::from_secs);
 
@@ -424,7 +428,7 @@ impl Sasl {
         LoginStep::Challenge(provider.refusal())
     }
 
-    /// EXTERNAL: the client is the account that it names, or the only one in its certificate.
+    /// Logs in with SASL EXTERNAL, as the account that the client names, or else as the only account in its TLS certificate.
     async fn certified(&self, wanted: Option<LoginName>, mechanism: &'static str) -> LoginStep {
         let mut accounts: Vec<(AccountId, LoginName)> = Vec::new();
         let client = self.connection.tls().and_then(|tls| tls.client.as_ref());
@@ -465,7 +469,7 @@ impl Sasl {
         }
     }
 
-    /// From now on the connection ends with this credential.
+    /// Ties the connection to the credential, so that the connection is closed when the credential is revoked.
     fn hold(&self, credential: CredentialRef) {
         let holder = Arc::<ConnectionState>::downgrade(&self.connection);
         let held = self.logins.directory.hold(credential, self.protocol, holder);
@@ -483,7 +487,7 @@ impl Sasl {
             return self.defer(name, mechanism, "the credential is of no account");
         };
 
-        // ManageSieve can log in again, and a restarted session repeats its turn.
+        // Release an earlier login first: ManageSieve can log in again, and a restarted session repeats its turn.
         self.connection.set_login(None);
         // Without a tenant the account was just deleted, which ends the session.
         if let Some(tenant) = self.logins.directory.snapshot().tenant(account) {

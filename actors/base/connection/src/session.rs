@@ -1,7 +1,7 @@
 //! The session actor of a connection. It runs the turns of a [`Session`], and stores a checkpoint after each.
 //!
-//! Supervised by `/listeners/<name>/connections`; it ends with the I/O task of its connection. If it dies, that task keeps
-//! the connection and repeats the input of the unfinished turn.
+//! Supervised by `/listeners/<name>/connections`; the actor ends with the I/O task of its connection. If the actor dies, the I/O
+//! task keeps the connection and repeats the input of the unfinished turn.
 
 use std::{marker::PhantomData, net::SocketAddr, sync::Arc};
 
@@ -42,7 +42,7 @@ pub trait Session: Send + 'static {
     fn inspect(&self) -> Inspection;
 }
 
-/// What a session can ask of its actor during a turn, such as the current settings.
+/// The actor context that a session can use during a turn, for example to read the current settings.
 pub type SessionContext = Context<TurnRequest>;
 
 /// The actor that runs the turns of one [`Session`].
@@ -137,7 +137,7 @@ pub struct ConnectionStarter<S: Session> {
 }
 
 impl<S: Session> ConnectionStarter<S> {
-    /// The function for the acceptor.
+    /// Turns the starter into the callback that the acceptor calls for each new connection.
     #[must_use]
     pub fn into_connect(self) -> Connect {
         Arc::new(move |stream, peer, permit| self.start(stream, peer, permit))
@@ -154,7 +154,7 @@ impl<S: Session> ConnectionStarter<S> {
         let id = self.ids.id();
         let state = Arc::new(ConnectionState::new(id, peer));
 
-        // Called again at each restart of the actor.
+        // The closure that makes the actor's arguments is called again at each restart of the actor.
         let parts = Arc::clone(&self.parts);
         let connection = Arc::clone(&state);
         let make_args = move |_: &Settings| State {
@@ -175,7 +175,7 @@ impl<S: Session> ConnectionStarter<S> {
             }
         };
 
-        // If this fails because the supervisor is shutting down, the socket is closed.
+        // If starting fails because the supervisor is shutting down, the socket is closed.
         drop(reservation.start_with(id.to_string(), make_args, io_task));
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! What the session actor and the I/O task of a connection share.
 //!
-//! The session stores the result of each turn here as a whole. The I/O task takes from it what to do, and a restarted
-//! session begins with its checkpoint. So wherever the session crashes, both agree on whether a turn has happened.
+//! The session stores the result of each turn here as a whole. The I/O task takes its next step from the result, and a restarted
+//! session begins with the result's checkpoint. So wherever the session crashes, both agree on whether a turn has happened.
 
 use std::{
     any::Any,
@@ -36,11 +36,11 @@ pub struct ConnectionState {
     /// The end of the validity of the client's certificate, if it has one.
     pub(crate) certificate_expires: OnceLock<Timestamp>,
     turns: Mutex<Turns>,
-    /// Here, because a login outlasts a crash of the session.
+    /// Counts the connection against its account's limit. It is kept here because a login outlasts a crash of the session.
     login: Mutex<Option<AccountPermit>>,
     credential: Mutex<Option<HeldCredential>>,
     is_draining: AtomicBool,
-    /// How often the connection was told that its node is cut off.
+    /// How often the connection has been told to close because its cluster node is cut off. The second time, it hangs up at once.
     close_calls: AtomicU32,
     drain: Notify,
     wake: Notify,
@@ -118,7 +118,7 @@ impl ConnectionState {
         };
     }
 
-    /// For a session that starts: whether the one before has crashed in a turn, whose input will be repeated.
+    /// Whether the previous session actor crashed during a turn. A restarted session then gets the input of that turn again.
     #[must_use]
     pub fn is_interrupted(&self) -> bool {
         self.turns().is_in_turn
@@ -130,13 +130,13 @@ impl ConnectionState {
         self.drain.notify_one();
     }
 
-    /// Whether the connection is to end.
+    /// Whether the connection has been asked to close once no command is in progress.
     #[must_use]
     pub fn is_draining(&self) -> bool {
         self.is_draining.load(Ordering::Acquire)
     }
 
-    /// Whether the connection is to end at once, whatever the session does.
+    /// Whether the connection must close at once, even in the middle of a command.
     pub(crate) fn must_hang_up(&self) -> bool {
         self.close_calls.load(Ordering::Acquire) > 1
     }
@@ -149,12 +149,12 @@ impl ConnectionState {
         self.drain.notified().await;
     }
 
-    /// Takes the last turn, once.
+    /// Takes the last finished turn; `None` if it has been taken already.
     pub(crate) fn take_turn(&self) -> Option<Turn> {
         self.turns().finished.take()
     }
 
-    /// Sets for which account the connection counts.
+    /// Sets the permit that counts this connection against the limit of an account. `None` releases the permit.
     pub(crate) fn set_login(&self, permit: Option<AccountPermit>) {
         *self.login.lock() = permit;
     }
@@ -167,7 +167,7 @@ impl ConnectionState {
             .map(|held| held.credential().clone())
     }
 
-    /// What the credential of the login may do within its account. Before a login that is nothing.
+    /// What the credential of the login may do within its account. Before a login, nothing is allowed.
     #[must_use]
     pub fn access(&self) -> Access {
         let held = self.held_credential();
@@ -204,8 +204,8 @@ impl ConnectionState {
     }
 }
 
-/// Gives the session [`Input::Wake`](crate::Input::Wake) as soon as the I/O task waits for the client. Calls until then count
-/// as one.
+/// Gives the session [`Input::Wake`](crate::Input::Wake) as soon as the I/O task waits for the client. Several wake-ups before that
+/// are merged into one.
 impl Wake for ConnectionState {
     fn wake(self: Arc<Self>) {
         self.wake.notify_one();
@@ -217,7 +217,8 @@ impl Holder for ConnectionState {
         self.wake.notify_one();
     }
 
-    /// A session ends in order only between commands, and a client can make one command last. The second call does not wait.
+    /// The first call closes the connection between two commands. A client can drag a command out, so the second call hangs up at
+    /// once.
     fn close(&self) {
         self.close_calls.fetch_add(1, Ordering::AcqRel);
         self.drain();

@@ -28,7 +28,7 @@ thread_local! {
     pub(crate) static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_SIZE]);
 }
 
-/// A connection without traffic is probed after this time, and then at this interval.
+/// TCP keepalive: the idle time before the first probe, and the interval between probes.
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(Duration::from_secs(150))
     .with_interval(Duration::from_secs(15));
@@ -42,7 +42,7 @@ const UNACKNOWLEDGED_LIMIT: Duration = Duration::from_secs(240);
 /// When the options of the socket cannot be set.
 pub fn keep_alive(socket: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(socket);
-    // Its other end is on this machine, as with the clients of an edge and of sendmail.
+    // Unix sockets need no keepalive. They carry the clients of an edge and of sendmail, and their other end is on this machine.
     if socket.local_addr()?.is_unix() {
         return Ok(());
     }
@@ -55,7 +55,7 @@ pub fn keep_alive(socket: &TcpStream) -> io::Result<()> {
 pub(crate) enum Stream {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
-    /// After a failed handshake.
+    /// No socket is left, because the TLS handshake has failed.
     Closed,
 }
 
@@ -89,7 +89,7 @@ impl Stream {
         }
     }
 
-    /// Sends a delayed ACK now. If that fails, it is sent later.
+    /// Makes the kernel send a delayed ACK now (TCP_QUICKACK). If that fails, the ACK is just sent later.
     pub(crate) fn acknowledge(&self) {
         #[cfg(target_os = "linux")]
         if let Some(socket) = self.socket() {

@@ -1,4 +1,5 @@
-//! TLS of listeners: certificates, and the configuration that a listener makes of them. The program reads the files.
+//! TLS of listeners: certificates, and the configuration that a listener makes of them. The main program reads the certificate
+//! files.
 //!
 //! All cryptography is that of aws-lc.
 
@@ -87,7 +88,7 @@ impl Security {
 /// Reads certificates of authorities in PEM.
 ///
 /// # Errors
-/// [`TlsError`] if there is none, or one is malformed.
+/// Fails with [`TlsError`] if the input has no certificate, or a malformed one.
 pub fn roots(pem: &[u8]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&config::text::regular_pem(pem)) {
@@ -101,7 +102,8 @@ pub fn roots(pem: &[u8]) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// Given explicitly everywhere: the default of the process would panic if a dependency enabled a second provider.
+/// The cryptography provider for rustls. It is passed explicitly everywhere, because the process-wide default would panic if a
+/// dependency enabled a second provider.
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }

@@ -26,11 +26,11 @@ use tokio::sync::mpsc;
 
 use crate::ExpectedInput;
 
-/// Traces that may run at the same time.
+/// The most traces that may run at the same time.
 pub const MAX_TRACES: usize = 8;
-/// Lines that may wait for the reader of a trace.
+/// The most lines that are buffered for the reader of a trace. Further lines are dropped.
 const MAX_WAITING: usize = 1024;
-/// Lines of one reply that are shown.
+/// The most lines that a trace shows of one reply.
 const MAX_REPLY_LINES: usize = 40;
 
 /// The protocols, as far as hiding passwords is concerned.
@@ -49,11 +49,11 @@ pub enum TracedProtocol {
 /// A line of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceLine {
-    /// The connection.
+    /// The id of the traced connection.
     pub connection: ConnectionId,
     /// The address of the client.
     pub peer: SocketAddr,
-    /// The time.
+    /// When the line was traced.
     pub at: Timestamp,
     /// `C:` for the client, `S:` for the server, `--` for events of the connection.
     pub by: &'static str,
@@ -90,7 +90,7 @@ pub struct TraceReader {
     lines: mpsc::Receiver<TraceLine>,
 }
 
-/// [`MAX_TRACES`] is reached.
+/// The error when [`MAX_TRACES`] traces are already running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{MAX_TRACES} traces are running already")]
 pub struct TooManyTraces;
@@ -99,7 +99,7 @@ impl SessionTraces {
     /// Traces new connections from these networks.
     ///
     /// # Errors
-    /// [`TooManyTraces`].
+    /// Fails with [`TooManyTraces`] if [`MAX_TRACES`] traces are already running.
     pub fn add(
         &self,
         protocol: TracedProtocol,
@@ -192,7 +192,7 @@ pub(crate) struct TraceWriter {
 }
 
 impl TraceWriter {
-    /// Input that the session has consumed.
+    /// Traces input that the session has consumed.
     pub(crate) fn received(&mut self, expected: ExpectedInput, input: &[u8]) {
         if input.is_empty() {
             return;
@@ -209,14 +209,14 @@ impl TraceWriter {
         }
     }
 
-    /// Output of the session. `is_continued`: it belongs to an earlier reply, which in POP3 is a message.
+    /// Traces output of the session. `is_continued` means that the output continues an earlier reply, which in POP3 is a message.
     pub(crate) fn sent(&mut self, output: &[u8], is_continued: bool) {
         if output.is_empty() {
             return;
         }
         let shown = match self.protocol {
             TracedProtocol::Smtp => MAX_REPLY_LINES,
-            // A literal is a script.
+            // In ManageSieve, a reply that begins with a literal is a Sieve script. Show only its first line.
             TracedProtocol::ManageSieve if output.starts_with(b"{") => 1,
             TracedProtocol::ManageSieve if mask::is_one_string(output) => {
                 return self.write(SERVER, mask::MASKED.to_owned());
@@ -242,7 +242,7 @@ impl TraceWriter {
         self.write(SERVER, mask::omitted(rest.len() as u64));
     }
 
-    /// An event of the connection.
+    /// Writes an event of the connection to the traces.
     pub(crate) fn note(&mut self, text: &str) {
         self.write(EVENT, text.to_owned());
     }

@@ -11,7 +11,7 @@ use supervision::Reply;
 pub enum Input {
     /// The connection is open: send the greeting.
     Start,
-    /// All input that was not consumed yet.
+    /// All input from the client that the session has not consumed yet.
     Bytes(Bytes),
     /// The last output was sent, and the session has more.
     Continue,
@@ -35,7 +35,7 @@ pub struct TurnRequest {
     pub(crate) reply: Reply<()>,
 }
 
-/// The result of an [`Input`].
+/// A session's response to one [`Input`]: what it has consumed, what to send, and what to do next.
 #[derive(Debug)]
 pub struct Turn {
     /// How many bytes of the input were consumed.
@@ -82,7 +82,7 @@ pub trait Checkpoint: Any + Send {
     /// data.
     fn is_ready(&self, input: &[u8]) -> bool;
 
-    /// What the next input is.
+    /// The kind of input that the session expects next.
     fn expects(&self) -> ExpectedInput;
 
     /// Whether the session needs [`Input::Gone`] if the client disconnects now.
@@ -91,7 +91,7 @@ pub trait Checkpoint: Any + Send {
     }
 }
 
-/// What the next input of a session is.
+/// The kind of input that a session expects next. Traces use it to hide credentials and message data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpectedInput {
     /// A command.

@@ -1,6 +1,7 @@
 //! The HTTP APIs of those providers for which `hosted` has no client, through `dns-update`.
 //!
-//! The library has no ids of records, and takes a deletion that matches nothing for a success. The guard notices such a deletion.
+//! The library has no ids of records, and takes a deletion that matches nothing for a success. The module `guard` notices such a
+//! deletion.
 
 use std::time::Duration;
 
@@ -25,12 +26,12 @@ pub(crate) const WITHOUT_TLSA: [Kind; 5] = [
     Kind::Vultr,
 ];
 
-/// For one request.
+/// The timeout for one API request.
 const TIME: Option<Duration> = Some(Duration::from_secs(30));
 
-/// Credentials with several parts are the words of one secret.
+/// Makes the library's client for a provider. If the provider needs several credentials, they are the words of `secret`.
 pub(crate) fn client(settings: &DnsProviderConfig, secret: &str) -> Result<DnsUpdater, Problem> {
-    // The library would panic.
+    // Without any CA certificates on the system, `dns-update` would panic.
     if rustls_native_certs::load_native_certs().certs.is_empty() {
         return Err(Problem::failed(
             "the system has no root certificates: install ca-certificates, or mount them in /etc/ssl/certs",
@@ -85,7 +86,7 @@ impl Provider for DnsUpdater {
                 .map(|value| record(kind, value))
                 .collect::<Result<Vec<_>, _>>()?;
 
-            // A name can have only one alias.
+            // A name can have only one CNAME record, so the whole set is replaced.
             if kind == DnsRecordType::CNAME {
                 return Ok(self.set_rrset(set.name, kind, set.ttl, new, zone).await?);
             }
@@ -94,7 +95,7 @@ impl Provider for DnsUpdater {
                 self.add_to_rrset(set.name, kind, set.ttl, new, zone).await?;
             }
             if !edit.delete.is_empty() {
-                // In the provider's own spelling.
+                // List the records first, so that they are deleted in the provider's own spelling.
                 let mut old = self.list_rrset(set.name, kind, zone).await?;
                 old.retain(|record| edit.deletes(&from_api(set.kind, &record.to_string())));
                 self.remove_from_rrset(set.name, kind, old, zone).await?;

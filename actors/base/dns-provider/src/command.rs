@@ -10,7 +10,7 @@ use crate::{
     spelling::from_api,
 };
 
-/// In bytes: as much as a DNS message holds.
+/// The most output that is read from the program, in bytes: the size of the largest DNS message.
 const MAX_OUTPUT: u64 = 64 << 10;
 
 pub(crate) struct Program(pub(crate) PathBuf);
@@ -41,7 +41,7 @@ impl Provider for Program {
 
     fn change<'a>(&'a mut self, set: &'a RecordSet<'a>, edit: &'a Edit) -> Answer<'a, ()> {
         Box::pin(async move {
-            // Only an alias is deleted and added in one call, and a name can have only one.
+            // Delete first. Only a CNAME is deleted and added in the same edit, and a name can have only one CNAME.
             for record in &edit.delete {
                 self.run("delete", set, Some(&record.value)).await?;
             }

@@ -1,6 +1,6 @@
 //! Finds out what a failed change has left in DNS.
 //!
-//! An API whose reads are behind shows no change although the change was made, so there seems to be nothing to take back. Only the name
+//! An API with stale reads shows no change although the change was made, so there seems to be nothing to roll back. Only the name
 //! servers can tell, and the operator is told the name servers' answer.
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::{
     write,
 };
 
-/// How often a change that the name servers still have is taken back again.
+/// The most attempts to roll back a failed change that the name servers still serve.
 const ATTEMPTS: usize = 12;
 const PAUSE: Duration = Duration::from_secs(5);
 
@@ -90,8 +90,8 @@ impl Remains {
 }
 
 impl DnsProviders<'_> {
-    /// Takes back what the name servers have of a failed edit, as soon as the API shows the edit. Adds the last answer of
-    /// the name servers to the problem.
+    /// Rolls back the parts of a failed edit that the name servers serve, as soon as the API shows the edit. Adds the last answer
+    /// of the name servers to the problem.
     pub(crate) async fn review_failure(
         &mut self,
         set: &RecordSet<'_>,

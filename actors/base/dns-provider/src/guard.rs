@@ -17,7 +17,7 @@ use crate::{
     write::by_hand,
 };
 
-/// How long the name servers may take to drop a deleted record. Hosted providers name about a minute.
+/// How long the name servers may take to drop a deleted record. Hosted providers document about a minute.
 const PATIENCE: Duration = Duration::from_secs(60);
 const POLL_PAUSE: Duration = Duration::from_secs(1);
 
@@ -32,7 +32,7 @@ pub struct Comparison {
     pub is_proxied: bool,
 }
 
-/// What the name servers make of a change.
+/// How far the name servers reflect a change.
 pub(crate) enum Effect {
     /// All name servers that could be asked have the result of the change.
     Shown,

@@ -16,10 +16,11 @@ use operation_schema::{Problem, ProblemKind};
 
 use crate::provider::{Edit, Listed, Provider, RecordSet, wrong_form};
 
-/// The most pages that are read of one list. More pages would mean an API that goes round in circles.
+/// The most pages that are read of one list. More pages would mean that the API's pagination loops.
 const MAX_PAGES: u32 = 200;
 
-/// Our own client for a kind of provider, or `None` if we have none. Credentials with several parts are the words of one secret.
+/// Our own client for a kind of provider, or `None` if we have none. If the provider needs several credentials, they are the words
+/// of `secret`.
 pub(crate) fn client(kind: Option<Kind>, secret: &str) -> Result<Option<Box<dyn Provider>>, Problem> {
     let Some(kind) = kind else { return Ok(None) };
     let words = Vec::from_iter(secret.split_whitespace());
@@ -89,7 +90,8 @@ async fn change_singly(api: &impl SingleRecords, set: &RecordSet<'_>, edit: &Edi
         };
 
         match api.update(set, old, value).await {
-            // A token may be allowed to create and delete only. A name can have only one alias.
+            // A token may be allowed to create and delete, but not to update. The old CNAME is deleted first, because a name can
+            // have only one.
             Err(problem) if matches!(problem.kind, ProblemKind::NotAllowed) && set.kind == "CNAME" => {
                 api.delete(set, old).await?;
                 api.create(set, value, ttl).await?;

@@ -1,10 +1,10 @@
 //! Reads and changes the records of a zone at its provider. It has no actors, and does not decide what is published.
 //!
-//! Names have no dot at their end. A value is written as in a zone file, but a text is one string without quotes.
+//! Names have no dot at their end. A value is written as in a zone file, but a TXT value is one string without quotes.
 //!
-//! Each change passes the `guard`, which compares the provider with the `name_servers`, and is made by `write`, which takes back
-//! what fails. `failure` finds out what is left of a failed change.
-//! The kinds of provider are in `hosted`, `rfc2136`, `command` and `api`.
+//! Each change passes the `guard`, which compares the provider with the `name_servers`, and is made by `write`, which rolls back
+//! what fails. `failure` finds out what is left of a failed change. The kinds of provider are in `hosted`, `rfc2136`, `command` and
+//! `api`.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -49,12 +49,12 @@ pub struct DnsProviders<'c> {
     name_servers: NameServers<'c>,
     /// Name and type of each change that the name servers have not shown.
     late: Vec<String>,
-    /// Name servers that have taken too long once are not waited for again.
+    /// Whether a wait for the name servers has timed out. They are then not waited for again.
     has_waited_in_vain: bool,
 }
 
 impl<'c> DnsProviders<'c> {
-    /// Each reads its secret when it is used first.
+    /// Makes no request yet. Each provider's secret is read at that provider's first use.
     #[must_use]
     pub fn new(config: &'c Config) -> Self {
         Self {
@@ -114,7 +114,7 @@ impl<'c> DnsProviders<'c> {
         Ok(())
     }
 
-    /// Adds and deletes records, one copy for each entry of `delete`. A change that fails is taken back.
+    /// Adds and deletes records, one copy for each entry of `delete`. A change that fails is rolled back.
     ///
     /// # Errors
     /// `Unavailable` if the provider has refused a mere addition, so that other changes can go on, and `TooMany` if the provider
@@ -158,7 +158,8 @@ impl<'c> DnsProviders<'c> {
         if edit.is_empty() {
             return Ok(());
         }
-        // The name servers may still have the challenge of a moment ago, and Cloudflare hides the challenges of its own certificates.
+        // ACME challenges skip the guard: the name servers may still serve the previous challenge, and Cloudflare hides the
+        // challenges of its own certificates.
         if write::is_challenge(set) {
             return write::apply(self.provider(set.name)?, set, edit).await;
         }
@@ -184,7 +185,8 @@ impl<'c> DnsProviders<'c> {
         Ok(())
     }
 
-    /// Reads a zone or a set only once, because providers limit the requests of a day.
+    /// The records with a name and a type. A zone or a set is read once and then cached, because providers limit the requests of a
+    /// day.
     async fn records(&mut self, name: &str, kind: &str) -> Result<Vec<Listed>, Problem> {
         let set = record_set(self.config, name, kind)?;
         let zone = set.zone.as_str();

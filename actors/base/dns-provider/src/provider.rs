@@ -13,9 +13,9 @@ use crate::{api, command, hosted, rfc2136, tsig_key};
 
 /// The time limit for one call of a provider, including the pauses that the provider asks for.
 const TIME_LIMIT: Duration = Duration::from_secs(150);
-/// Characters of a provider's error that are passed on.
+/// The most characters of a provider's error message that are passed on.
 const MAX_ERROR: usize = 400;
-/// Shorter words of a secret are keywords, such as `key`.
+/// The shortest word of a secret that is redacted from errors. Shorter words are keywords, such as `key`.
 const MIN_SECRET: usize = 8;
 
 /// The records with one name and type.
@@ -63,7 +63,7 @@ pub(crate) struct Listed {
     pub(crate) name: String,
     /// The type under which name servers answer with this record.
     pub(crate) kind: String,
-    /// The value in our one spelling, for comparisons.
+    /// The value in our canonical form, for comparisons.
     pub(crate) value: String,
     /// The value in the provider's spelling, which goes back to the provider unchanged.
     pub(crate) spelling: String,
@@ -75,7 +75,7 @@ pub(crate) struct Listed {
     pub(crate) serving: Serving,
 }
 
-/// What the name servers make of a record.
+/// How the name servers answer queries for a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Serving {
     /// The name servers answer with the record's value.
@@ -88,7 +88,7 @@ pub(crate) enum Serving {
     Computed(&'static str),
 }
 
-/// A change of one set.
+/// A change to one record set.
 #[derive(Debug, Default)]
 pub(crate) struct Edit {
     /// The records before the change, in the order of the provider.
@@ -99,7 +99,7 @@ pub(crate) struct Edit {
 }
 
 impl Edit {
-    /// Each entry of `delete` stands for one copy of a record. What is already as wanted is left out.
+    /// Each entry of `delete` stands for one copy of a record. Additions and deletions that would change nothing are left out.
     pub(crate) fn new(present: &[Listed], add: &[String], delete: &[String]) -> Self {
         let mut edit = Self {
             present: present.to_vec(),
@@ -152,7 +152,7 @@ pub(crate) trait Provider: Send + Sync {
 
     fn change<'a>(&'a mut self, set: &'a RecordSet<'a>, edit: &'a Edit) -> Answer<'a, ()>;
 
-    /// Whether the provider replaces a record in one step. If not, only the edit of an alias both adds and deletes.
+    /// Whether the provider replaces a record in one step. If not, only an edit of a CNAME both adds and deletes.
     fn can_replace(&self) -> bool {
         true
     }
@@ -206,7 +206,7 @@ pub(crate) async fn limited<T>(work: Answer<'_, T>, verb: &str, set: &RecordSet<
         Err(_) => Problem::failed("the provider takes too long"),
     };
 
-    // Some providers repeat the request.
+    // Some providers echo the request in their error, so the secret is redacted.
     let mut error = problem.message.replace(char::is_control, " ");
     if let Some(secret) = set
         .settings

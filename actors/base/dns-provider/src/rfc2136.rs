@@ -49,7 +49,7 @@ impl Provider for NameServer {
             let mut update = empty_update(set)?;
             for mut record in self.query(set).await? {
                 if edit.deletes(&from_dns(set.kind, &record.data)) {
-                    // RFC 2136 §2.5.4
+                    // The class NONE with TTL 0 deletes this one record. RFC 2136 §2.5.4
                     record.dns_class = DNSClass::NONE;
                     record.ttl = 0;
                     update.add_update(record);
@@ -90,7 +90,8 @@ impl NameServer {
         Ok(answer.answers)
     }
 
-    /// A wildcard answers queries, but meets no prerequisite of an update. RFC 2136 §1.1.3, §2.4.1
+    /// Whether the answers for a set come from a wildcard. A wildcard answers queries, but meets no prerequisite of an update. RFC
+    /// 2136 §1.1.3, §2.4.1
     async fn is_of_wildcard(&self, set: &RecordSet<'_>) -> Result<bool, Problem> {
         let mut exists = Record::update0(absolute(set.name)?, 0, set.kind.parse()?);
         exists.dns_class = DNSClass::ANY;
@@ -101,7 +102,7 @@ impl NameServer {
         Ok(answer.response_code == ResponseCode::NXRRSet)
     }
 
-    /// Returns only an answer with a valid signature, and with no other error than the expected one.
+    /// Sends a signed request. Fails unless the answer has a valid signature, and has no error code other than `expected`.
     async fn ask(&self, mut request: Message, expected: ResponseCode) -> Result<Message, Problem> {
         let server = &self.address;
         request.metadata.recursion_desired = false;
@@ -130,7 +131,7 @@ impl NameServer {
         Ok(answer)
     }
 
-    /// RFC 1035 §4.2.2
+    /// Sends a DNS message over TCP with its length prefix, and reads the answer. RFC 1035 §4.2.2
     async fn exchange(&self, request: &[u8]) -> Result<Vec<u8>, Problem> {
         let mut stream = TcpStream::connect(self.address.to_string()).await?;
         let length = u16::try_from(request.len())?.to_be_bytes();

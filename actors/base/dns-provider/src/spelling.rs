@@ -1,11 +1,11 @@
-//! Turns the many spellings of a value into one, so that values are compared by their meaning, and back.
+//! Converts record values between the providers' formats and one canonical form, so that values are compared by their meaning.
 
 use std::net::IpAddr;
 
 use hickory_resolver::proto::rr::{Name, RData};
 use operation_schema::Problem;
 
-/// Bytes of one string in a TXT record. RFC 1035 §3.3
+/// The most bytes of one string in a TXT record. RFC 1035 §3.3
 pub(crate) const MAX_STRING: usize = 255;
 
 /// How the three digits after a backslash are read.
@@ -17,7 +17,8 @@ pub(crate) enum Escapes {
     Octal = 8,
 }
 
-/// Our spelling of a value from an API whose host names are complete with or without a final dot, and whose texts may have quotes.
+/// The canonical form of a value from an API whose host names are complete with or without a final dot, and whose texts may have
+/// quotes.
 pub(crate) fn from_api(kind: &str, spelling: &str) -> String {
     if kind == "TXT" {
         return unquoted(spelling, Escapes::Decimal);
@@ -38,7 +39,7 @@ pub(crate) fn from_api(kind: &str, spelling: &str) -> String {
     }
 }
 
-/// Our spelling of a value in the syntax of a zone file, where a host name without a final dot lies in the zone.
+/// The canonical form of a value in the syntax of a zone file, where a host name without a final dot lies in the zone.
 pub(crate) fn from_zone_file(kind: &str, spelling: &str, zone: &str) -> String {
     let spelling = spelling.trim();
     if !matches!(kind, "MX" | "SRV" | "CNAME") || spelling.ends_with('.') {
@@ -51,7 +52,7 @@ pub(crate) fn from_zone_file(kind: &str, spelling: &str, zone: &str) -> String {
     }
 }
 
-/// Our spelling of a name server's answer. Names stay in Punycode, although hickory prints names in Unicode.
+/// The canonical form of a name server's answer. Names stay in Punycode, although hickory prints names in Unicode.
 pub(crate) fn from_dns(kind: &str, data: &RData) -> String {
     let text = match data {
         RData::TXT(text) => return String::from_utf8_lossy(&text.txt_data.concat()).into_owned(),
@@ -148,8 +149,9 @@ pub(crate) fn absolute(name: &str) -> Result<Name, Problem> {
     Ok(Name::from_ascii(format!("{name}."))?)
 }
 
-/// Whether two different texts are records of one standard, of which a name may have only one. Receivers then take the name to
-/// have none, or a faulty one. RFC 7208 §4.5, RFC 7489 §6.6.3, RFC 6376 §3.6.2.2, RFC 8461 §3.1, RFC 8460 §3
+/// Whether two different TXT values belong to the same standard, such as SPF, which allows only one record at a name. Receivers
+/// treat a name with both as having no record, or a faulty one. RFC 7208 §4.5, RFC 7489 §6.6.3, RFC 6376 §3.6.2.2, RFC 8461 §3.1,
+/// RFC 8460 §3
 #[must_use]
 pub fn are_rivals(text: &str, other: &str) -> bool {
     text != other && record_version(text).is_some_and(|own| Some(own) == record_version(other))

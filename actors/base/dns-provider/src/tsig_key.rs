@@ -6,7 +6,7 @@ use operation_schema::Problem;
 /// Seconds by which the clocks may differ. RFC 8945 §10
 const FUDGE: u16 = 300;
 
-/// No error contains a part of the text.
+/// Parses a TSIG key. Errors never quote the text, because it contains the secret.
 pub(crate) fn parse(text: &str) -> Result<TSigner, Problem> {
     let text = &config::text::replace_bare_cr(text);
     let Some([algorithm, name, secret]) = statement(text).or_else(|| one_word(text)) else {
@@ -33,7 +33,7 @@ pub(crate) fn parse(text: &str) -> Result<TSigner, Problem> {
     Ok(TSigner::new(secret, algorithm, name, FUDGE)?)
 }
 
-/// From the configuration of BIND or Knot.
+/// Reads algorithm, name and secret from a key statement in the configuration of BIND or Knot.
 fn statement(text: &str) -> Option<[&str; 3]> {
     let lines = text
         .lines()
@@ -53,7 +53,7 @@ fn after<'w>(words: &[&'w str], keyword: &str) -> Option<&'w str> {
     words.iter().copied().skip_while(|word| *word != keyword).nth(1)
 }
 
-/// As for `nsupdate -y`.
+/// Reads `algorithm:name:secret`, the format of `nsupdate -y`.
 fn one_word(text: &str) -> Option<[&str; 3]> {
     Vec::from_iter(text.trim().split(':')).try_into().ok()
 }

@@ -1,4 +1,4 @@
-//! Makes a change at a provider whole or not at all, as far as the provider's API can tell.
+//! Makes a change at a provider atomically, as far as the provider's API can tell.
 //!
 //! No answer of a provider is trusted: each step is read back. A provider that cannot replace a record in one step gets the new
 //! record first, and loses the old record only when the new record is listed. So a kill may leave both records, which the next
@@ -127,7 +127,7 @@ enum Stage {
 }
 
 async fn write(provider: &mut dyn Provider, set: &RecordSet<'_>, edit: &Edit) -> Result<(), Failure> {
-    // A name can have only one alias, so the new one cannot come first.
+    // A name can have only one CNAME, so the new one cannot be added before the old one is deleted.
     if provider.can_replace() || set.kind == "CNAME" || edit.add.is_empty() || edit.delete.is_empty() {
         step(provider, set, edit).await?;
         return Ok(());
@@ -205,7 +205,8 @@ fn difference(set: &RecordSet<'_>, edit: &Edit, now: &[Listed]) -> Option<(Stage
     Some((Stage::OtherResult, format!("has lost \"{}\"", lost.value)))
 }
 
-/// The records of ACME's challenge dns-01 come and go within seconds, and do no harm to each other. RFC 8555 §8.4
+/// Whether the set holds ACME challenges. The records of ACME's challenge dns-01 come and go within seconds, and do no harm to each
+/// other. RFC 8555 §8.4
 pub(crate) fn is_challenge(set: &RecordSet<'_>) -> bool {
     set.name.starts_with("_acme-challenge.")
 }

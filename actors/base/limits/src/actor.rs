@@ -25,13 +25,13 @@ const SAVE_EVERY: Duration = Duration::from_secs(60);
 /// How far the clock of the node that has made a ban may be ahead.
 const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
 
-/// With this many bans no further ones are made automatically.
+/// Automatic banning stops when there are this many bans.
 const MAX_BANS: usize = 100_000;
 
 /// The name of the file with the counters in the data directory.
 pub const FILE: &str = "limits";
 
-/// Its messages.
+/// Messages to the [`LimitsActor`].
 pub enum Msg {
     /// A ban was committed or removed.
     BanChanged(Network, Option<Ban>),
@@ -39,24 +39,24 @@ pub enum Msg {
     ReadBans,
     /// Ban a network for this offence.
     Ban(Network, Offence),
-    /// Sent by its timer: save the counters and forget expired bans.
+    /// Sent by the actor's timer: save the counters and forget expired bans.
     Save,
 }
 
-/// What it needs to start.
+/// The arguments for starting the [`LimitsActor`].
 pub struct Args {
     /// Store, clock, ids and threads.
     pub node: Node,
-    /// The limits.
+    /// The rate limits and bans that the actor maintains.
     pub limits: Limits,
     /// The configuration.
     pub config: Arc<Config>,
 }
 
-/// The actor.
+/// The actor that bans offenders and saves the counters of rate limits.
 pub struct LimitsActor;
 
-/// Its state.
+/// The state of the [`LimitsActor`].
 pub struct State {
     args: Args,
     timer: Timer,
@@ -80,7 +80,7 @@ impl Actor for LimitsActor {
         let state = State {
             _sharing: sharing,
             timer: ctx.after(SAVE_EVERY, Msg::Save),
-            // Bans may change before this actor can receive messages.
+            // Read the bans again after the start, because they may change before this actor can receive messages.
             _read_again: ctx.after(Duration::ZERO, Msg::ReadBans),
             args,
         };
@@ -191,7 +191,7 @@ impl State {
         }
     }
 
-    /// If this fails, the client is banned after further offences.
+    /// Bans a network automatically. If the ban cannot be stored, further offences cause another attempt.
     async fn ban(&self, network: Network, offence: Offence) {
         let (limits, reason) = (&self.args.config.limits, offence.name());
         if !limits.ban {
@@ -210,7 +210,7 @@ impl State {
                 longest: limits.ban_longest,
             },
         });
-        // The store counts the term from the time of the proposal.
+        // The store counts the ban's duration from the time of the proposal.
         let node = &self.args.node;
         let proposal = Proposal::new(node.ids.id(), node.clock.steady(), command);
         match node.store.propose(proposal).await {

@@ -1,7 +1,7 @@
 //! The daily quota of audit entries and stored API responses.
 //!
-//! They do not count as storage, because their owner cannot delete them to make room for mail. Users do not count for their
-//! tenant, and a credential gets only half of its owner's quota, so that whoever uses it up can still be locked out.
+//! These records do not count as storage, because their owner cannot delete them to make room for mail. Users do not count for
+//! their tenant, and a credential gets only half of its owner's quota, so that whoever uses it up can still be locked out.
 
 use operation_schema::Problem;
 use runtime::admin::{AuditQuota, Caller, Reach};
@@ -41,7 +41,7 @@ impl Limits {
             (table, key, limit.div_ceil(2))
         });
 
-        // `sent` is the counter whose window is a day. No mail is counted under these keys.
+        // Audit bytes reuse the counter `sent`, because its window is a day. No mail is counted under these keys.
         let now = policy.times(self.shared.clock.tick());
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let counted = of_credential.into_iter().chain([of_owner]);

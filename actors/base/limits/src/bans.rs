@@ -25,7 +25,7 @@ pub(super) struct Bans {
 }
 
 impl Bans {
-    /// Whether an address is banned. `now` is called only if it matters.
+    /// Whether an address is banned. `now` is called only if the address has a ban with an end time.
     pub(super) fn contain(&self, peer: IpAddr, now: impl FnOnce() -> Timestamp) -> bool {
         let mut untils = self.prefixes.keys().filter_map(|prefix| {
             let network = Network::around(peer, *prefix)?;

@@ -1,5 +1,5 @@
-//! Limits of new connections: their rate, and how many an address or a network has open. Those of a listener and of the server
-//! are in the crate `connection`.
+//! Limits of new connections: their rate, and how many an address or a network has open. The connection limits of a listener and of
+//! the server are in the crate `connection`.
 
 use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
@@ -44,7 +44,7 @@ impl ListenerLimits {
     /// Counts a new connection, unless a limit is exceeded.
     ///
     /// # Errors
-    /// [`Exceeded`].
+    /// Fails with [`Exceeded`] if the address is banned, connects too often, or has too many open connections.
     pub fn admit(&self, peer: IpAddr) -> Result<AddressPermit, Exceeded> {
         let shared = &self.limits.shared;
         let policy = shared.policy.load();

@@ -22,13 +22,13 @@ use super::sliding_window::{SlidingWindow, WindowTime};
 /// An address, network or account.
 pub(super) type Key = [u8; 16];
 
-/// Entries of a set.
+/// The number of entries in each set of the set-associative table.
 const WAYS: usize = 8;
 
-/// The table has so many parts with a lock each.
+/// The number of shards of the table. Each has its own lock.
 const SHARDS: usize = 64;
 
-/// Keys of a table whose new counts wait to be sent to other nodes. Those of further keys count only here.
+/// The most keys of a table whose new counts wait to be sent to other nodes. Further keys are counted only on this node.
 const MAX_NEW: usize = 4096;
 
 /// The counters of one key.
@@ -40,7 +40,7 @@ pub(super) struct Counters {
     pub(super) recipients: SlidingWindow,
     /// Recipients on other servers.
     pub(super) sent: SlidingWindow,
-    /// In points.
+    /// Offences of the client, weighted in points towards a ban.
     pub(super) offences: SlidingWindow,
     /// Successful log-ins, at most one at a time.
     pub(super) logins: SlidingWindow,
@@ -58,7 +58,7 @@ pub(super) struct Times {
 
 type Set = [Counters; WAYS];
 
-/// The table.
+/// A set-associative cache of counters, with a fixed maximum size.
 pub(super) struct CounterTable {
     shards: Box<[Mutex<Shard>]>,
     hash: RandomState,
@@ -94,7 +94,7 @@ impl Counters {
             && self.logins.is_empty(now.logins)
     }
 
-    /// Its importance: offences, then log-ins, then traffic.
+    /// The rank of this entry for eviction: offences count most, then logins, then traffic. The lowest rank is evicted first.
     pub(super) fn importance(&self, now: Times) -> (u32, bool, u32) {
         let traffic = self
             .connections
@@ -131,7 +131,7 @@ impl CounterTable {
         found.unwrap_or_default()
     }
 
-    /// Takes what was added since the last call. Before the first call this is not recorded.
+    /// Takes the counts that were added since the last call. Recording them starts with the first call.
     pub(super) fn take_new(&self) -> HashMap<Key, [u32; 6]> {
         let new = self.new.get_or_init(Mutex::default);
         std::mem::take(&mut new.lock())
@@ -159,7 +159,7 @@ impl CounterTable {
         Some(result)
     }
 
-    /// The same for a change that other nodes are not told of.
+    /// Changes the counters of a key, without sending the change to other nodes.
     pub(super) fn change_unshared<R>(
         &self,
         key: &Key,

@@ -1,6 +1,6 @@
 //! The file with the counters, which is written every minute, so that a restart does not reset the limits.
 //!
-//! It may be lost: with a missing or damaged file, or one of another version, counting starts again.
+//! The file may be lost: with a missing or damaged file, or one of another version, counting starts again.
 
 use std::{
     fs::{self, File},
@@ -23,7 +23,7 @@ const CHECKSUM: usize = 32;
 /// The largest file that is read. [`MAX_ROWS`] in each table need less.
 const MAX_SIZE: u64 = 32 << 20;
 
-/// Entries of a table that are saved, the most important ones.
+/// The most entries of a table that are saved. The most important entries are chosen.
 const MAX_ROWS: usize = 65_536;
 
 /// The content of the file.
@@ -102,7 +102,7 @@ pub(super) fn take_new_rows(table: &CounterTable) -> Vec<SavedRow> {
         .collect()
 }
 
-/// Adds counts of this age, as far as they are still in their windows.
+/// Adds saved counts that are `age` old, as far as they are still within their sliding windows.
 pub(super) fn restore(table: &CounterTable, rows: &[SavedRow], now: Times, age: Duration) {
     for row in rows {
         table.change_unshared(&row.key, now, |counters| {

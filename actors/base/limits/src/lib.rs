@@ -68,7 +68,7 @@ struct LimitsState {
     open: Mutex<OpenConnections>,
     logins: Mutex<OpenLogins>,
     bans: RwLock<Bans>,
-    /// Bans offenders.
+    /// The address of the actor that bans offenders.
     actor: OnceLock<Address<actor::Msg>>,
     refused: AtomicU64,
     is_restored: AtomicBool,
@@ -81,7 +81,7 @@ pub struct MailSender<'a> {
     pub peer: IpAddr,
     /// The account that has logged in.
     pub account: Option<AccountId>,
-    /// Its tenant.
+    /// The tenant of the account that has logged in.
     pub tenant: Option<TenantId>,
     /// The domain of the reverse-path.
     pub domain: Option<&'a DomainName>,
@@ -99,15 +99,16 @@ pub enum Exceeded {
     /// The rate of connections.
     #[error("connection rate limit exceeded")]
     Connections,
-    /// The rate of messages. There is room for another one after this time.
+    /// The rate of messages. Another message is allowed after this time.
     #[error("message rate limit exceeded")]
     Messages(Duration),
-    /// The rate of recipients.
+    /// The rate of recipients. Another recipient is allowed after this time.
     #[error("recipient rate limit exceeded")]
     Recipients(Duration),
 }
 
-/// Offenders that may wait to be banned. Further ones are banned after as many offences again.
+/// The most offenders that may wait in the actor's mailbox to be banned. A further offender is banned only after reaching the
+/// threshold again.
 const MAX_WAITING: u64 = 1_024;
 
 impl Limits {
@@ -169,7 +170,7 @@ impl Limits {
     /// Counts a recipient, unless a limit is exceeded.
     ///
     /// # Errors
-    /// [`Exceeded::Recipients`].
+    /// Fails with [`Exceeded::Recipients`] if a rate limit for recipients is reached.
     pub fn recipient(&self, source: MailSender<'_>) -> Result<(), Exceeded> {
         let policy = self.shared.policy.load();
         let limits = &policy.limits;
@@ -187,7 +188,7 @@ impl Limits {
     /// Counts recipients on other servers, unless the account or its tenant has sent to too many.
     ///
     /// # Errors
-    /// [`Exceeded::Recipients`].
+    /// Fails with [`Exceeded::Recipients`] if the daily limit of the account or its tenant is reached.
     pub fn sent(&self, account: AccountId, tenant: TenantId, recipients: u32) -> Result<(), Exceeded> {
         let policy = self.shared.policy.load();
         let (limits, accounts) = (&policy.limits, &policy.tables.accounts);
@@ -200,7 +201,8 @@ impl Limits {
             .map_err(|wait| self.refuse(Exceeded::Recipients(wait)))
     }
 
-    /// Counts a recipient to whom an account has never written. False if it has written to too many of them.
+    /// Counts a recipient to whom an account has never written. Returns false if the account has exceeded its limit of new
+    /// recipients.
     #[must_use]
     pub fn admits_new_recipient(&self, account: AccountId) -> bool {
         let policy = self.shared.policy.load();
@@ -218,7 +220,7 @@ impl Limits {
     /// Counts a client's request for a link that resets a password.
     ///
     /// # Errors
-    /// How long the client must wait, if it has made too many.
+    /// Fails if the client has made too many requests. The error is the time that the client must wait.
     pub fn reset_request(&self, peer: IpAddr) -> Result<(), Duration> {
         let policy = self.shared.policy.load();
         if policy.is_exempt(peer) {
@@ -251,7 +253,7 @@ impl Limits {
     /// Counts recipients on other servers of a mailing list, for `limits.sent_per_tenant`.
     ///
     /// # Errors
-    /// [`Exceeded::Recipients`]
+    /// Fails with [`Exceeded::Recipients`] if the tenant's limit is reached.
     pub fn sent_by_list(&self, tenant: TenantId, recipients: u32) -> Result<(), Exceeded> {
         let policy = self.shared.policy.load();
         let now = policy.times(self.shared.clock.tick());
@@ -267,7 +269,7 @@ impl Limits {
     /// Counts a message that the server writes for an account, and its recipients, as if the account had submitted it.
     ///
     /// # Errors
-    /// [`Exceeded::Messages`], [`Exceeded::Recipients`].
+    /// Fails with [`Exceeded::Messages`] or [`Exceeded::Recipients`] if the corresponding rate limit is reached.
     pub fn composed(&self, account: AccountId, tenant: TenantId, recipients: usize) -> Result<(), Exceeded> {
         let policy = self.shared.policy.load();
         let (limits, accounts) = (&policy.limits, &policy.tables.accounts);
@@ -284,7 +286,7 @@ impl Limits {
             .map_err(|wait| self.refuse(Exceeded::Recipients(wait)))
     }
 
-    /// Counts something for address, network, account, tenant and sender domain.
+    /// Counts an event against the limits of the sender's IP address, network, account, tenant and domain.
     fn count_source(
         &self,
         policy: &Policy,
@@ -352,7 +354,7 @@ impl Limits {
         (is_enough == Some(true)).then_some(network)
     }
 
-    /// Somebody has logged in from this address, so it is not banned for `limits.login_grace`.
+    /// Records a successful login from this IP address, which protects the address from bans for `limits.login_grace`.
     pub fn authenticated(&self, peer: IpAddr) {
         let policy = self.shared.policy.load();
         if policy.is_exempt(peer) {
@@ -385,7 +387,7 @@ impl Limits {
         self.shared.bans.write()
     }
 
-    /// The counters for the file.
+    /// A snapshot of the counters, to be saved in the file.
     fn save(&self, at: Timestamp) -> SavedCounters {
         let policy = self.shared.policy.load();
         let now = policy.times(self.shared.clock.tick());
@@ -420,7 +422,7 @@ impl Limits {
     }
 }
 
-/// Counts events for all keys, or for none if one has reached its maximum. Then it returns how long that lasts.
+/// Counts events for all keys, or for none if any key has reached its limit. The error is then the time to wait.
 fn count<'t>(
     counted: impl IntoIterator<Item = (&'t CounterTable, Key, u32), IntoIter: Clone>,
     now: Times,

@@ -19,7 +19,7 @@ pub struct AccountPermit {
     keys: [Key; 2],
 }
 
-/// An account or its tenant has all the connections that it may have.
+/// The error when an account or its tenant has reached its limit of connections.
 #[derive(Debug, thiserror::Error)]
 #[error("too many open connections: limits.{setting} is {limit}")]
 pub struct TooManyConnections {
@@ -31,7 +31,7 @@ impl Limits {
     /// Counts a connection on which an account logs in.
     ///
     /// # Errors
-    /// [`TooManyConnections`].
+    /// Fails with [`TooManyConnections`] if the account or its tenant is at its limit.
     pub fn admit_login(
         &self,
         tenant: TenantId,

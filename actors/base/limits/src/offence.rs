@@ -21,7 +21,7 @@ pub enum Offence {
 pub(super) const BAN_POINTS: u32 = 1_000_000_000;
 
 impl Offence {
-    /// Its part of [`BAN_POINTS`]; 0 if it does not count.
+    /// The points that this offence counts towards [`BAN_POINTS`]; 0 if it never leads to a ban.
     pub(super) const fn points(self, limits: &config::LimitsConfig) -> u32 {
         let limit = match self {
             Self::AuthFailure => limits.auth_failures,
@@ -36,7 +36,7 @@ impl Offence {
         }
     }
 
-    /// Its metric.
+    /// The metric that counts this kind of offence.
     pub(super) const fn counter(self) -> &'static Counter {
         match self {
             Self::AuthFailure => &telemetry::SECURITY_OFFENCES_PASSWORDS,
@@ -47,7 +47,7 @@ impl Offence {
         }
     }
 
-    /// The reason of the ban.
+    /// The name of the offence, which is shown as the reason of a ban.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

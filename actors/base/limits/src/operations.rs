@@ -141,7 +141,7 @@ impl Operation for BanRemove {
     }
 }
 
-/// The command that makes a ban again for the rest of its time; none if it has ended.
+/// The command line that restores a ban for its remaining time; `None` if the ban has ended.
 fn line_of(network: &Network, ban: &Ban, now: Timestamp) -> Option<String> {
     let term = match ban.until {
         None => String::new(),

@@ -1,4 +1,4 @@
-//! The limits of the configuration, and the counters in the size that it wants.
+//! The configured limits, and the counter tables, whose size the configuration sets.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ pub(super) struct Policy {
     proxies: Vec<Network>,
 }
 
-/// The counters.
+/// The counter tables, one for each kind of key.
 pub(super) struct Tables {
     pub(super) addresses: CounterTable,
     pub(super) networks: CounterTable,
@@ -69,7 +69,7 @@ impl Policy {
         }
     }
 
-    /// Whether the counters can be used with other limits.
+    /// Whether the counter tables can be kept when the configuration changes to `limits`.
     pub(super) fn has_same_counters(&self, limits: &config::LimitsConfig) -> bool {
         let settings = |limits: &config::LimitsConfig| {
             (
@@ -108,7 +108,7 @@ impl Policy {
 
     /// The key of the network of an address.
     pub(super) fn network_key(&self, peer: IpAddr) -> Key {
-        /// IPv4 addresses are mapped to IPv6. RFC 4291 §2.5.5.2
+        /// The length in bits of the prefix with which IPv4 addresses are mapped to IPv6. RFC 4291 §2.5.5.2
         const MAPPED_PREFIX: u32 = 96;
         let prefix = match peer.to_canonical() {
             IpAddr::V4(_) => MAPPED_PREFIX + self.limits.ipv4_network.min(32),
@@ -143,7 +143,7 @@ pub(super) fn account_key(account: AccountId) -> Key {
     account.id().to_bytes()
 }
 
-/// The key of a tenant, among those of accounts: ids begin with their time, so none is so small.
+/// The key of a tenant in the table of accounts. Account ids begin with a timestamp, so no account has such a small key.
 pub(super) fn tenant_key(tenant: TenantId) -> Key {
     (u128::from(tenant.get()) + 1).to_be_bytes()
 }

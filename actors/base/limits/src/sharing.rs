@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// How long a node may take to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
-/// For addresses, networks, accounts and sender domains.
+/// The new counts of the four tables: addresses, networks, accounts and sender domains.
 type NewCounts = [Vec<SavedRow>; 4];
 
 impl Limits {
@@ -35,7 +35,7 @@ impl Limits {
         });
         let (limits, mut counts) = (self.clone(), self.take_counts());
         async move {
-            // In tasks, so that a node that does not answer delays nothing for the others.
+            // Requests run in tasks, so that a node that does not answer does not delay the others.
             let mut requests = Tasks::nested();
             loop {
                 if counts.iter().any(|rows| !rows.is_empty()) {
@@ -62,7 +62,8 @@ impl Limits {
         }
     }
 
-    /// The offences that have led to a ban on another node must not count for the next one.
+    /// Resets the offences of a banned address: offences that have led to a ban on another node must not count towards the next
+    /// ban.
     pub(crate) fn forget_offences(&self, banned: IpAddr) {
         let policy = self.shared.policy.load();
         let now = policy.times(self.shared.clock.tick());

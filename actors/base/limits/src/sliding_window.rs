@@ -1,7 +1,7 @@
 //! Counts events in a window of time, in twelve bytes.
 //!
-//! It has two buckets, each as long as the window: the current one, and the previous one, of which the part that is
-//! still in the window counts. That is wrong by a factor of two at most.
+//! The counter has two buckets, each as long as the window: the current one, and the previous one, of which the part that is still
+//! in the window counts. This estimate is off by a factor of two at most.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) struct WindowTime {
 }
 
 impl WindowTime {
-    /// The time in windows of this length, at least a millisecond.
+    /// Splits `now` into a bucket number and a position, for a window of this length. The window is at least a millisecond.
     pub(super) fn new(now: Tick, length: Duration) -> Self {
         let length = u64::try_from(length.as_micros()).unwrap_or(u64::MAX).max(1_000);
         let bucket = now.as_micros() / length;
@@ -75,7 +75,7 @@ impl SlidingWindow {
         let Self {
             current, previous, ..
         } = self.at(now);
-        // The part of a bucket that may still be in the window, so that these events leave room.
+        // How much of a bucket's time may remain in the window, so that its decayed `events` stay below `room`.
         let left = |room: u32, events: u32| {
             let left = (u128::from(room) * u128::from(now.length) - 1) / u128::from(events.max(1));
             u64::try_from(left).unwrap_or(u64::MAX).min(now.length)
@@ -96,7 +96,7 @@ impl SlidingWindow {
     const fn at(self, now: WindowTime) -> Self {
         match now.bucket.checked_sub(self.bucket) {
             Some(0) => self,
-            // Another thread has read the clock later and was faster.
+            // Another thread read the clock after this one, but has already moved the counter to the next bucket.
             None if self.bucket - now.bucket == 1 => self,
             Some(1) => Self {
                 bucket: now.bucket,

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
-/// Addresses for documentation, to which the default routes lead. RFC 5737, RFC 3849
+/// Pairs of a wildcard address and a documentation address (RFC 5737, RFC 3849), which is reached through the default route.
 const ELSEWHERE: [(IpAddr, IpAddr); 2] = [
     (
         IpAddr::V4(Ipv4Addr::UNSPECIFIED),
@@ -48,7 +48,8 @@ const SPECIAL_IPV4: [(Ipv4Addr, u32); 12] = [
     (Ipv4Addr::new(240, 0, 0, 0), 4),  // reserved, and broadcast, RFC 1112
 ];
 
-/// Whether an address is reached through the Internet. Networks for documentation are: they lead nowhere.
+/// Whether an address is public, which means routed through the Internet. Documentation networks count as public: they lead
+/// nowhere.
 #[must_use]
 pub fn is_public(address: IpAddr) -> bool {
     match address.to_canonical() {

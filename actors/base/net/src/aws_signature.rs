@@ -8,15 +8,15 @@ use hyper::{
 };
 use message::time::Timestamp;
 
-/// A key, and what it signs for.
+/// An AWS access key, with the region and service for which it signs requests.
 pub struct AwsCredentials<'c> {
     /// The id of the key.
     pub access_key: &'c str,
-    /// The key.
+    /// The secret access key.
     pub secret_key: &'c str,
-    /// Such as `us-east-1`.
+    /// The AWS region, such as `us-east-1`.
     pub region: &'c str,
-    /// Such as `s3`.
+    /// The AWS service, such as `s3`.
     pub service: &'c str,
 }
 

@@ -20,15 +20,15 @@ const CONNECT_TIME: Duration = Duration::from_secs(20);
 /// An open connection: of TCP, or to a Unix socket.
 pub type Socket = Box<dyn SocketStream>;
 
-/// What [`Socket`] needs.
+/// The traits that a stream needs to be used as a [`Socket`].
 pub trait SocketStream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> SocketStream for S {}
 
-/// Connects from one of these addresses of this machine; if there are none, the system chooses.
+/// Connects to `to` from one of the local addresses in `sources`. If `sources` is empty, the system chooses.
 ///
 /// # Errors
-/// Those of the system, or a timeout.
+/// Fails with the system's error, or when the connection times out.
 pub async fn dial(to: SocketAddr, sources: &[IpAddr]) -> io::Result<Socket> {
     let socket = match to {
         SocketAddr::V4(_) => TcpSocket::new_v4(),

@@ -35,22 +35,22 @@ pub use self::authoritative::DnsZone;
 use self::{authoritative::ZoneServers, servers::NameServers, validator::Validator};
 use crate::trust::TrustRoots;
 
-/// The time for a lookup with all queries for its keys and signatures, in units of [`DnsSettings::timeout`]. Each server adds
-/// one, since it may be dead.
+/// The timeout for a lookup with all queries for its keys and signatures, in units of [`DnsSettings::timeout`]. One unit is added
+/// for each DNS server, since any of them may be down.
 const LOOKUP_TIMEOUTS: u32 = 5;
 /// The time for the resolver of the system, which by default asks three servers twice for five seconds.
 const SYSTEM_LOOKUP_TIME: Duration = Duration::from_secs(30);
-/// Lookups at the same time.
+/// The most DNS lookups that run at the same time.
 const MAX_LOOKUPS: usize = 128;
-/// Answers that are cached, until their TTL ends but at most a day.
+/// The most answers in the cache. Each is kept until its TTL ends, but at most a day.
 const CACHED_ANSWERS: u64 = 4096;
 /// Answers with more records are not cached: a hostile zone must not fill the memory.
 const MAX_CACHED_RECORDS: usize = 64;
-/// The same for the octets of their texts.
+/// Answers whose TXT data has more bytes are not cached, so that a hostile zone cannot fill the memory.
 const MAX_CACHED_TEXT: usize = 16 << 10;
-/// How long it is remembered that there are no records. Validated answers give no time of their own.
+/// How long a negative answer (no records) is cached. Validated negative answers come without a TTL.
 const NEGATIVE_TTL: Duration = Duration::from_secs(60);
-/// Aliases (CNAME) that are followed within an answer.
+/// The most aliases (CNAME) that are followed within an answer.
 const MAX_ALIASES: usize = 8;
 
 /// Which DNS servers are asked, and how.
@@ -62,7 +62,7 @@ pub struct DnsSettings {
     pub timeout: Duration,
     /// The keys of the root zone.
     pub trust_anchors: TrustAnchors,
-    /// Who validates answers.
+    /// Whether DNSSEC is validated by the DNS server or by this program.
     pub dnssec: Dnssec,
 }
 
@@ -85,7 +85,7 @@ pub enum DnsError {
     /// The answer is forged, the zone is badly signed, or its keys are unavailable.
     #[error("the DNSSEC signatures of {0} cannot be verified")]
     Bogus(Box<str>),
-    /// The server does not look up this name; the root zone is `.`.
+    /// The DNS server refuses to look up this name. The root zone is written `.`.
     #[error("the DNS server refuses to look up {0}")]
     Refused(Box<str>),
     /// No server gave a usable answer.
@@ -104,7 +104,7 @@ pub enum DnsError {
 /// The records of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsAnswer<T> {
-    /// May be empty.
+    /// The records; empty if the name has none of this type.
     pub records: Vec<T>,
     /// Whether there are records, and DNSSEC proves all of them and the aliases that led to them.
     pub is_secure: bool,
@@ -117,13 +117,14 @@ pub struct DnsAnswer<T> {
 /// An MX record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mx {
-    /// Lower ones are tried first.
+    /// Hosts with a lower preference value are tried first.
     pub preference: u16,
     /// The host, without trailing dot and not checked; empty if the domain accepts no mail (RFC 7505).
     pub host: Box<str>,
 }
 
-/// Without a cache of their own: they would keep signatures, and forget that there are no records.
+/// How queries are sent: with DNSSEC validation, without it, or to authoritative servers. The clients cache nothing themselves,
+/// because their cache would keep signatures, and would not keep negative answers.
 #[derive(Clone)]
 enum Client {
     Validating(Box<CachingClient<Validator>>, Validator),
@@ -143,8 +144,8 @@ pub struct Resolver {
 }
 
 impl Resolver {
-    /// Without validation nothing is secure, so DANE is not used. That is for servers that remove signatures,
-    /// and for private zones, which contradict the signed root.
+    /// Makes a resolver, which validates DNSSEC if `validate` is set. Without validation nothing is secure, so DANE is not used.
+    /// That is for servers that remove signatures, and for private zones, which contradict the signed root.
     ///
     /// # Errors
     /// [`DnsError::NoServer`] if `/etc/resolv.conf` is needed, and cannot be read.
@@ -172,7 +173,7 @@ impl Resolver {
         })
     }
 
-    /// The same with another limit of lookups at the same time.
+    /// Sets the most lookups that this resolver runs at the same time.
     #[must_use]
     pub fn with_max_lookups(self, lookups: usize) -> Self {
         let permits = Arc::new(Semaphore::new(lookups));
@@ -182,7 +183,7 @@ impl Resolver {
     /// Whether valid DNSSEC signatures arrive. If not, every signed domain would seem forged: use a resolver that does not validate.
     ///
     /// # Errors
-    /// When that cannot be found out now.
+    /// Fails if the test lookup fails, so that the answer is not known yet.
     pub async fn check_signatures(&self) -> Result<bool, DnsError> {
         let Client::Validating(_, validator) = &self.client else {
             return Ok(false);
@@ -199,8 +200,8 @@ impl Resolver {
         }
     }
 
-    /// The addresses of a host that the configuration names; at least one. Unless `outbound.dns` has them, it is found as other
-    /// programs find it: also in the hosts file, and with the search list.
+    /// The addresses of a host that the configuration names; at least one. If the servers in `outbound.dns` do not know the host,
+    /// the system's resolver is asked, which also uses the hosts file and the search list.
     pub async fn configured_host(&self, host: &str) -> Result<Vec<IpAddr>, DnsError> {
         let mut failure = None;
         if self.has_own_servers {
@@ -270,7 +271,7 @@ impl Resolver {
                 v4.records.extend(v6.records);
                 Ok(v4)
             }
-            // Some DNS servers fail for one of the types.
+            // Some DNS servers fail for either A or AAAA queries. The addresses of the other type are then enough.
             (Ok(answer), Err(_)) | (Err(_), Ok(answer)) if !answer.records.is_empty() => Ok(answer),
             (Err(why), _) | (_, Err(why)) => Err(why),
         }
@@ -444,7 +445,7 @@ fn is_large(message: &Message) -> bool {
     message.answers.len() > MAX_CACHED_RECORDS || texts.flatten().sum::<usize>() > MAX_CACHED_TEXT
 }
 
-/// What is used of an answer, without signatures and additional records.
+/// Reduces an answer to the parts that are used, without signatures and additional records.
 fn shortened(answer: Result<Lookup, NetError>) -> Result<Message, NetError> {
     match answer {
         Ok(lookup) => {
@@ -463,7 +464,7 @@ fn shortened(answer: Result<Lookup, NetError>) -> Result<Message, NetError> {
     }
 }
 
-/// In lower case and ASCII, without trailing dot.
+/// Formats a DNS name in lower-case ASCII, without the trailing dot.
 fn shown(name: &Name) -> Box<str> {
     let name = name.to_lowercase().to_ascii();
     name.strip_suffix('.').unwrap_or(&name).into()

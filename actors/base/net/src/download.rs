@@ -14,11 +14,11 @@ use crate::{WebAccess, WebhookTarget};
 pub struct Download {
     /// The value of `Accept`.
     pub accepted_types: &'static str,
-    /// A multiple of 1 MiB.
+    /// The largest file in bytes. It must be a multiple of 1 MiB.
     pub max_bytes: usize,
-    /// Each passes the guard against private addresses.
+    /// The most redirects that are followed. Each target is checked against private addresses.
     pub max_redirects: usize,
-    /// For all requests together.
+    /// The timeout for the whole download, including redirects.
     pub time: Duration,
 }
 
@@ -26,7 +26,7 @@ impl Download {
     /// The whole file. With `is_private`, the host of the URL may have a private address; other hosts never may.
     ///
     /// # Errors
-    /// Why there is none.
+    /// Fails with the reason why the file could not be downloaded.
     pub async fn fetch(
         &self,
         client: &dyn WebAccess,

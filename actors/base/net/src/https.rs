@@ -27,11 +27,11 @@ use crate::{
 /// Names this program in every request. Some firewalls in front of web servers refuse requests without a name.
 pub const USER_AGENT: &str = "Angarium";
 
-/// Octets of a response. RFC 8461 §3.3
+/// The largest response body, in bytes. RFC 8461 §3.3
 const MAX_BODY: usize = 64 << 10;
-/// How long everything may take. RFC 8461 §3.3
+/// The timeout for a whole request. RFC 8461 §3.3
 const REQUEST_TIME: Duration = Duration::from_secs(60);
-/// Addresses of the web server that are tried.
+/// The most addresses of the web server that are tried.
 const MAX_ADDRESSES: usize = 4;
 
 /// Why there is no response.
@@ -40,7 +40,7 @@ pub enum HttpsError {
     /// The web server cannot be reached, or does not answer properly.
     #[error("{0}")]
     Unavailable(Box<str>),
-    /// It has no valid certificate.
+    /// The web server has no valid certificate.
     #[error(transparent)]
     Untrusted(TlsFailure),
 }
@@ -49,19 +49,19 @@ fn unavailable(why: impl ToString) -> HttpsError {
     HttpsError::Unavailable(why.to_string().into())
 }
 
-/// Sends requests.
+/// An HTTPS client for web servers that belong to others.
 #[derive(Clone, Copy)]
 pub struct HttpsClient<'c> {
     /// Finds the web server.
     pub dns: &'c Resolver,
-    /// Checks its certificate.
+    /// Checks the web server's certificate.
     pub tls: &'c TlsClient,
     /// Whether the web server may have a private address.
     pub allow_private: bool,
 }
 
 impl HttpsClient<'_> {
-    /// Requests a page, or sends something of a media type. Redirects are not followed (RFC 8461 §3.3).
+    /// Fetches a page, or sends a body with the given media type. Redirects are not followed (RFC 8461 §3.3).
     pub async fn request(
         &self,
         url: &HttpsUrl,
@@ -80,7 +80,7 @@ impl HttpsClient<'_> {
     /// Sends any request. Its target and its Host field are taken from the URL.
     ///
     /// # Errors
-    /// [`HttpsError`]; never because of the status.
+    /// Fails with [`HttpsError`] if there is no response. An HTTP error status is not a failure.
     pub async fn send(
         &self,
         url: &HttpsUrl,
@@ -110,7 +110,7 @@ impl HttpsClient<'_> {
 /// Its target and its Host field are taken from the URL. The caller limits the time.
 ///
 /// # Errors
-/// [`HttpsError`]; never because of the status.
+/// Fails with [`HttpsError`] if there is no response. An HTTP error status is not a failure.
 pub async fn request_url(
     url: &WebhookUrl,
     tls: &TlsClient,
@@ -122,7 +122,7 @@ pub async fn request_url(
 /// As [`request_url`], for a response whose body may have up to `max_body` bytes.
 ///
 /// # Errors
-/// [`HttpsError`]; never because of the status.
+/// Fails with [`HttpsError`] if there is no response. An HTTP error status is not a failure.
 pub async fn request_url_up_to(
     url: &WebhookUrl,
     tls: &TlsClient,
@@ -138,7 +138,7 @@ pub async fn request_url_up_to(
 /// As [`request_url_up_to`], on a connection that the caller has opened and secured, such as a tunnel through a proxy.
 ///
 /// # Errors
-/// [`HttpsError`]; never because of the status.
+/// Fails with [`HttpsError`] if there is no response. An HTTP error status is not a failure.
 pub async fn request_on_socket(
     stream: Socket,
     url: &WebhookUrl,
@@ -155,7 +155,7 @@ pub async fn request_on_socket(
     }
 }
 
-/// Connects to one of the addresses of a web server. With TLS, it needs a valid certificate.
+/// Connects to one of the addresses of a web server. With TLS, the server needs a valid certificate.
 pub async fn connect(
     host: &str,
     addresses: &[IpAddr],
@@ -178,7 +178,7 @@ pub async fn connect(
     Err(failure)
 }
 
-/// Sends a request, and reads the first `limit` octets of the body of the response.
+/// Sends a request, and reads the first `limit` bytes of the body of the response.
 pub(crate) async fn exchange(
     stream: Socket,
     mut request: Request<Full<Bytes>>,

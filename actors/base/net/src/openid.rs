@@ -36,7 +36,7 @@ pub struct OpenIdProvider {
     account_claim: String,
     dns: DnsSettings,
     tls: TlsClient,
-    /// Replaces the authorities of `tls`.
+    /// A file with CA certificates that replace those of `tls`.
     ca_file: Option<std::path::PathBuf>,
     keys: Mutex<Option<Arc<FetchedKeys>>>,
     /// When the last fetch began. It is locked during a fetch.
@@ -49,7 +49,7 @@ struct FetchedKeys {
     at: Instant,
 }
 
-/// OpenID Connect Discovery 1.0 §3
+/// The provider's metadata document. OpenID Connect Discovery 1.0 §3
 #[derive(Deserialize)]
 struct Discovery {
     issuer: String,
@@ -146,7 +146,7 @@ impl OpenIdProvider {
     async fn fetch(&self) -> Result<FetchedKeys, String> {
         let discovery: Discovery = self.get(&self.discovery_url()).await?;
         let Discovery { issuer, jwks_uri, .. } = &discovery;
-        // OpenID Connect Discovery 1.0 §4.3
+        // The issuer in the metadata must be the configured one. OpenID Connect Discovery 1.0 §4.3
         if HttpsUrl::new(issuer).as_ref() != Some(&self.issuer) {
             return Err(format!("its issuer is {issuer:.200}"));
         }

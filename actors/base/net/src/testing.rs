@@ -19,7 +19,7 @@ pub(crate) use testdns::{Identity, web_server};
 use self::forwarder::Forwarder;
 use crate::{DnsSettings, Resolver, TlsClient};
 
-/// Far more than loopback needs, as the machine may be busy.
+/// The timeout for DNS answers in tests. It is far more than loopback needs, because the machine may be busy.
 const ANSWER_TIME: Duration = Duration::from_secs(20);
 
 pub(crate) struct DnsServer {
@@ -64,7 +64,7 @@ impl DnsServer {
         Resolver::new(&self.settings, true).unwrap()
     }
 
-    /// Gives up soon: for names without an answer.
+    /// A resolver with a short timeout, for tests of names that get no answer.
     pub(crate) fn impatient_resolver(&self) -> Resolver {
         let settings = DnsSettings {
             timeout: Duration::from_secs(1),

@@ -58,16 +58,17 @@ pub enum TlsPolicy {
 pub struct TlsRequirement {
     /// The name that is asked for (SNI), and that the certificate should have.
     pub name: ServerName<'static>,
-    /// Another name that is as good: with DANE, the domain of the recipient (RFC 7672 §3.2.2).
+    /// Another name that the certificate may have instead: with DANE, the domain of the recipient (RFC 7672 §3.2.2).
     pub other_name: Option<ServerName<'static>>,
     /// Where the requirement comes from.
     pub policy: TlsPolicy,
-    /// What happens without TLS or with an invalid certificate. If the handshake fails that is only optional, connect again and
-    /// send in clear text.
+    /// What happens without TLS or with an invalid certificate. If TLS is optional and the handshake fails, the caller reconnects
+    /// and sends in clear text.
     pub level: TlsRequired,
     /// What the certificate must match; if empty, a public authority must have issued it.
     pub tlsa: Vec<TLSA>,
-    /// Why no certificate is valid, whatever it says: the MTA-STS policy does not list the host, but is only being tested.
+    /// A failure that applies whatever certificate is presented: the MTA-STS policy, which is in testing mode, does not list the
+    /// host.
     pub violation: Option<TlsFailure>,
     /// Whether DNSSEC or an MTA-STS policy proves that the domain uses this host, as REQUIRETLS demands (RFC 8689 §4.2.1).
     pub is_host_proven: bool,
@@ -91,7 +92,8 @@ impl fmt::Display for TlsRequirement {
 }
 
 impl TlsRequirement {
-    /// A valid certificate for this name; or exactly this certificate, whatever it says.
+    /// Requires a valid certificate for this name. If `pinned` is given, requires exactly that certificate instead, whatever its
+    /// names and dates.
     #[must_use]
     pub fn verified(name: ServerName<'static>, pinned: Option<CertificateDer<'_>>) -> Self {
         let pinned =
@@ -102,7 +104,7 @@ impl TlsRequirement {
         }
     }
 
-    /// Also accepts a certificate for the name that the pinned one has issued.
+    /// Also accepts a certificate for the name that was issued by `authority`, if that is a CA certificate.
     #[must_use]
     pub fn or_issued_by(mut self, authority: &CertificateDer<'_>) -> Self {
         if known::is_authority(authority) {
@@ -116,7 +118,7 @@ impl TlsRequirement {
         self
     }
 
-    /// A certificate of a public authority for this name.
+    /// Requires a certificate for this name from a public certificate authority.
     pub const fn new(name: ServerName<'static>, policy: TlsPolicy, level: TlsRequired) -> Self {
         Self {
             name,
@@ -133,34 +135,34 @@ impl TlsRequirement {
 /// Why a connection is not secure: for reports to the domain (TLS-RPT) and for the administrator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TlsFailure {
-    /// To be used by the caller, who speaks SMTP.
+    /// The server does not offer STARTTLS. The SMTP client sets this failure, not the TLS code.
     #[error("the server does not offer STARTTLS")]
     NotOffered,
     /// No common version or cipher, a closed connection, a malformed certificate.
     #[error("the TLS handshake failed: {0}")]
     Handshake(Box<str>),
-    /// The certificate has other names.
+    /// The certificate is not valid for the host name.
     #[error("the certificate is for another host")]
     OtherHost,
-    /// Its time has ended or not begun.
+    /// The certificate has expired, or is not valid yet.
     #[error("the certificate has expired or is not valid yet")]
     Expired,
-    /// No known authority has issued it.
+    /// The certificate was not issued by a trusted authority.
     #[error("the certificate is not trusted: {0}")]
     Untrusted(Box<str>),
-    /// DANE names another certificate.
+    /// The certificate matches none of the host's TLSA records (DANE).
     #[error("the certificate does not match the TLSA records of the host")]
     TlsaMismatch,
-    /// It is unknown whether the host uses DANE.
+    /// A DNS lookup has failed, so it is unknown whether the host uses DANE.
     #[error("the TLSA records of the host are unavailable: {0}")]
     Dns(#[from] DnsError),
-    /// The domain does not list this host.
+    /// The domain's MTA-STS policy does not list this host.
     #[error("the MTA-STS policy of the domain does not allow this host")]
     HostNotInPolicy,
-    /// The policy is announced, but unavailable.
+    /// The MTA-STS policy is announced in DNS, but cannot be fetched.
     #[error("cannot fetch the MTA-STS policy of the domain: {0}")]
     PolicyUnavailable(Box<str>),
-    /// The policy cannot be understood.
+    /// The MTA-STS policy cannot be parsed.
     #[error("the MTA-STS policy of the domain is invalid: {0}")]
     PolicyMalformed(&'static str),
     /// The web server with the policy has no valid certificate.
@@ -208,7 +210,7 @@ impl From<rustls::Error> for TlsFailure {
 /// An encrypted connection.
 #[derive(Debug)]
 pub struct Secured<S> {
-    /// The connection.
+    /// The TLS stream, after the handshake.
     pub stream: TlsStream<S>,
     /// Whether the certificate is valid. It may be invalid if the requirement is less than [`TlsRequired::Verified`].
     pub verified: Result<(), TlsFailure>,
@@ -242,7 +244,7 @@ impl<S> Secured<S> {
 #[derive(Clone, Debug)]
 pub struct TlsClient {
     roots: Arc<RootCertStore>,
-    /// Those of a `ca_file`. A server may present one of them as its own.
+    /// The certificates from a `ca_file`. A server may present one of them as its own certificate.
     known: Arc<[CertificateDer<'static>]>,
     provider: Arc<CryptoProvider>,
 }
@@ -264,7 +266,7 @@ pub fn public_and_system_roots() -> RootCertStore {
 /// The authorities in the PEM file that a setting names. Blocks.
 ///
 /// # Errors
-/// When it cannot be read.
+/// Fails if the file cannot be read.
 pub fn file_roots(setting: &str, path: &Path) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(read_certificates(setting, path)?);
@@ -289,15 +291,15 @@ impl TlsClient {
     /// Trusts only the certificates in the PEM file that a setting names. Blocks.
     ///
     /// # Errors
-    /// When it cannot be read, or has no certificate.
+    /// Fails if the file cannot be read, or has no certificate.
     pub fn trusting_only(setting: &str, path: &Path) -> Result<Self, String> {
         Self::new(RootCertStore::empty()).trusting_also(setting, path)
     }
 
-    /// Trusts those of such a file as well. Blocks.
+    /// Also trusts the certificates in the PEM file that a setting names. Blocks.
     ///
     /// # Errors
-    /// As [`Self::trusting_only`].
+    /// Fails if the file cannot be read, or has no certificate.
     pub fn trusting_also(mut self, setting: &str, path: &Path) -> Result<Self, String> {
         self.known = read_certificates(setting, path)?.into();
         let authorities = self.known.iter().filter(|it| known::is_authority(it));
@@ -311,11 +313,11 @@ impl TlsClient {
         Ok(self)
     }
 
-    /// These authorities are trusted unless a host has TLSA records.
+    /// Makes a client that trusts these authorities for hosts without TLSA records.
     #[must_use]
     pub fn new(roots: RootCertStore) -> Self {
-        // The share of the first group goes into the ClientHello. A post-quantum one makes that longer than a packet, which old
-        // mail servers and firewalls drop. A server that prefers such a group can still ask for it.
+        // The key share of the first key exchange group goes into the ClientHello. A post-quantum share makes the ClientHello
+        // longer than a packet, which old mail servers and firewalls drop. A server that prefers such a group can still ask for it.
         let mut provider = rustls::crypto::aws_lc_rs::default_provider();
         provider
             .kx_groups
@@ -368,7 +370,7 @@ impl TlsClient {
     }
 }
 
-/// Adds the usual cause to the errors by which a server says that it has nothing in common with this one.
+/// Formats a handshake error. If the server says that it shares no TLS parameters with this client, adds the usual cause.
 fn explained(why: &io::Error) -> String {
     use AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
     match why.get_ref().and_then(|why| why.downcast_ref()) {
@@ -400,13 +402,14 @@ impl Verifier {
         }
         let tlsa = &self.requirement.tlsa;
         if tlsa.is_empty() {
-            // OpenSSL marks a self-signed certificate as an authority, and no chain may end in one of those.
+            // Known certificates are checked without a chain: OpenSSL marks a self-signed certificate as a CA, and rustls refuses a
+            // CA as a server's certificate.
             if self.client.known.iter().any(|known| known == certificate) {
                 return known::verify(certificate, &self.requirement.name, now);
             }
             return self.verify_chain(certificate, others, &self.client.roots, now);
         }
-        // Names and dates of such a certificate have no meaning. RFC 7672 §3.1.1
+        // With a DANE-EE match, the certificate's names and dates are not checked. RFC 7672 §3.1.1
         if tlsa::matches(tlsa, CertUsage::DaneEe, certificate) {
             return Ok(());
         }
@@ -414,7 +417,7 @@ impl Verifier {
         let sent = others
             .iter()
             .filter(|other| tlsa::matches(tlsa, CertUsage::DaneTa, other));
-        // Those that cannot be parsed are left out.
+        // Certificates that cannot be parsed are left out.
         anchors.add_parsable_certificates(sent.cloned().chain(tlsa::anchors(tlsa)));
         if anchors.is_empty() {
             return Err(TlsFailure::TlsaMismatch);
@@ -451,7 +454,7 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let result = self.verify(end_entity, intermediates, now);
         let is_accepted = result.is_ok() || self.requirement.level < TlsRequired::Verified;
-        // Called once: there is a verifier for each connection.
+        // The result is set only once, because each connection has its own verifier.
         let _ = self.result.set(result);
         match is_accepted {
             true => Ok(ServerCertVerified::assertion()),

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use hickory_resolver::proto::dnssec::TrustAnchors;
 use rustls::RootCertStore;
 
-/// What this process trusts.
+/// The trust anchors of this process, for DNSSEC and TLS.
 pub struct TrustRoots {
     /// Keys of the root zone of DNS.
     pub dns_keys: TrustAnchors,
@@ -19,10 +19,11 @@ pub struct TrustRoots {
 static TRUST: OnceLock<TrustRoots> = OnceLock::new();
 
 impl TrustRoots {
-    /// Trusts this from now on. Only for tests in a network of their own: it must come before everything else, and fails otherwise.
+    /// Makes these the trust anchors of the process. Only for tests in an isolated network. It must be called before any trust
+    /// anchor is used.
     ///
     /// # Errors
-    /// The argument, if something is trusted already.
+    /// Fails if the trust anchors are already set, and returns the rejected ones.
     pub fn begin(self) -> Result<(), Self> {
         TRUST.set(self)
     }

@@ -15,7 +15,7 @@ pub trait WebAccess: Send + Sync {
     /// Finds the web server.
     fn resolver(&self) -> &Resolver;
 
-    /// Checks its certificate.
+    /// Checks the web server's certificate.
     fn tls(&self) -> &TlsClient;
 }
 
@@ -32,7 +32,7 @@ impl<T: WebAccess> WebAccess for Arc<T> {
 /// A resolver and a TLS client, and nothing for mail.
 #[derive(Clone)]
 pub struct WebClient {
-    /// Does not validate, because a web server may be in a private zone.
+    /// A resolver that does not validate DNSSEC, because a web server may be in a private zone.
     pub dns: Resolver,
     /// Trusts the authorities that browsers trust.
     pub tls: TlsClient,
@@ -74,7 +74,7 @@ impl WebClients {
     /// The client for these settings.
     ///
     /// # Errors
-    /// When no resolver can be made for them.
+    /// Fails if no resolver can be made for the settings.
     pub fn client(&self, config: &Config) -> Result<WebClient, DnsError> {
         let mut kept = self.0.lock();
         if let Some(kept) = &*kept

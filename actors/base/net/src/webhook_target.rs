@@ -24,7 +24,7 @@ use crate::{
 /// How long an attempt may take, from the DNS query to the response.
 const ATTEMPT_TIME: Duration = Duration::from_secs(15);
 
-/// Octets of a response that are read.
+/// The most bytes that are read of a webhook's response.
 const MAX_RESPONSE: usize = 1024;
 
 /// Where cloud providers give credentials to machines, besides link-local addresses: Alibaba, Azure, Oracle, AWS, Google.
@@ -36,9 +36,9 @@ const METADATA: [IpAddr; 5] = [
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
 ];
 
-/// The web server of a webhook, or another one that a user has named, and what it may be.
+/// The web server of a webhook or of another URL that a user has named, with the rules for which addresses it may have.
 pub struct WebhookTarget<'t> {
-    /// Its URL.
+    /// The URL to which requests are sent.
     pub url: &'t WebhookUrl,
     /// Whether an operator has allowed http and private addresses.
     pub is_private: bool,
@@ -47,10 +47,10 @@ pub struct WebhookTarget<'t> {
 }
 
 impl WebhookTarget<'_> {
-    /// Checks what is known without the DNS. Each request checks the rest.
+    /// Checks the parts of the URL that need no DNS lookup. Each request checks the resolved addresses.
     ///
     /// # Errors
-    /// Why the URL is refused.
+    /// Fails with the reason why the URL is refused.
     pub fn check(&self) -> Result<(), String> {
         if !self.url.has_tls && !self.is_private {
             return Err("the URL must begin with https://".to_owned());
@@ -73,7 +73,7 @@ impl WebhookTarget<'_> {
     /// Sends an event, with a signature for each key. Returns the status and the beginning of the response.
     ///
     /// # Errors
-    /// Why there is no response.
+    /// Fails if the target is not allowed, cannot be reached, or does not answer in time.
     pub async fn post(
         &self,
         client: &dyn WebAccess,
@@ -96,10 +96,10 @@ impl WebhookTarget<'_> {
         Ok((response.status().as_u16(), text.replace(char::is_control, " ")))
     }
 
-    /// Sends any request to the URL, and reads the first `limit` octets of the response within `time`.
+    /// Sends any request to the URL, and reads the first `limit` bytes of the response within `time`.
     ///
     /// # Errors
-    /// Why there is no response.
+    /// Fails if the target is not allowed, cannot be reached, or does not answer in time.
     pub async fn send(
         &self,
         client: &dyn WebAccess,
@@ -114,7 +114,7 @@ impl WebhookTarget<'_> {
     /// Reads a public file, with the limits of [`send`](Self::send). The request has no secret, so the URL may have http.
     ///
     /// # Errors
-    /// Why there is no response.
+    /// Fails if the target is not allowed, cannot be reached, or does not answer in time.
     pub async fn download(
         &self,
         client: &dyn WebAccess,
@@ -201,7 +201,8 @@ impl WebhookTarget<'_> {
         self.is_private || Network::any_contains(&self.config.webhooks.allowed_networks, address)
     }
 
-    /// One address that is not allowed refuses them all. The error does not tell it: the name may be an internal one.
+    /// Refuses the host if any of its addresses is not allowed. The error does not reveal the address, because the host name may be
+    /// an internal one.
     fn check_addresses(&self, addresses: &[IpAddr], own: &[IpAddr]) -> Result<(), String> {
         let is_allowed = |&address: &IpAddr| {
             let is_elsewhere =
@@ -233,7 +234,7 @@ fn is_never_allowed(address: IpAddr) -> bool {
         }
 }
 
-/// To an address of its own, the system would send from that address. Nothing is sent.
+/// Whether the address belongs to this machine: the system would then choose it as the source for sending to it. No packet is sent.
 fn is_of_this_machine(address: IpAddr) -> bool {
     let any: IpAddr = match address {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),

@@ -23,7 +23,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 /// Removes the refusals of accounts and tenants whose erasure has finished, on all nodes that answer.
 ///
 /// # Errors
-/// When the store or the file of this node cannot be used. The server tries again within an hour.
+/// Fails if the store or the file of this node cannot be used. The server tries again within an hour.
 pub async fn forget_erased(context: &AdminContext) -> Result<(), Problem> {
     let here = sweep(context, &Refusals::of(context).await?).await;
     context.ask_others::<bool>(SERVICE, &(), ANSWER_LIMIT).await;
@@ -55,7 +55,7 @@ pub(crate) async fn sweep(context: &AdminContext, refusals: &Refusals) -> Result
     work.await
 }
 
-/// What was erased until a time.
+/// The accounts and tenants that have been erased so far.
 #[derive(Default)]
 pub(crate) struct Erased {
     pub(crate) until: Timestamp,
@@ -92,7 +92,8 @@ impl Erased {
         erasures.flatten().any(|(_, finished)| recorded <= *finished)
     }
 
-    /// An erasure covers what was refused before its end. It leaves the refusals of other tenants alone.
+    /// Whether a refusal must be removed because of an erasure. An erasure covers the refusals from before its end, and none of
+    /// other tenants.
     pub(crate) fn has(&self, refusal: &Refusal, seen: &Seen) -> bool {
         let owner = refusal.tenant();
         if owner.is_some_and(|tenant| !self.remaining_tenants.contains(&tenant)) {

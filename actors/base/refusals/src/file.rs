@@ -13,17 +13,17 @@ use crate::{
     table::{Entry, Seen},
 };
 
-/// The file is written anew when it has so many lines more than twice the entries of the table.
+/// The file is rewritten when its lines exceed twice the table's entries by this number.
 const SPARE_LINES: usize = 1_000;
 
-/// Bytes that are read. The longest lines of a full table need less.
+/// The most bytes that are read of the file. A full table with the longest lines needs less.
 const MAX_SIZE: u64 = 256 << 20;
 
-/// All its methods block.
+/// The file in which refusals are saved. All methods block.
 pub(crate) struct RefusalFile {
     path: PathBuf,
     was_read: bool,
-    /// The lines in the file. `None` if it is damaged or a write has failed: then it must be written anew.
+    /// The lines in the file. `None` if it is damaged or a write has failed: then the file must be rewritten.
     lines: Option<usize>,
 }
 
@@ -36,7 +36,7 @@ impl RefusalFile {
         }
     }
 
-    /// Passes on each line that is whole. Later calls do nothing, because then the table is newer than the file.
+    /// Calls `restore` for each intact line of the file. Later calls do nothing, because the table is then newer than the file.
     pub(crate) fn read_once(&mut self, mut restore: impl FnMut(Refusal, Seen)) -> io::Result<()> {
         if std::mem::replace(&mut self.was_read, true) {
             return Ok(());
@@ -77,13 +77,13 @@ impl RefusalFile {
         Ok(())
     }
 
-    /// Whether so many lines can be appended, for a table with so many entries.
+    /// Whether `more` lines can be appended without rewriting the file, if the table has `entries` entries.
     pub(crate) fn has_room(&self, more: usize, entries: usize) -> bool {
         self.lines
             .is_some_and(|lines| lines + more <= 2 * entries + SPARE_LINES)
     }
 
-    /// Whether it has one line for each of so many entries.
+    /// Whether the file has exactly one line for each of the table's `entries`.
     pub(crate) fn is_exact(&self, entries: usize) -> bool {
         self.lines == Some(entries)
     }
@@ -99,7 +99,8 @@ impl RefusalFile {
         Ok(())
     }
 
-    /// The new file is synced first, so that a power cut leaves the old one or the new one.
+    /// Replaces the file with one that has these entries. The new file is synced first, so that a power cut leaves the old one or
+    /// the new one.
     pub(crate) fn replace(&mut self, entries: &[Entry]) -> io::Result<()> {
         self.lines = None;
         let temporary = self.path.with_extension("new");

@@ -1,6 +1,6 @@
 //! Reads the file of refusals at the start, appends new ones to it, and removes those that have expired.
 //!
-//! Supervised by the root. If it dies, nothing is lost: the table belongs to the process, and is saved after the restart.
+//! Supervised by the root. If the actor dies, nothing is lost: the table belongs to the process, and is saved after the restart.
 
 use std::{io, time::Duration};
 
@@ -13,21 +13,21 @@ use crate::{Refusals, erasure};
 /// The time from a refusal to its line in the file.
 const SAVE_DELAY: Duration = Duration::from_millis(500);
 
-/// After a save the next one waits so long for each line written, but at most until the next tick. This limits what a flood
-/// writes to the disk.
+/// The pause after a save, for each line that it wrote. The pause ends at the next tick at the latest. This limits what a flood of
+/// refusals writes to the disk.
 const PAUSE_PER_LINE: Duration = Duration::from_millis(10);
 
-/// So many bytes of the watch after an adoption count as one such line.
+/// For `PAUSE_PER_LINE`, this many bytes written to the file of the adoption watch count as one line.
 const WATCH_BYTES_PER_LINE: usize = 4096;
 
 const TICK: Duration = Duration::from_secs(60);
 const SWEEP_EVERY: Duration = Duration::from_secs(60 * 60);
 
-/// Its messages.
+/// Messages to the [`RefusalKeeper`].
 pub enum Msg {
     /// The table has changed since it was saved.
     Changed,
-    /// Sent by its timer: save the changes.
+    /// Sent by the actor's timer: save the changes.
     Save,
     /// Sent every minute: allow further lines in the log, and save what is left.
     Tick,
@@ -35,10 +35,10 @@ pub enum Msg {
     Sweep,
 }
 
-/// The actor.
+/// The actor that saves the refusals in their file, and removes expired ones.
 pub struct RefusalKeeper;
 
-/// Its state.
+/// The state of the [`RefusalKeeper`].
 pub struct State {
     refusals: Refusals,
     context: AdminContext,
@@ -74,7 +74,7 @@ impl Actor for RefusalKeeper {
             rested: Instant::now(),
             save: None,
             tick: ctx.after(TICK, Msg::Tick),
-            // Soon, because this node may have missed an erasure.
+            // The first sweep comes soon, because this node may have missed an erasure while it was down.
             sweep: ctx.after(TICK, Msg::Sweep),
         })
     }

@@ -1,8 +1,8 @@
 //! Remembers refused senders, recipients and messages, for `angarium find` and the console.
 //!
 //! Anybody can cause a refusal, so refusals are kept out of the store: there each would cost a sync, and in a cluster a round of
-//! replication. Each node has its own in a bounded table in memory (`table.rs`), which [`RefusalKeeper`] copies to a file
-//! (`file.rs`). A search asks all nodes (`query.rs`).
+//! replication. Each node keeps its own refusals in a bounded table in memory (`table.rs`), which [`RefusalKeeper`] copies to a
+//! file (`file.rs`). A search asks all nodes (`query.rs`).
 //!
 //! After an adoption, `watch.rs` picks out the refusals of what worked on the old site.
 
@@ -50,7 +50,7 @@ pub struct Refusals(Arc<Shared>);
 
 struct Shared {
     table: Mutex<Table>,
-    /// Held while the disk is used, so sessions never take it. Taken before `table`.
+    /// This lock is held during disk I/O, so sessions never take it. Lock order: `file`, then `table`.
     file: Mutex<RefusalFile>,
     log_limit: Mutex<LogLimit>,
     keeper: OnceLock<Address<Msg>>,
@@ -84,7 +84,7 @@ impl Refusals {
 
     fn ask_for_save(&self) {
         if let Some(keeper) = self.0.keeper.get() {
-            // A keeper that is restarting saves at its next tick.
+            // If the message is lost because the keeper is restarting, the keeper saves at its next tick.
             let _ = keeper.cast(Msg::Changed);
         }
     }
@@ -108,7 +108,7 @@ impl Refusals {
         }
     }
 
-    /// Those of the running server, or else those that it has left in its file.
+    /// The refusals of the running server, or else those that the stopped server has left in its file.
     async fn of(context: &AdminContext) -> Result<Self, Problem> {
         if let Ok(running) = context.service::<Self>() {
             return Ok(running.clone());

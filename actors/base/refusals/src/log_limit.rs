@@ -1,10 +1,10 @@
-//! Limits the lines about refusals, so that a flood neither fills the log nor hides the refusals of others.
+//! Rate-limits the log lines about refusals, so that a flood neither fills the log nor hides the refusals of others.
 
 use std::collections::HashMap;
 
 use crate::Refusal;
 
-/// The lines that are logged at once for a client, for its network, and in all.
+/// The burst sizes: how many lines may be logged at once for one client, for its network, and in total.
 pub(crate) const CLIENT_BURST: u32 = 500;
 pub(crate) const NETWORK_BURST: u32 = 2_000;
 const TOTAL_BURST: u32 = 20_000;
@@ -12,10 +12,11 @@ const TOTAL_BURST: u32 = 20_000;
 /// Ticks of the keeper after which a whole burst is allowed again.
 const TICKS_PER_BURST: u32 = 10;
 
-/// A budget is made only for a line that is logged, so [`TOTAL_BURST`] also bounds their number.
+/// The budgets of log lines for each source of refusals. A budget is made only for a line that is logged, so [`TOTAL_BURST`] also
+/// bounds their number.
 #[derive(Default)]
 pub(crate) struct LogLimit {
-    /// By their burst and the name of the source.
+    /// The budgets, keyed by their burst size and the name of the source.
     budgets: HashMap<(u32, String), Budget>,
 }
 
@@ -49,7 +50,7 @@ impl LogLimit {
         true
     }
 
-    /// Allows further lines. Returns how many were omitted for each source.
+    /// Refills the budgets. Returns how many log lines were omitted for each source.
     pub(crate) fn tick(&mut self) -> Vec<(String, u64)> {
         let mut omitted = Vec::new();
         self.budgets.retain(|(burst, source), budget| {

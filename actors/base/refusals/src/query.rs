@@ -12,7 +12,7 @@ use store::{read::directory, record::ban::Network, view::View};
 
 use crate::{Refusal, Refusals, Stage, expiry, table::Seen};
 
-/// Refusals of a page by default, and at most.
+/// The default and the maximum number of refusals on a page.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1000;
 
@@ -84,9 +84,9 @@ struct Query {
     reach: Reach,
     /// The tenant to which an operator has limited the request.
     tenant: Option<TenantId>,
-    /// Folded.
+    /// The search text, case-folded.
     search: String,
-    /// As text, because JSON has no numbers of 128 bits.
+    /// The client's network as text, because JSON has no numbers of 128 bits.
     client: Option<String>,
     since: Timestamp,
     until: Option<Timestamp>,
@@ -116,7 +116,7 @@ impl Operation for RefusalList {
             until: self.until.map(|until| until.0),
             after: after
                 .map_err(|_| Problem::usage("expected the value of next in a page").in_field("after"))?,
-            // One more shows that there is a next page.
+            // One extra row is requested to find out whether there is a next page.
             limit: limit + 1,
         };
 

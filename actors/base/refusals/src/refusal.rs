@@ -7,17 +7,17 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::record::ban::Network;
 
-/// Bytes of an escaped text, after which it is cut.
+/// The length in bytes at which an escaped text is cut.
 const MAX_TEXT: usize = 400;
 
-/// A refusal. Equal ones are repeats of each other. Texts of the client are [`escaped`].
+/// A refused SMTP command or message. Equal refusals count as repeats. Texts from the client are [`escaped`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Refusal {
     /// What was refused.
     pub stage: Stage,
     /// The envelope sender, if the client got that far; empty for `<>`.
     pub from: Option<String>,
-    /// A message has one refusal for each recipient.
+    /// The recipient. A refused message has one refusal for each recipient.
     pub to: Option<String>,
     /// The reply, with its codes.
     pub reason: String,
@@ -29,7 +29,7 @@ pub struct Refusal {
     pub helo: String,
     /// The address of the account that has tried to send.
     pub login: Option<String>,
-    /// Only operators see a refusal without an owner.
+    /// The tenant and mailbox that the refusal concerns. Only operators see a refusal without an owner.
     pub owner: Option<Owner>,
 }
 
@@ -47,14 +47,14 @@ pub enum Stage {
     Message,
 }
 
-/// Whose refusal it is: that of the account that has logged in, or else that of a recipient in a domain of this server.
+/// Whom a refusal concerns: the account that has logged in, or else a recipient in a domain of this server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Owner {
-    /// Its tenant at the time of the refusal.
+    /// The owner's tenant at the time of the refusal.
     pub tenant: TenantId,
-    /// The domain of its address.
+    /// The domain of the owner's address.
     pub domain: DomainName,
-    /// The lookup key of its address, unless that is malformed.
+    /// The lookup key of the owner's address; `None` if the address is malformed.
     pub mailbox: Option<String>,
 }
 

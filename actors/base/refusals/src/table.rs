@@ -1,4 +1,4 @@
-//! The refusals in memory, and which of them go when there are too many.
+//! The table of refusals in memory, and the rules for eviction when it is full.
 
 use std::{cmp::Reverse, collections::HashMap, hash::Hash, sync::Arc};
 
@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::Refusal;
 
-/// Refusals that are kept, in all and of one client.
+/// The most refusals that are kept in total, and for one client.
 pub(crate) const MAX_ENTRIES: usize = 20_000;
 pub(crate) const MAX_OF_CLIENT: usize = 1_000;
 
-/// The limits are enforced after so many new entries, because that looks at the whole table.
+/// The limits are enforced only after this many new entries, because enforcing them scans the whole table.
 pub(crate) const THIN_AFTER: usize = 1_000;
 
 /// When and how often a refusal has happened.
@@ -24,7 +24,7 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// Unique in a cluster, and greater for a refusal that was seen later.
+    /// The sort key for paging. It is unique in a cluster, and greater for a refusal that was seen later.
     pub(crate) fn position(&self) -> Id {
         Id::compose(self.last, self.id.node(), self.id.tail())
     }
@@ -117,8 +117,8 @@ impl Table {
         }
     }
 
-    /// Enforces the limits at the cost of those who have the most. Tenants take turns in keeping an entry; within a tenant its
-    /// networks do, within a network its clients, and within a client its senders, each beginning with the newest.
+    /// Evicts entries above the limits, from the sources that have the most. Entries to keep are picked round-robin: among tenants,
+    /// within a tenant among its networks, within a network among its clients, and within a client among its senders, newest first.
     fn thin(&mut self) {
         self.added = 0;
         let all = self.entries();

@@ -1,7 +1,7 @@
 //! For two weeks after `angarium adopt --switch`, notes the refusals of logins and recipients that worked on the old site.
 //!
-//! `adopt` says what has worked (`operation.rs`). Sessions and the authenticator report refusals (`record.rs`). `today` asks which of
-//! them still have their cause (`findings.rs`), so a finding ends as soon as the directory is mended.
+//! `adopt` says what has worked (`operation.rs`). Sessions and the authenticator report refusals (`record.rs`). `today` asks which
+//! of them still have their cause (`findings.rs`), so a finding ends as soon as the directory is fixed.
 //!
 //! The watch belongs to the node that has taken over the ports. It is kept in the file `adoption-watch` of the data directory, which
 //! the [keeper](crate::RefusalKeeper) writes after a change, and deletes at the end of the two weeks.
@@ -33,12 +33,12 @@ use crate::{Refusals, erasure::Erased};
 /// How long the watch lasts.
 const PERIOD: Duration = Duration::from_hours(14 * 24);
 
-/// The limit for what `adopt` sends. The file may have twice as much, because it also has the refusals.
+/// The limit in bytes for what `adopt` sends. The file may have twice as much, because it also has the refusals.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// The watch of a node, which may not have begun, or be over.
+/// A node's watch for refusals after an adoption. The watch may not have begun, or may be over.
 pub(crate) struct Watch {
-    /// Held while the disk is used. Taken before `record`.
+    /// This lock is held during disk I/O. Lock order: `file`, then `record`.
     file: Mutex<WatchFile>,
     record: Mutex<Option<Record>>,
     has_changes: AtomicBool,
@@ -107,7 +107,7 @@ impl Watch {
 
     /// Ends a watch that is over, and otherwise removes what was erased. Blocks.
     pub(crate) fn sweep(&self, clock: Clock, erased: &Erased) -> io::Result<()> {
-        // Nobody can tell what a damaged file has about erased people. `today` asks for its deletion.
+        // A damaged file cannot be searched for erased accounts. The command `today` asks the operator to delete it.
         if self.load().is_err() {
             return Ok(());
         }

@@ -21,7 +21,8 @@ pub async fn next_receipt(node: &Node) -> ReceiptId {
         }
     };
 
-    // An entry expires by the time in its receipt, which a clock that is behind must not make earlier.
+    // An entry expires by the time in its receipt, so use the latest plausible time: a clock that is behind must not make the entry
+    // expire early.
     let unique: Id = node.ids.id();
     let mut time = node.clock.latest();
     if let Some(newest) = newest {

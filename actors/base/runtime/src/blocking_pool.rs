@@ -39,7 +39,7 @@ use self::{
 thread_local! {
     /// The pool whose job this thread runs.
     static POOL: Cell<Option<BlockingPool>> = const { Cell::new(None) };
-    /// The permit of that job, if it is [driven](BlockingPool::drive).
+    /// The semaphore permit of the job that this thread runs, if the job is [driven](BlockingPool::drive).
     static PERMIT: Cell<Option<OwnedSemaphorePermit>> = const { Cell::new(None) };
 }
 
@@ -65,7 +65,7 @@ pub fn wait_outside<T>(wait: impl FnOnce() -> T) -> T {
 #[derive(Clone)]
 pub struct BlockingPool {
     queue: Arc<Mutex<JobQueue>>,
-    /// For whom this copy runs jobs; `None` for the server itself.
+    /// The tenant for which this copy runs jobs; `None` for the server itself.
     tenant: Option<TenantId>,
     cpu_shares: Arc<CpuShares>,
 }
@@ -101,7 +101,7 @@ impl Drop for CancelGuard<'_> {
     fn drop(&mut self) {
         let mut queue = self.pool.lock();
         let job = queue.lanes.cancel(self.pool.tenant, self.number);
-        // In this order: the job may own the guard of another one.
+        // Unlock the queue before dropping the job: the job may own the `CancelGuard` of another job, which locks the queue.
         drop(queue);
         drop(job);
     }
@@ -120,14 +120,14 @@ impl BlockingPool {
         pool
     }
 
-    /// Counts the CPU time that a tenant uses in this pool together with what it uses in another.
+    /// Makes this pool share its accounting of tenants' CPU time with another pool.
     #[must_use]
     pub fn sharing_cpu_with(mut self, other: &Self) -> Self {
         self.cpu_shares = Arc::clone(&other.cpu_shares);
         self
     }
 
-    /// A copy for the jobs of a tenant. These get threads beyond the limit if other tenants occupy all.
+    /// A copy for the jobs of a tenant. Its jobs get threads beyond the limit if other tenants occupy the whole pool.
     #[must_use]
     pub fn of_tenant(&self, tenant: Option<TenantId>) -> Self {
         Self {
@@ -163,8 +163,8 @@ impl BlockingPool {
         })
     }
 
-    /// Runs a future that may block between its `.await`s. It has a thread and a permit of `share` only while it is polled. If the
-    /// caller is cancelled, it is dropped at its next `.await`.
+    /// Runs a future that may block between its `.await`s. The future holds a thread and a permit of `share` only while it is
+    /// polled. If the caller is cancelled, the future is dropped at its next `.await`.
     ///
     /// # Errors
     /// [`ActorError`] when the future panicked.
@@ -288,13 +288,14 @@ impl fmt::Debug for BlockingPool {
     }
 }
 
-/// The result of a task whose type is the same for all results.
+/// The result of a job, with its type erased.
 pub(crate) type AnyValue = Box<dyn Any + Send>;
 
-/// Work whose type is erased, so that the program has the code around it once and not for each of hundreds of reads.
+/// A job whose result type is erased, so that the binary contains the surrounding code once instead of once for each of hundreds of
+/// reads.
 pub(crate) type AnyResult<'a> = BoxFuture<'a, Result<AnyValue, ActorError>>;
 
-/// Gives the result of such work its type again.
+/// Awaits a type-erased job, and downcasts its result.
 pub(crate) async fn typed<T: 'static>(work: AnyResult<'_>) -> Result<T, ActorError> {
     unbox(work.await?)
 }

@@ -1,4 +1,4 @@
-//! Jobs that change more messages than one command can. [`store::command::bulk`] says how they stay whole.
+//! Jobs that change more messages than one command can. [`store::command::bulk`] says how they stay all-or-nothing.
 //!
 //! Whoever works on a job holds a lock with its name. Steps without a lock were left by a connection, an actor or a process that
 //! has ended, and [`finish_abandoned`] runs them.
@@ -26,7 +26,7 @@ pub struct BulkJob {
 }
 
 impl BulkJob {
-    /// A job without steps; `None` in a cluster whose nodes are not all upgraded. Blocks.
+    /// Begins a job, which has no steps yet; `None` in a cluster whose nodes are not all upgraded. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -45,11 +45,11 @@ impl BulkJob {
         Command::Bulk(Box::new(Bulk { job: self.id, action }))
     }
 
-    /// Runs the steps with these numbers. One that can never succeed is forgotten, and its messages stay where they are: then the
-    /// result is the reason.
+    /// Runs the steps with these numbers. A step that can never succeed is dropped, and its messages stay where they are; the
+    /// result is then the reason for its rejection.
     ///
     /// # Errors
-    /// A failure that may pass. The remaining steps stay stored.
+    /// Fails on a temporary error. The remaining steps stay stored.
     pub async fn run(&self, node: &Node, numbers: Vec<u32>) -> Result<Option<Rejected>, ProposeError> {
         let mut skipped = None;
         for number in numbers {
@@ -73,7 +73,7 @@ impl BulkJob {
     /// Runs all stored steps, as [`Self::run`] does.
     ///
     /// # Errors
-    /// A failure that may pass.
+    /// Fails on a temporary error. The remaining steps stay stored.
     pub async fn finish(&self, node: &Node) -> Result<Option<Rejected>, Problem> {
         let id = self.id;
         let numbers = node

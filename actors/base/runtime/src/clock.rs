@@ -9,7 +9,8 @@
 //!    [`Clock::earliest`].
 //! 2. The start of a period whose end cannot be undone is stamped with [`Clock::latest`], so that a clock that is behind does not
 //!    shorten the period.
-//! 3. A next visit that a wrong clock has planned is planned anew: see [`is_due`]. A time that a user chose is never moved.
+//! 3. A retry or other follow-up that was scheduled by a wrong clock is rescheduled: see [`is_due`]. A time that a user chose is
+//!    never moved.
 
 pub mod keeper;
 mod machine;
@@ -34,16 +35,17 @@ pub use self::steady::{Doubt, SetBack};
 const MAX_READING_MILLIS: u64 = 100;
 const MAX_READING_ATTEMPTS: usize = 3;
 
-/// Empty until the first reading.
+/// The steady time, shared between clocks. `None` until the clock is first read.
 type SharedSteadyTime = Mutex<Option<SteadyTime>>;
 
 /// The steady time of every [`Clock::system`] in this process.
 static STEADY_TIME: SharedSteadyTime = Mutex::new(None);
 
-/// Whether a visit that the server has planned for itself, such as a retry, is to be made now.
+/// Whether an action that the server has scheduled for itself, such as a retry, is due now.
 ///
-/// That is so when its time has come. It is also so when the visit lies further ahead than `longest_wait`, the longest interval that
-/// its component ever plans: then the clock was ahead at the planning, or is behind now. `now` is [`Clock::timestamp`].
+/// The action is due when its time has come. It is also due when it lies further ahead than `longest_wait`, the longest interval
+/// that its component ever schedules: then the clock was ahead when it was scheduled, or is behind now. `now` is
+/// [`Clock::timestamp`].
 #[must_use]
 pub fn is_due(planned: Timestamp, longest_wait: Duration, now: Timestamp) -> bool {
     planned <= now || planned.since(now) > longest_wait.saturating_add(TOLERANCE)
@@ -73,7 +75,7 @@ impl Clock {
         }
     }
 
-    /// A clock whose wall time differs from that of the system by so many milliseconds. Tests change the difference.
+    /// A clock whose wall time differs from that of the system by `millis` milliseconds. Tests change the difference.
     pub fn set_by(millis: &'static AtomicI64) -> Self {
         // A clock is copied freely, so its state lives as long as the process. Tests make few such clocks.
         let clock = Self {
@@ -104,12 +106,13 @@ impl Clock {
         }
     }
 
-    /// The time that does not follow jumps. It equals [`Self::timestamp`] unless the clock is in doubt.
+    /// The time that does not follow jumps. It equals [`Self::timestamp`] unless the system's clock has jumped, and the new time is
+    /// not trusted yet.
     pub fn steady(&self) -> Timestamp {
         self.both_times().1
     }
 
-    /// The earlier of the system's and the steady time. What cannot be undone waits until this has reached its deadline.
+    /// The earlier of the system's and the steady time. An irreversible action waits until this time has reached its deadline.
     pub fn earliest(&self) -> Timestamp {
         let (system, steady) = self.both_times();
         system.min(steady)
@@ -135,7 +138,7 @@ impl Clock {
 
     /// Whether the steady time has run for a day, counted across restarts, or an administrator has accepted it.
     ///
-    /// At the first start in a data directory, the steady time is the system's, which may be wrong without any doubt arising.
+    /// At the first start in a data directory, the steady time is the system's, which may be wrong without any jump being seen.
     pub fn has_run_for_a_day(&self) -> bool {
         match self.observe() {
             Some((_, state)) => state.has_run_for_a_day(),
@@ -143,7 +146,7 @@ impl Clock {
         }
     }
 
-    /// Declares that the system's time is right. Returns the doubt that this ends.
+    /// Declares that the system's time is right. Returns the clock jump that this accepts, if there was one.
     pub fn accept(&self) -> Option<Doubt> {
         let mut ended = None;
         self.observe_and(|state, system| {
@@ -162,7 +165,7 @@ impl Clock {
             .checked_add(Duration::from_micros(deadline.as_micros()))
     }
 
-    /// Ends a doubt about the downtime before this boot, if a time server has set the system's clock. Blocks.
+    /// Trusts a forward jump across the last boot as downtime, if a time server has set the system's clock. Blocks.
     fn ask_about_synchronisation(&self) {
         if machine::is_synchronised() {
             self.observe_and(SteadyTime::note_synchronised);

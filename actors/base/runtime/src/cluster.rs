@@ -8,8 +8,8 @@ use tokio::sync::watch;
 
 use crate::share::WorkShare;
 
-/// The newest format of records, forwarded commands and log entries that this build supports. A build that adds one raises this,
-/// and uses the new format only when [all nodes know it](crate::node::Node::has_format_level).
+/// The newest format of records, forwarded commands and log entries that this build supports. A build that adds one raises this
+/// level, and uses the new format only when [all nodes know it](crate::node::Node::has_format_level).
 pub const FORMAT_LEVEL: u32 = 14;
 
 /// An answer that depends on other nodes.
@@ -23,7 +23,7 @@ pub type RemoteService = Arc<dyn Fn(NodeId, Bytes) -> RemoteAnswer<Bytes> + Send
 pub struct NodeState {
     /// The leader, if one is known.
     pub leader: Option<NodeId>,
-    /// The term, while this node runs the queues and the other work that only one node may do. Cleared before a handover.
+    /// The election term, while this node runs the queues and the other work that only one node may do. Cleared before a handover.
     pub leading: Option<u64>,
     /// Why this node takes no new sessions.
     pub unready: Option<String>,
@@ -46,12 +46,12 @@ pub trait Cluster: Send + Sync {
         None
     }
 
-    /// Of nodes that share databases: whether one of them runs a version with an earlier store format.
+    /// Whether any node runs a version with an earlier store format. Only for nodes that share databases.
     fn has_older_nodes(&self) -> bool {
         false
     }
 
-    /// Of nodes that share databases: the lowest [`FORMAT_LEVEL`] that one of them reports. Versions before level 10 report 0.
+    /// The lowest [`FORMAT_LEVEL`] that any node reports. Only for nodes that share databases. Versions before level 10 report 0.
     fn lowest_format_level(&self) -> u32 {
         FORMAT_LEVEL
     }

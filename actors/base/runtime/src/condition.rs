@@ -1,7 +1,8 @@
 //! A series of commands, each of which is committed only if nobody else has changed certain records since the series began.
 //!
-//! The commands change these records themselves. Applying is pure, so the proposer computes what each will leave, and requires
-//! that for the next one. Reading the records again instead would overlook a change between the commit and that read.
+//! The commands change these records themselves. Applying a command is deterministic, so the proposer computes the records that
+//! each command will leave, and makes them the precondition of the next command. Reading the records again instead would overlook a
+//! change between the commit and that read.
 
 use std::sync::Arc;
 
@@ -18,17 +19,17 @@ use tokio::sync::Mutex;
 
 use crate::node::Node;
 
-/// The condition of a series. See [`Node::propose_if`].
+/// The precondition for a series of commands: certain records are not changed by anybody else. See [`Node::propose_if`].
 pub struct Condition {
-    /// Whose share of the thread pool is used.
+    /// The account whose share of the thread pool is used.
     user: AccountId,
     keys: Arc<[Key]>,
-    /// Locked during a commit, because each depends on the one before.
+    /// The progress of the series. It is locked during a commit, because each command depends on the one before.
     series: Mutex<Series>,
 }
 
 struct Series {
-    /// What the next command requires; `None` once the condition is lifted.
+    /// The digest that the records must have for the next command; `None` once the condition is lifted.
     digest: Option<[u8; 32]>,
     has_written: bool,
     has_failed: bool,
@@ -39,9 +40,9 @@ struct Series {
 pub enum Verdict {
     /// No command was rejected for the condition.
     Held,
-    /// It failed before anything was committed.
+    /// The condition failed before any command was committed.
     FailedAtOnce,
-    /// It failed after a command that is committed, or may be.
+    /// The condition failed after a command was committed, or may have been.
     FailedLater,
 }
 
@@ -49,7 +50,8 @@ impl Node {
     /// Like [`Self::propose`], but as the next command of a series if there is a condition.
     ///
     /// # Errors
-    /// [`Rejected::StateChanged`], or why else the store rejected it.
+    /// Fails with [`Rejected::StateChanged`] if the condition does not hold, or with the store's other reason for rejecting the
+    /// command.
     pub async fn propose_if(&self, condition: Option<&Condition>, command: Command) -> Answer {
         match condition {
             Some(condition) => condition.propose(self, command).await,
@@ -65,7 +67,7 @@ impl Condition {
     /// The condition that records stay as they are in a view. Blocks.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if the records cannot be read.
     pub fn new(view: &View, keys: Vec<Key>, user: AccountId) -> Result<Self, ProposeError> {
         let series = Series {
             digest: Some(IfUnchanged::digest_of(&keys, &|key| Ok(view.get(key)?))?),
@@ -96,7 +98,7 @@ impl Condition {
         series.has_written = true;
     }
 
-    /// Boxed, so that it does not enlarge the futures of all who propose.
+    /// Proposes the next command of the series. The future is boxed, so that it does not enlarge the futures of all callers.
     fn propose<'a>(&'a self, node: &'a Node, command: Command) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
             let proposal_of = |command| node.proposal(node.ids.id(), command);
@@ -144,7 +146,7 @@ impl Condition {
     async fn digest_after(&self, node: &Node, proposal: Proposal) -> Result<[u8; 32], Rejected> {
         let keys = Arc::clone(&self.keys);
         let read = node.read_for(self.user, move |store| {
-            // As the committer sees it: an invitation can be for another tenant.
+            // Use a view of all tenants, as the committer does: an invitation can be for another tenant.
             let view = store.of_tenant(None).snapshot();
             let writes = proposal.apply(&|key| Ok(view.get(key)?))?.writes;
             IfUnchanged::digest_of(&keys, &|key| match writes.get(key) {

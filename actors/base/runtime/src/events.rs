@@ -36,7 +36,7 @@ pub async fn emit_to(node: &Node, event: Event, to: Receivers) {
 /// Commits commands in one batch with the events that tell of them, so that a kill leaves both or neither.
 ///
 /// # Errors
-/// Why the store has not taken the commands. An event that it rejects is logged, and does not prevent them.
+/// Fails if the store does not commit the commands. A rejected event is only logged, and does not prevent the commands.
 pub async fn commit_with_events(node: &Node, commands: Vec<Command>, events: Vec<Event>) -> Answer {
     let plain = |commands: Vec<Command>| match <[Command; 1]>::try_from(commands) {
         Ok([command]) => command,

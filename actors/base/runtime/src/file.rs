@@ -9,7 +9,7 @@ use std::{
 /// Reads a file of at most `limit` bytes. Blocks.
 ///
 /// # Errors
-/// Also when it is a pipe or a device, which could block the thread forever.
+/// Fails if the file cannot be read or is too large. Also fails for a pipe or a device, which could block the thread forever.
 pub fn read_file(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::new(ErrorKind::InvalidInput, "not a file"));

@@ -37,7 +37,7 @@ impl IdGenerator {
         }
     }
 
-    /// A new id of any kind. Trails, uploads and results expire by the time in their ids, so that is [`Clock::latest`].
+    /// A new id of any kind. Trails, uploads and results expire by the time in their ids, so that time is [`Clock::latest`].
     pub fn id<T: From<Id>>(&self) -> T {
         // Ids stay in order when the clock is corrected a little. If it was far ahead, they follow it back: otherwise records with
         // these ids would not expire until that time.

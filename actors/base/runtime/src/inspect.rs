@@ -12,10 +12,10 @@ use supervision::{ControlError, CrashKind, Phase, Row, Running, blocking};
 
 use crate::admin::{AdminContext, Arg, Call, Changed, Notes, Operation, Word};
 
-/// Crashes that are listed unless a number is given.
+/// The default number of crashes that are listed.
 const CRASHES: u64 = 50;
 
-/// A message that has waited this long is about to be given up by its sender.
+/// The default wait after which `stuck` lists an actor. The sender of such an old message is about to time out.
 const STUCK: Duration = Duration::from_secs(5);
 
 /// The path of an actor. The first slash may be left out.
@@ -77,7 +77,7 @@ impl From<Row> for ActorRow {
 }
 
 impl ActorRow {
-    /// An actor that is started when it has something to do.
+    /// The row for an actor that is not running, and is started on demand.
     pub fn idle(path: String, class: &'static str, phase: &'static str, reason: String) -> Self {
         Self {
             path,
@@ -159,7 +159,7 @@ impl Operation for ActorShow {
 
 type ControlAction = fn(&Running, &str) -> Result<(), ControlError>;
 
-/// Controls an actor, and with it all below a supervisor.
+/// Applies a control action, such as suspend or restart, to an actor. For a supervisor, this includes all actors below it.
 async fn control(
     context: &AdminContext,
     call: &Call,
@@ -269,8 +269,8 @@ pub struct CrashRow {
     uptime: Milliseconds,
 }
 
-/// The crashes, the newest first. A number is the millisecond of the crash; further ones in the same millisecond are counted
-/// behind a dash.
+/// The crashes, the newest first. A crash's number is its time in milliseconds; further crashes in the same millisecond get a
+/// suffix such as `-2`.
 fn crashes(running: &Running) -> Vec<CrashRow> {
     let (mut rows, mut before, mut count) = (Vec::new(), Timestamp::EPOCH, 0_u32);
     for report in running.crash_reports() {

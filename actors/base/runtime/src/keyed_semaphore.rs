@@ -19,7 +19,7 @@ impl<K: Eq + Hash, const PERMITS: usize> KeyedSemaphore<K, PERMITS> {
     /// The semaphore of a key. It is never closed.
     pub fn of(&self, key: K) -> Arc<Semaphore> {
         let mut all = self.0.lock();
-        // Unused ones are removed before the map would grow.
+        // Unused semaphores are removed before the map would grow.
         if all.len() == all.capacity() && !all.contains_key(&key) {
             all.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
         }

@@ -3,7 +3,8 @@
 //! - [`node`] is what nearly every actor is given: the store, the [`clock`], the [`id_generator`] and the [`blocking_pool`].
 //! - [`admin`] has the trait and the context of administration operations. Those that concern the server as a whole are in
 //!   [`status`], [`inspect`], [`sessions`] and [`log_levels`].
-//! - [`bulk`], [`condition`] and [`memo`] keep a request whole and single that needs several commands, or is repeated.
+//! - [`bulk`], [`condition`] and [`memo`] make a request all-or-nothing if it needs several commands, and idempotent if it is
+//!   repeated.
 //! - Three actors: [`reload`] replaces the configuration, [`sampler`] measures gauges, [`clock::keeper`] saves the steady time.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]

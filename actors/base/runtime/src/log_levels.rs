@@ -17,7 +17,7 @@ pub trait LogLevels: Send + Sync {
     /// The levels in force.
     fn list(&self) -> Vec<TargetLevel>;
 
-    /// Sets the level of a target, or of [`EVERYTHING`]. Without a level that of the configuration applies again.
+    /// Sets the level of a target, or of [`EVERYTHING`]. With `None`, the configured level applies again.
     fn set(&self, target: &str, level: Option<LogLevel>);
 }
 
@@ -26,16 +26,16 @@ pub trait LogLevels: Send + Sync {
 pub struct TargetLevel {
     /// The target, or [`EVERYTHING`].
     pub target: String,
-    /// The level.
+    /// The log level that applies to the target.
     pub level: LogLevel,
-    /// Whether an administrator set it, and not the configuration.
+    /// Whether the level was set by an administrator's command instead of the configuration.
     pub is_set: bool,
 }
 
 /// The word that returns to the level of the configuration.
 const DEFAULT: &str = "default";
 
-/// A target and its new level; none for that of the configuration.
+/// A log target and its new level; `None` returns to the configured level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct NewLevel {
     target: String,

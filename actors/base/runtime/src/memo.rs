@@ -1,4 +1,5 @@
-//! What a request has done, saved in one batch with its change, for a client that loses the answer and asks again.
+//! Memos for idempotent requests: the result of a request, saved in one batch with its change, for a client that loses the answer
+//! and retries.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use store::{
 
 use crate::node::Node;
 
-/// A memo as it was read, or the place for one. Its content is not encrypted: it is for ids and numbers.
+/// The saved result of a request, or an empty slot for it. The content is not encrypted: it is meant for ids and numbers.
 #[derive(Clone)]
 pub struct Memo {
     tenant: TenantId,
@@ -45,7 +46,8 @@ impl Memo {
         serde_json::from_slice(stored.response.as_ref()?).ok()
     }
 
-    /// The command that saves a content for some time. It is `Stale` if the same request was faster on another node.
+    /// The command that saves a content for some time. The store rejects it as `Stale` if the same request has finished first on
+    /// another node.
     ///
     /// # Errors
     /// When the content cannot be encoded.

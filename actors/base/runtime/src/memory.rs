@@ -11,7 +11,7 @@ use crate::sampler::process::number_after;
 pub struct MemoryUse {
     /// Anonymous resident memory (`RssAnon`). The page cache and the program's code are not counted.
     pub used: u64,
-    /// `server.memory`
+    /// The limit from the setting `server.memory`.
     pub limit: u64,
 }
 

@@ -40,10 +40,11 @@ use crate::{
     keyed_semaphore::KeyedSemaphore,
 };
 
-/// Threads of the pool that work for one account at the same time. The others stay free, however many connections it has.
+/// The most threads of the pool that work for one account at the same time. The others stay free, however many connections the
+/// account has.
 const THREADS_PER_ACCOUNT: usize = 2;
 
-/// The wait before a command is proposed again that an overloaded store has refused.
+/// The pause before retrying a command that an overloaded store has refused.
 pub const OVERLOAD_PAUSE: Duration = Duration::from_millis(250);
 
 /// Finds the tenant of an account without reading the store.
@@ -60,17 +61,17 @@ pub struct Node {
     pub ids: IdGenerator,
     /// The thread pool for reads that may wait for the disk.
     pub reads: BlockingPool,
-    /// The share that each account has of this pool.
+    /// Limits how many threads of `reads` each account may use.
     pub account_threads: Arc<KeyedSemaphore<AccountId, THREADS_PER_ACCOUNT>>,
-    /// Set by [`Self::find_tenants_with`].
+    /// Finds the tenant of an account. Set by [`Self::find_tenants_with`].
     find_tenant: Arc<ArcSwapOption<FindTenant>>,
     /// The cluster, unless this node is alone.
     pub cluster: Option<Arc<dyn Cluster>>,
-    /// Has a receiver for each confirmed [`SendPermit`].
+    /// Tracks deliveries in their final step: the channel has a receiver for each confirmed [`SendPermit`].
     pub(crate) sending: watch::Sender<()>,
     /// The names of the locks that this node holds.
     pub(crate) locks: Arc<Mutex<HashSet<String>>>,
-    /// Only in copies from [`Self::with_mail_scanner`].
+    /// The virus and spam scanners. Set only in copies from [`Self::with_mail_scanner`].
     pub(crate) mail_scanner: Option<Arc<dyn MailScanner>>,
     /// Where each value of the configuration comes from.
     pub(crate) explained: Arc<ArcSwap<Vec<Explained>>>,
@@ -99,7 +100,7 @@ impl Node {
         self.explained.load().to_vec()
     }
 
-    /// A copy with a thread pool of its own, whose work does not wait for that of others, nor they for it.
+    /// A copy with its own thread pool, so that its reads and those of other copies do not wait for each other.
     #[must_use]
     pub fn with_own_pool(&self, config: &Config) -> Self {
         Self {
@@ -177,7 +178,7 @@ impl Node {
     /// Runs a future that may block, on the account's share of the thread pool.
     ///
     /// # Errors
-    /// When it panicked.
+    /// Fails if the future panics.
     pub fn drive_for<T: Send + 'static>(
         &self,
         account: AccountId,
@@ -218,7 +219,7 @@ impl Node {
             .await
     }
 
-    /// Writes a record of a table, or deletes it with `None`. Returns when that is durable.
+    /// Writes a record of a table, or deletes it with `None`. Returns when the change is durable.
     ///
     /// # Errors
     /// When the record is too large, or the store refuses it.
@@ -240,7 +241,7 @@ impl Node {
     /// Changes the store. Returns when the change is durable.
     ///
     /// # Errors
-    /// Why the store rejected it.
+    /// Fails if the store rejects the command.
     pub async fn propose(&self, command: Command) -> Answer {
         self.store.propose(self.proposal(self.ids.id(), command)).await
     }
@@ -268,7 +269,7 @@ impl Node {
     /// Like [`Self::propose`], but waits while the store is overloaded: for work that no client would repeat.
     ///
     /// # Errors
-    /// Why the store rejected the command.
+    /// Fails if the store rejects the command for another reason than overload.
     pub async fn propose_until_taken(&self, command: Command) -> Result<(), ProposeError> {
         loop {
             match self.propose(command.clone()).await {

@@ -16,10 +16,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// Runs a program without input until it ends. If the future is dropped, the program and its children are killed.
 ///
 /// # Errors
-/// When it cannot be started, or its exit status is not 0.
+/// Fails if the program cannot be started, or its exit status is not 0.
 pub async fn run_program(mut command: Command) -> io::Result<()> {
     let mut child = KillOnDrop(command.stdin(Stdio::null()).process_group(0).spawn()?);
-    // It has the writing ends of pipes, whose readers wait until those are closed.
+    // `command` holds the write ends of the pipes, and their readers wait until these are closed.
     drop(command);
     loop {
         match child.0.try_wait()? {
@@ -30,10 +30,10 @@ pub async fn run_program(mut command: Command) -> io::Result<()> {
     }
 }
 
-/// The same, and returns its standard output.
+/// Like [`run_program`], but returns the program's standard output.
 ///
 /// # Errors
-/// Also when that has more than `limit` bytes.
+/// Fails like [`run_program`], and also if the output has more than `limit` bytes.
 pub async fn program_output(mut command: Command, limit: u64) -> io::Result<Vec<u8>> {
     let (reader, writer) = io::pipe()?;
     command.stdout(writer);

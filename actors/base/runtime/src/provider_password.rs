@@ -1,4 +1,4 @@
-//! Seals and unseals the passwords of connected accounts.
+//! Encrypts and decrypts the passwords of connected accounts.
 //!
 //! The key is the setting `fetch.key`, which is in no store and no backup. Without that setting each tenant has a key in the store,
 //! so that all nodes and a restored server have it. Only the encryption of the store protects such a key.
@@ -43,7 +43,7 @@ pub async fn seal(
 /// Decrypts the password of a source.
 ///
 /// # Errors
-/// If its key is missing or has changed. The operator can mend that, so callers wait.
+/// Fails if the encryption key is missing or has changed. The operator can fix that, so callers retry later.
 pub async fn unseal(
     node: &Node,
     config: &Config,

@@ -17,13 +17,13 @@ pub trait Loader: Send + Sync + 'static {
     /// Reads and validates all sources. Blocks.
     ///
     /// # Errors
-    /// Every error, also those in files that the configuration names.
+    /// Fails with a list of all errors, including those in files that the configuration names.
     fn load(&self) -> Result<Loaded, Vec<String>>;
 
-    /// The same with these settings instead of those that are saved. Blocks.
+    /// Like [`Self::load`], but with these settings in place of the saved ones. Blocks.
     ///
     /// # Errors
-    /// As [`Self::load`], and when the saved settings are not among its sources.
+    /// Fails like [`Self::load`], and also if this loader does not use saved settings.
     fn load_with(&self, _saved: &SavedSettings) -> Result<Loaded, Vec<String>> {
         Err(vec!["this server does not use saved settings".to_owned()])
     }
@@ -32,7 +32,7 @@ pub trait Loader: Send + Sync + 'static {
     /// settings here. Blocks.
     ///
     /// # Errors
-    /// Why the old configuration must stay.
+    /// Fails with the reasons why the old configuration must stay.
     fn commit(&self, _loaded: &Loaded) -> Result<(), Vec<String>> {
         Ok(())
     }
@@ -49,15 +49,15 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
-/// A part of the process that depends on the configuration. It acquires what a configuration needs and what may fail, such as
-/// sockets and files, beside what is in use, and returns the function that switches to it. Both may block. If that function is
-/// dropped instead, nothing has changed.
+/// A callback for a component that depends on the configuration. It acquires the resources of a new configuration, such as sockets
+/// and files, while the old ones stay in use, and returns the function that switches over. Both steps may block. If that function
+/// is dropped instead of called, nothing has changed.
 pub type ConfigSubscriber = Arc<dyn Fn(&Arc<Config>) -> Result<Switch, Vec<String>> + Send + Sync>;
 
 /// Switches to a prepared configuration.
 pub type Switch = Box<dyn FnOnce() + Send>;
 
-/// A subscriber that needs nothing that may fail.
+/// Makes a subscriber that has nothing to prepare, and so cannot fail.
 pub fn follow(switch: impl Fn(&Config) + Clone + Send + Sync + 'static) -> ConfigSubscriber {
     Arc::new(move |config| {
         let (config, switch) = (Arc::clone(config), switch.clone());
@@ -96,7 +96,7 @@ impl ConfigChanges {
         }
     }
 
-    /// One line for each: `smtp.max_errors: 20 (default) -> 7 (angarium.toml:3:14)`.
+    /// One line for each change: `smtp.max_errors: 20 (default) -> 7 (angarium.toml:3:14)`.
     pub fn lines(&self) -> Vec<String> {
         let side = |side: &Option<Explained>| match side {
             None => "nothing".to_owned(),
@@ -122,22 +122,22 @@ impl ConfigChanges {
 /// The result of a reload.
 #[derive(Clone, Debug)]
 pub struct Reloaded {
-    /// Its id in the audit log.
+    /// The reload's id in the audit log.
     pub id: ReceiptId,
-    /// When it was asked for.
+    /// When the reload was requested.
     pub at: Timestamp,
     /// What the new configuration changes; empty if it has errors.
     pub changes: ConfigChanges,
-    /// How it ended.
+    /// How the reload ended.
     pub outcome: ReloadOutcome,
-    /// How long it took.
+    /// How long the reload took.
     pub took: Duration,
 }
 
 /// How a reload ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReloadOutcome {
-    /// Only the changes were asked for.
+    /// The reload was a dry run, which only lists the changes.
     Planned,
     /// The new configuration is in use.
     Done,
@@ -148,7 +148,7 @@ pub enum ReloadOutcome {
 }
 
 impl ReloadOutcome {
-    /// The word for it.
+    /// The outcome as one word, such as `planned`.
     pub const fn word(&self) -> &'static str {
         match self {
             Self::Planned => "planned",
@@ -158,7 +158,7 @@ impl ReloadOutcome {
         }
     }
 
-    /// Why nothing has changed.
+    /// The errors that have prevented the reload; empty if there were none.
     pub fn errors(&self) -> &[String] {
         match self {
             Self::Invalid(errors) | Self::Refused(errors) => errors,

@@ -50,16 +50,16 @@ pub struct Args {
     pub started: Instant,
 }
 
-/// The sampler.
+/// The actor that records metrics at an interval.
 pub struct Sampler;
 
-/// Its state.
+/// The state of the [`Sampler`].
 pub struct State {
     args: Args,
     interval: Duration,
     before: Statistics,
     classes: Arc<Mutex<ClassMetrics>>,
-    /// Ends with the time that counting the spool took, if it was counted.
+    /// The task that reads the slow metrics. It returns the time that counting the spool took, if it was counted.
     reading: Tasks<Option<Duration>>,
     counts_to_skip: u32,
     sample: Timer,
@@ -108,7 +108,7 @@ impl State {
         self.read();
     }
 
-    /// Reads on the thread pool what may take a while, unless the last reading is still in progress.
+    /// Starts reading the slow metrics on the thread pool, unless the previous read is still in progress.
     fn read(&mut self) {
         if let Some(Some(took)) = self.reading.try_join_next() {
             self.counts_to_skip = counts_to_skip(took, self.interval);
@@ -139,7 +139,7 @@ impl State {
     }
 }
 
-/// Returns how long it took. Blocks.
+/// Counts the spool, records its metrics, and returns how long that took. Blocks.
 fn record_spool(context: &AdminContext) -> Duration {
     let began = Instant::now();
     match spool::count_spool(&context.store, context.clock.timestamp()) {

@@ -1,8 +1,8 @@
 //! The secrets to which the configuration refers. Their last values belong to the process, like its environment, and are only in
 //! memory. The actor in the crate `secrets` keeps them up to date.
 //!
-//! The table is a static, because the bucket needs its key on threads that know no node, and the values must survive a
-//! crash of that actor while their source is down.
+//! The table is a static, because the bucket needs its key on threads that have no `Node`, and the values must survive a crash of
+//! that actor while their source is down.
 
 use std::{
     collections::BTreeMap,
@@ -44,15 +44,15 @@ pub struct SecretState {
 /// is in a file, which is read each time.
 ///
 /// # Errors
-/// If it has not had a value yet.
+/// Fails if the secret has never been read successfully.
 pub fn read_secret(secret: &SecretReference) -> Result<String> {
     read_master_key(secret).map(without_mark)
 }
 
-/// The same with the byte order mark of a file in UTF-8: mail may be encrypted with a key that has one.
+/// Like [`read_secret`], but keeps a UTF-8 byte order mark: stored mail may be encrypted with a key that includes one.
 ///
 /// # Errors
-/// As [`read_secret`].
+/// Fails if the secret has never been read successfully.
 pub fn read_master_key(secret: &SecretReference) -> Result<String> {
     if secret.is_local() {
         let read = read_local(secret);
@@ -77,7 +77,7 @@ pub fn without_mark(secret: String) -> String {
 /// Reads a file or a variable.
 ///
 /// # Errors
-/// As [`secret_text`], or if there is none.
+/// Fails if the file or variable cannot be read, or for the reasons of [`secret_text`].
 pub fn read_local(secret: &SecretReference) -> Result<String> {
     secret_text(match secret {
         SecretReference::File(path) => read_file(path, MAX_SECRET)?,
@@ -91,7 +91,7 @@ pub fn read_local(secret: &SecretReference) -> Result<String> {
 /// A secret without the line end that files and programs add.
 ///
 /// # Errors
-/// If it is empty, too long or not text. No error contains a part of it.
+/// Fails if the secret is empty, too long or not text. No error contains a part of the secret.
 pub fn secret_text(octets: Vec<u8>) -> Result<String> {
     let invalid = |why: &str| Error::new(ErrorKind::InvalidData, why);
     if octets.len() as u64 > MAX_SECRET {
@@ -109,7 +109,7 @@ pub fn secret_text(octets: Vec<u8>) -> Result<String> {
     }
 }
 
-/// Keeps the results of an attempt, all at the same moment. Logs what has changed.
+/// Stores the results of one attempt to read secrets, all at once, and logs what has changed.
 pub fn record_secrets<'s>(
     results: impl IntoIterator<Item = (&'s SecretReference, std::result::Result<String, String>)>,
 ) {

@@ -14,17 +14,17 @@ use tokio::{
 
 use crate::admin::{AdminContext, Call, Changed, Notes, Operation};
 
-/// Sessions that are asked for their state at the same time, and in total.
+/// The most sessions that are asked for their state at the same time, and in total.
 const ASKED_AT_ONCE: usize = 64;
 const MAX_ASKED: usize = 20_000;
 
-/// Sessions that are listed unless a number is given.
+/// The default number of sessions that are listed.
 const LISTED: u64 = 1000;
 
 /// How long a session may take to end gracefully.
 const END_LIMIT: Duration = Duration::from_secs(5);
 
-/// How often ending sessions are looked at.
+/// The interval for polling whether sessions have ended.
 const END_POLL: Duration = Duration::from_millis(20);
 
 /// List the open sessions: who is connected, since when, and what they do
@@ -103,7 +103,7 @@ impl Operation for Who {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
         let limit = self.limit.unwrap_or(LISTED) as usize;
-        // To find one of many, all are asked.
+        // A filter by account or peer must ask all sessions, not only as many as are listed.
         let asked = match self.account.is_some() || self.peer.is_some() {
             true => MAX_ASKED,
             false => limit.min(MAX_ASKED),
@@ -127,7 +127,7 @@ async fn sessions(
         Some(name) => format!("/listeners/{name}"),
         None => "/listeners".to_owned(),
     };
-    // 100,000 connections take a while, and the shell has one thread.
+    // Listing 100,000 connections takes a while, and the shell has only one thread, so this runs on a blocking thread.
     let tree = running.clone();
     let rows = blocking(move || {
         let mut rows = Vec::new();
@@ -229,7 +229,7 @@ pub fn end_all(running: &Running) {
         .into_iter()
         .flat_map(|path| running.tree(path))
     {
-        // This fails for supervisors and acceptors, which stay.
+        // Dismissing fails for supervisors and acceptors, which are meant to stay.
         let _ = running.dismiss(&row.path, deadline);
     }
 }

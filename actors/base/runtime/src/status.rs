@@ -143,7 +143,8 @@ pub struct BusyRow {
 }
 
 impl BusyRow {
-    /// `before` is its row of `time` ago. Without one, the rates are averages since the actor started.
+    /// Computes an actor's rates. `before` is the actor's row from `time` ago. Without it, the rates are averages since the actor
+    /// started.
     fn new(row: &Row, before: Option<&Row>, time: Duration) -> Self {
         let age = row.started.and_then(|at| at.elapsed().ok()).unwrap_or_default();
         let (time, handled, worked) = match before {
@@ -219,13 +220,13 @@ impl Operation for Top {
     }
 }
 
-/// Actors that top shows.
+/// The number of busiest actors that `top` shows.
 const BUSIEST: usize = 10;
 
-/// The actors that have worked the longest, and those with the longest queues: more than are shown, so that those of two
-/// samples are mostly the same.
+/// The actors that have worked the longest, and those with the longest queues: more than are shown, so that two successive samples
+/// mostly contain the same actors.
 fn busiest(running: &Running) -> Vec<Row> {
-    /// Rows that are held while they are chosen.
+    /// The most rows that are buffered while the busiest actors are selected.
     const HELD: usize = 2000;
     let mut rows = Vec::new();
     running.survey("/", usize::MAX, |row| {
@@ -239,7 +240,7 @@ fn busiest(running: &Running) -> Vec<Row> {
     rows
 }
 
-/// Keeps the first rows by each of two orders.
+/// Keeps only the rows with the most working time and the rows with the longest queues.
 fn choose(rows: &mut Vec<Row>) {
     let mut chosen = BTreeSet::new();
     rows.sort_by_cached_key(|row| Reverse(busy(row)));

@@ -13,10 +13,10 @@ use store::{
 
 use crate::{bulk, events::record_outcome, node::Node};
 
-/// Entries that are examined, beginning with the newest: far more than there can be changes in progress.
+/// The most audit entries that are examined, beginning with the newest: far more than there can be changes in progress.
 const EXAMINED: usize = 1024;
 
-/// Entries that are read at once. An entry has up to 200 KiB.
+/// The number of audit entries that are read at once. An entry has up to 200 KiB.
 const PAGE: usize = 32;
 
 /// Marks the changes that the previous process did not finish, except maintenance, which continues. To be called at the start,
@@ -25,7 +25,7 @@ const PAGE: usize = 32;
 /// # Errors
 /// When the audit log cannot be read.
 pub async fn end(node: &Node) -> Result<(), StoreError> {
-    // Before any client can see half of one. In a cluster it is the leader's work.
+    // Finish abandoned bulk jobs before any client can see one half done. In a cluster, the leader does this.
     if node.cluster.is_none() {
         Box::pin(bulk::finish_abandoned(node)).await;
     }
@@ -64,7 +64,7 @@ fn tenant_of(node: &Node, receipt: ReceiptId) -> Result<Option<TenantId>, StoreE
 
 fn begun(node: &Node) -> Result<Vec<AuditEntry>, StoreError> {
     let snapshot = node.store.snapshot();
-    // If its record is damaged, maintenance does not continue.
+    // If the record of the maintenance job is damaged, the job does not continue.
     let continuing = directory::maintenance_job(&snapshot, node.number())
         .ok()
         .flatten()

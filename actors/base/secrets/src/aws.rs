@@ -26,20 +26,20 @@ pub struct AwsRole(ManagerClient);
 pub struct AwsKeys {
     /// The id of the key.
     pub access_key: String,
-    /// The key.
+    /// The secret access key.
     pub secret_key: String,
-    /// For the field `x-amz-security-token`.
+    /// The session token, for the header `x-amz-security-token`.
     pub token: Option<String>,
 }
 
 impl AwsRole {
-    /// It asks nobody yet.
+    /// Makes the handle without any request. Keys are fetched at their first use.
     #[must_use]
     pub fn new(config: &SecretsConfig) -> Self {
         Self(ManagerClient::new(config))
     }
 
-    /// The keys of the moment. They are fetched again after a minute.
+    /// The role's current keys. They are fetched again after a minute.
     ///
     /// # Errors
     /// If there is no role, or its service does not answer.
@@ -134,7 +134,7 @@ async fn of_web_identity(client: &ManagerClient, region: &str, file: &str) -> Re
     ))
 }
 
-/// ECS, and EKS Pod Identity.
+/// Fetches credentials from the container endpoint of ECS or EKS Pod Identity.
 async fn of_container(client: &ManagerClient, url: String) -> Result<String> {
     let token = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
         .map(credential_file)
@@ -146,7 +146,7 @@ async fn of_container(client: &ManagerClient, url: String) -> Result<String> {
     client.call(request).await
 }
 
-/// Version 2 of the metadata service of EC2.
+/// Fetches credentials from EC2's instance metadata service, version 2 (IMDSv2).
 async fn of_instance(client: &ManagerClient) -> Result<String> {
     let host = base(
         variable("AWS_EC2_METADATA_SERVICE_ENDPOINT")

@@ -62,7 +62,8 @@ async fn of_application(client: &ManagerClient, resource: &str, proof: &[(&str, 
         .await
 }
 
-/// App Service and Container Apps name their endpoint; virtual machines have the metadata service.
+/// Fetches a token for a managed identity. App Service and Container Apps name their endpoint; virtual machines have the metadata
+/// service.
 async fn of_managed_identity(client: &ManagerClient, resource: &str) -> Result<String> {
     let id = variable("AZURE_CLIENT_ID");
     let mut fields = vec![("resource", resource)];

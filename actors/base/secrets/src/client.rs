@@ -65,7 +65,7 @@ impl ManagerClient {
         Err(ManagerRefusal { server, status, code }.into())
     }
 
-    /// The same without a body.
+    /// Like [`Self::send`], for a request without a body.
     pub(crate) async fn call(&self, request: Builder) -> Result<String> {
         self.send(request.body(Bytes::new())?).await
     }
@@ -148,7 +148,7 @@ pub(crate) fn required(name: &str) -> Result<String> {
     Ok(variable(name).ok_or_else(|| format!("the variable {name} is not set"))?)
 }
 
-/// Read at each log-in, because platforms replace such files.
+/// Reads a file with credentials. It is read at each login, because platforms replace such files.
 pub(crate) fn credential_file(path: impl AsRef<Path>) -> Result<String> {
     let file = SecretReference::File(path.as_ref().to_owned());
     Ok(read_local(&file)

@@ -1,7 +1,7 @@
 //! Reads the secrets of the configuration at the start, at each reload and at an interval (docs/operate/secrets.md).
 //!
-//! The actor is supervised by `/` (permanent), and has a task for each source, so that one that hangs delays no other. Its death
-//! loses only the log-ins to secret managers: the values are in [`runtime::secret`], where their users get them.
+//! The actor is supervised by `/` (permanent), and has a task for each source, so that a source that hangs delays no other. Its
+//! death loses only the log-ins to secret managers: the values are in [`runtime::secret`], where their users get them.
 //!
 //! `source` reads one source: `vault`, `aws` and `azure` know the managers, and use `client`. `list` is the operation.
 
@@ -33,9 +33,9 @@ use self::{client::ManagerClient, source::SecretSource};
 
 /// How long the start and a reload wait for new secrets, so that the first deliveries usually have them.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
-/// How much longer they wait for certificates, which every client needs.
+/// How much longer the start and a reload wait for secrets that are certificates, which every client needs.
 const CERTIFICATE_WAIT: Duration = Duration::from_secs(3);
-/// The wait after a failure doubles from the first to the last.
+/// The first and the longest retry delay after a failed read. The delay doubles with each failure.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LAST_RETRY: Duration = Duration::from_secs(60);
 
@@ -50,7 +50,7 @@ pub fn read_all(config: &Config) -> io::Result<()> {
 /// Reads the certificates and keys that are secrets, which are needed before the actor has the configuration. Blocks.
 ///
 /// # Errors
-/// As [`read_all`].
+/// Fails only if the system refuses resources, like [`read_all`].
 pub fn read_certificates(config: &Config) -> io::Result<()> {
     let mut settings = config.secrets.clone();
     settings.timeout = settings.timeout.min(CERTIFICATE_WAIT);
@@ -62,7 +62,7 @@ fn read_once(config: &SecretsConfig, sources: &[SecretSource]) -> io::Result<()>
         let client = ManagerClient::new(config);
         let runtime = Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(join_all(sources.iter().map(|source| source.refresh(&client))));
-        // A lookup of a name may still be running.
+        // Do not wait for the runtime's threads: a DNS lookup may still be running.
         runtime.shutdown_background();
     }
     Ok(())
@@ -74,10 +74,10 @@ pub enum Msg {
     Panicked,
 }
 
-/// The actor.
+/// The actor that keeps the secrets of the configuration up to date.
 pub struct SecretKeeper;
 
-/// Its state.
+/// The state of the [`SecretKeeper`].
 pub struct State {
     client: Arc<ManagerClient>,
     secrets: Vec<SecretReference>,
@@ -119,7 +119,8 @@ impl State {
         let unused = self.secrets.iter().filter(|old| !secrets.contains(old));
         unused.for_each(forget_secret);
         self.secrets = secrets;
-        // Log-ins are kept if possible: the secret id of an AppRole may have a limited number of uses.
+        // The logins to secret managers are kept unless their settings have changed: the secret id of an AppRole may have a limited
+        // number of uses.
         if self.client.config != config.secrets {
             self.client = Arc::new(ManagerClient::new(&config.secrets));
         }

@@ -20,7 +20,8 @@ use crate::{
     vault,
 };
 
-/// The fields of one secret are read together, so that a key and its id change at the same moment.
+/// One place from which secrets are read. The fields of one secret are read together, so that a key and its id change at the same
+/// moment.
 pub(crate) struct SecretSource {
     /// The reference without a field.
     whole: SecretReference,
@@ -67,7 +68,7 @@ impl SecretSource {
     }
 }
 
-/// The part of what a source has answered that a reference means.
+/// Extracts from a source's answer the part that a reference names, such as one field.
 fn select(secret: &SecretReference, mut text: String) -> Result<String> {
     if let SecretReference::Managed {
         field: Some(field), ..
@@ -79,7 +80,7 @@ fn select(secret: &SecretReference, mut text: String) -> Result<String> {
     Ok(secret_text(text.into_bytes())?)
 }
 
-/// Standard error is discarded, because a script may write the secret there.
+/// Runs a command line, and returns its standard output. Standard error is discarded, because a script may write the secret there.
 async fn output(line: &str) -> io::Result<String> {
     let mut words = line.split_whitespace();
     let mut command = Command::new(words.next().unwrap_or_default());

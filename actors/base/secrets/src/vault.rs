@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::client::{ManagerClient, Result, base, credential_file, json, text_at};
 
 const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
-/// The longest lease that is believed, in seconds: the default limit of Vault.
+/// The longest lease that is honoured, in seconds: the default limit of Vault.
 const MAX_LEASE: u64 = 32 * 24 * 60 * 60;
 
 /// All fields of a secret as a JSON object. A mount with slashes is written as in the API, with `/data/` after it.
@@ -27,7 +27,8 @@ pub(crate) async fn read(client: &ManagerClient, name: &str) -> Result<String> {
         .to_string())
 }
 
-/// A token is not renewed, but replaced after two thirds of its lease.
+/// Logs in to Vault, and returns a token with the time for which to use it. A token is not renewed, but replaced after two thirds
+/// of its lease.
 async fn log_in(client: &ManagerClient) -> Result<(String, Duration)> {
     let config = &client.config;
     let (auth, file) = (config.vault_auth, config.vault_credential_file.as_deref());

@@ -48,7 +48,7 @@ pub struct AcceptorConfig {
 /// more.
 pub type MakeConfig = Arc<dyn Fn(&Settings) -> Option<AcceptorConfig> + Send + Sync>;
 
-/// Lets in the clients of a listener that another machine has accepted, under the same limits and bans.
+/// Admits clients whose connections another machine has accepted, under the limits and bans of a listener.
 pub struct Entrance {
     config: AcceptorConfig,
     limit: ConnectionLimit,
@@ -56,7 +56,7 @@ pub struct Entrance {
 }
 
 impl Entrance {
-    /// The sockets and the proxies of the configuration are not used.
+    /// Makes an entrance with the limits of `config`. The sockets and the proxies of `config` are not used.
     #[must_use]
     pub fn new(config: AcceptorConfig, limit: ConnectionLimit) -> Self {
         Self {
@@ -66,11 +66,11 @@ impl Entrance {
         }
     }
 
-    /// Starts the session of a client, or writes its refusal. Returns the client's end of the connection. That counts as a
-    /// connection of its own, because the limit keeps file descriptors free for the store.
+    /// Starts the session of a client, or writes its refusal. Returns the client's end of the connection. That end counts as a
+    /// further connection, because the limit keeps file descriptors free for the store.
     ///
     /// # Errors
-    /// At the connection limit, or when the system has no file descriptors left.
+    /// Fails at the connection limit, or when the system has no file descriptors left.
     pub fn admit(&self, peer: SocketAddr) -> io::Result<(UnixStream, ConnectionPermit)> {
         let Some(permit) = self.limit.acquire() else {
             self.refusals.add(peer.ip(), RefusalReason::ConnectionLimit);
@@ -81,7 +81,8 @@ impl Entrance {
         client.set_nonblocking(true)?;
         session.set_nonblocking(true)?;
 
-        // Both are streams to the system; only the options of TCP differ.
+        // The session's end of the Unix socket pair is wrapped as a `TcpStream`. Both kinds are stream sockets; only the TCP
+        // options differ.
         let session = TcpStream::from_std(OwnedFd::from(session).into())?;
         let client = UnixStream::from_std(client)?;
         connect(session, peer, &self.config, &self.refusals);
@@ -89,10 +90,10 @@ impl Entrance {
     }
 }
 
-/// The actor.
+/// The actor that accepts the connections of one listener, with one task for each address.
 pub struct Acceptor;
 
-/// Its state.
+/// The state of an [`Acceptor`].
 pub struct State {
     make_config: MakeConfig,
     refusals: Arc<RefusalLog>,
@@ -180,7 +181,7 @@ impl State {
         Ok(())
     }
 
-    /// Clients in the backlog of closed sockets get a reply instead of a reset.
+    /// Refuses the clients in the backlog of closed sockets, so that they get a reply instead of a TCP reset.
     fn refuse_backlog(&mut self) {
         for listening in self.listening.drain(..) {
             if listening.socket.is_closed() {

@@ -5,10 +5,10 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
-/// Each listener admits so many however short memory is, so that idle IMAP clients cannot keep senders out.
+/// Each listener admits this many connections even when memory is short, so that idle IMAP clients cannot keep senders out.
 const RESERVED: usize = 32;
 
-/// A limit that can be changed. Clones share it.
+/// A limit on the number of open connections, which can be resized. Clones share the limit and the count.
 #[derive(Clone, Debug)]
 pub struct ConnectionLimit {
     all: Arc<Counts>,
@@ -28,7 +28,7 @@ struct Counts {
 pub struct ConnectionPermit(ConnectionLimit);
 
 impl ConnectionLimit {
-    /// Allows this many connections.
+    /// Makes a limit of `limit` open connections.
     #[must_use]
     pub fn new(limit: usize) -> Self {
         Self {
@@ -41,7 +41,7 @@ impl ConnectionLimit {
         }
     }
 
-    /// The same limit, with a reserve of its own for times when memory is short.
+    /// A handle for one listener. It shares this limit, and has its own reserve of connections for times when memory is short.
     #[must_use]
     pub fn for_listener(&self) -> Self {
         Self {

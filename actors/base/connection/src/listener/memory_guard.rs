@@ -14,23 +14,23 @@ use super::connection_limit::ConnectionLimit;
 /// How often the memory is measured.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// What a connection needs while it receives or sends a large message.
+/// The memory in bytes that a connection needs while it receives or sends a large message.
 const CONNECTION_BYTES: u64 = 256 << 10;
 
 /// Messages to the memory guard, from its own timer.
 pub enum Msg {
-    /// Measure, and set the limit.
+    /// Measure the memory in use, and set the connection limit.
     Measure,
 }
 
-/// The memory guard.
+/// The actor that lowers the connection limit when memory is short.
 pub struct MemoryGuard;
 
-/// Its state.
+/// The state of the [`MemoryGuard`].
 pub struct State {
     connections: ConnectionLimit,
     is_short: bool,
-    /// Absent without a limit.
+    /// The timer for measurements; `None` if there is no memory limit.
     timer: Option<Timer>,
 }
 
@@ -84,7 +84,7 @@ impl State {
     }
 }
 
-/// How many connections may be open until the next measurement. Without room, those that end are not replaced.
+/// How many connections may be open until the next measurement. If no memory is left, connections that end are not replaced.
 fn affordable(open: usize, memory: MemoryUse) -> usize {
     match memory.room() / CONNECTION_BYTES {
         0 => 0,

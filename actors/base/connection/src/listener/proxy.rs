@@ -20,20 +20,21 @@ use tokio::{
     time::timeout,
 };
 
-/// The beginning of a header of version 2. §2.2
+/// The first bytes of a version 2 header. `proxy-protocol.txt` §2.2
 const SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 
-/// The beginning of a header of version 1. §2.1
+/// The first bytes of a version 1 header. `proxy-protocol.txt` §2.1
 const WORD: &[u8; 6] = b"PROXY ";
 
-/// The longest line of version 1, with its CRLF. §2.1
+/// The longest version 1 header in bytes, with its CRLF. `proxy-protocol.txt` §2.1
 const MAX_LINE: usize = 107;
 
 /// The longest block after the fixed part of version 2: addresses, and extensions such as certificates, which are
 /// ignored. The protocol allows 64 KiB; §2.2 requires support for 536 bytes in all.
 const MAX_BLOCK: usize = 4096;
 
-/// The fixed part of version 2: signature, version and command, family, length. §2.2
+/// The length in bytes of the fixed part of a version 2 header: signature, version and command, family, length.
+/// `proxy-protocol.txt` §2.2
 const FIXED: usize = 16;
 
 /// The longest header of either version.
@@ -42,7 +43,7 @@ pub const MAX_HEADER: usize = FIXED + MAX_BLOCK;
 /// How long a proxy may take to send its header.
 const HEADER_LIMIT: Duration = Duration::from_secs(5);
 
-/// Connections of one listener that may wait for their header. They do not count for the connection limit yet.
+/// The most connections of one listener that may wait for their header. They do not count for the connection limit yet.
 const MAX_WAITING: usize = 1024;
 
 /// The trusted proxies of a listener.
@@ -78,7 +79,7 @@ impl Proxies {
 /// Why the connection of a proxy was closed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProxyError {
-    /// `MAX_WAITING` is reached.
+    /// Too many connections (`MAX_WAITING`) are already waiting for their PROXY header.
     #[error("too many connections wait for a PROXY header")]
     TooMany,
     /// The header did not arrive within `HEADER_LIMIT`.
@@ -92,8 +93,8 @@ pub enum ProxyError {
     Incomplete(#[from] io::Error),
 }
 
-/// Whether a client that is not a trusted proxy sends a header of version 2. One of version 1 looks like an unknown
-/// command, and is refused as such.
+/// Whether input begins with the signature of a version 2 header, which only trusted proxies may send. A version 1 header looks
+/// like an unknown command, and is refused as such.
 pub(crate) fn is_signature(input: &[u8]) -> bool {
     input.starts_with(SIGNATURE)
 }
@@ -120,7 +121,7 @@ async fn read(stream: &mut TcpStream, proxy: SocketAddr) -> Result<SocketAddr, P
         if let Some((_, length)) = found {
             header_bytes.truncate(length);
         }
-        // What is left belongs to the header, so it can be removed from the socket before more arrives.
+        // All bytes peeked so far belong to the header, so they can be consumed from the socket before more arrive.
         let part = header_bytes.get_mut(before..).unwrap_or_default();
         stream.read_exact(part).await?;
         if let Some((peer, _)) = found {
@@ -144,7 +145,7 @@ pub fn header(input: &[u8], proxy: SocketAddr) -> Result<Option<(SocketAddr, usi
 /// The content of a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Header {
-    /// The connection is of the proxy itself, or the address is unknown.
+    /// The proxy has opened the connection for itself, or does not know the client's address.
     Local,
     /// The address of the client.
     Client(SocketAddr),
@@ -159,7 +160,7 @@ impl Header {
             return Ok(proxy);
         };
         let address = peer.ip().to_canonical();
-        // Clients on this host are trusted more. A loopback address of another host must not count as one.
+        // Clients on this host are trusted more. A loopback address of another host must not count as a client on this host.
         if address.is_unspecified() || (address.is_loopback() && !proxy.ip().to_canonical().is_loopback()) {
             return Err(ProxyError::Malformed("impossible address"));
         }
@@ -195,7 +196,7 @@ impl Header {
         Ok(Some((header, end + 1)))
     }
 
-    /// Version 2: a fixed part, which contains the length of the rest.
+    /// Parses a version 2 header. Its fixed part contains the length of the rest.
     fn parse_block(input: &[u8]) -> ParsedHeader {
         let Some(fixed) = input.first_chunk::<FIXED>() else {
             return Ok(None);
@@ -253,7 +254,7 @@ fn parse_words(line: &str) -> Option<Header> {
     next().is_none().then_some(header)
 }
 
-/// Decimal, without sign and leading zeros. §2.1
+/// Parses a port number, which must be decimal, without sign and leading zeros. `proxy-protocol.txt` §2.1
 fn port(word: &str) -> Option<u16> {
     let is_plain =
         word == "0" || (!word.starts_with('0') && word.bytes().all(|octet| octet.is_ascii_digit()));

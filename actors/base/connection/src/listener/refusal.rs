@@ -47,7 +47,7 @@ impl RefusalReplies {
         self.refuse(stream, RefusalReason::Closing);
     }
 
-    /// Replies and closes. It never waits: the buffer of a new socket has room for a line.
+    /// Writes the refusal and closes the connection. This never blocks: the send buffer of a new socket has room for a line.
     pub(super) fn refuse(self, stream: TcpStream, why: RefusalReason) {
         let Ok(mut stream) = stream.into_std() else {
             return;

@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 /// The pause after an error because the system has no file descriptor or memory left.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 
-/// Connections that are accepted from the backlog of a socket that closes. The kernel resets further ones.
+/// The most connections that are still accepted from the backlog of a closing socket. The kernel resets further ones.
 const MAX_LATE: usize = 1024;
 
 /// A bound socket. Clones are the same socket.
@@ -37,7 +37,7 @@ impl ListeningSocket {
     /// yet, so clients still connect to the other socket.
     ///
     /// # Errors
-    /// As [`Self::bind`].
+    /// Fails for the same reasons as [`Self::bind`].
     pub(super) fn bind_shared(address: SocketAddr) -> io::Result<Self> {
         Self::new(bind(address, true)?.into())
     }
@@ -77,7 +77,7 @@ impl ListeningSocket {
         self.address
     }
 
-    /// Whether both are the same socket.
+    /// Whether `self` and `other` are clones of the same socket.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.listener, &other.listener)
@@ -94,12 +94,12 @@ impl ListeningSocket {
         }
     }
 
-    /// Closes the socket as soon as its acceptor has ended, too.
+    /// Releases the socket. It is closed as soon as its acceptor has ended, too.
     pub fn close(&self) {
         self.listener.store(None);
     }
 
-    /// Whether it was closed.
+    /// Whether [`Self::close`] has been called on this socket or a clone of it.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.listener.load().is_none()
@@ -161,18 +161,18 @@ fn bind(address: SocketAddr, is_shared: bool) -> io::Result<socket2::Socket> {
     let socket = socket2::Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
     if address.is_ipv6() {
-        // Independent of the default of the system, IPv4 has a socket of its own, so that clients are not shown as
-        // ::ffff:192.0.2.1.
+        // An IPv6 socket accepts only IPv6, whatever the system's default. IPv4 has its own socket, so that clients are not shown
+        // as ::ffff:192.0.2.1.
         socket.set_only_v6(true)?;
     }
-    // Otherwise a restarted server would have to wait for connections in TIME_WAIT.
+    // Without SO_REUSEADDR, a restarted server would have to wait for connections in TIME_WAIT.
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(is_shared)?;
     socket.bind(&address.into())?;
     Ok(socket)
 }
 
-/// The kernel reduces a length that is larger than it allows.
+/// Converts a backlog length for listen(2). The kernel reduces a length that is larger than it allows.
 fn backlog_length(backlog: u32) -> i32 {
     i32::try_from(backlog).unwrap_or(i32::MAX)
 }

@@ -1,8 +1,8 @@
 //! The listening sockets and the TLS configuration of all listeners.
 //!
-//! It belongs to the process, so a restarted acceptor uses the same sockets. A reload prepares a second set: sockets
-//! that both configurations have are in both, new addresses are bound, certificates are read again. Switching to it
-//! closes the sockets that are no longer used.
+//! The table belongs to the process, so a restarted acceptor uses the same sockets. A reload prepares a second set: sockets that
+//! both configurations have are in both, new addresses are bound, certificates are read again. Switching to the second set closes
+//! the sockets that are no longer used.
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
@@ -16,7 +16,7 @@ use crate::{
     tls::{Certificates, IssuedCertificates, ListenerTls, TicketKeys, TlsSettings},
 };
 
-/// The table. Clones share it.
+/// The sockets and TLS configurations of all listeners. Clones share the table.
 #[derive(Clone)]
 pub struct ListenerTable {
     read_tls: ReadTls,
@@ -40,9 +40,9 @@ pub struct TlsFiles {
 /// An open listener.
 #[derive(Clone)]
 pub struct OpenListener {
-    /// Its sockets.
+    /// The listening sockets, one for each address of the listener.
     pub sockets: Vec<ListeningSocket>,
-    /// How it uses TLS.
+    /// Whether the listener uses no TLS, STARTTLS or implicit TLS.
     pub security: Security,
 }
 
@@ -67,7 +67,7 @@ struct BoundAddress {
     socket: ListeningSocket,
 }
 
-/// A set that is not in use yet. Until it is dropped, sockets in use may share their ports with it.
+/// A listener set that is not in use yet. Until it is dropped, the sockets in use may share their ports with its sockets.
 struct PreparedSet {
     table: ListenerTable,
     set: ListenerSet,
@@ -139,7 +139,7 @@ impl ListenerTable {
     /// Binds the addresses of a configuration that are not bound yet, and reads its certificates. Blocks.
     ///
     /// # Errors
-    /// All errors. Nothing has changed then.
+    /// Returns every error that was found. The listeners in use are then unchanged.
     pub fn prepare(&self, config: &Arc<Config>) -> Result<Switch, Vec<String>> {
         let mut errors = Vec::new();
         let tls = (self.read_tls)(config).unwrap_or_else(|why| {
@@ -149,7 +149,7 @@ impl ListenerTable {
         let state = self.lock();
         let (in_use, inherited) = (state.in_use.clone(), state.inherited.clone());
         drop(state);
-        // Created before anything is bound, because dropping it ends the sharing of ports, also after an error.
+        // `prepared` is created before anything is bound, because dropping it ends the sharing of ports, also after an error.
         let mut prepared = PreparedSet {
             table: self.clone(),
             set: ListenerSet::default(),
@@ -174,7 +174,7 @@ impl ListenerTable {
         }))
     }
 
-    /// An open listener.
+    /// The sockets and TLS configuration of the listener with this name; `None` if there is no such listener.
     #[must_use]
     pub fn open(&self, name: &str) -> Option<OpenListener> {
         let state = self.lock();
@@ -204,7 +204,7 @@ impl ListenerTable {
         self.lock().in_use.tls.certificates.clone()
     }
 
-    /// The certificates that all listeners use besides.
+    /// The certificates that are issued while the server runs. All listeners use them in addition to those from files.
     #[must_use]
     pub const fn issued(&self) -> &IssuedCertificates {
         &self.issued
@@ -224,7 +224,7 @@ impl TableState {
     fn switch(&mut self, config: &Config, set: ListenerSet) {
         self.inherited.retain(|socket| !set.contains(socket));
         for (name, bound) in set.bound() {
-            // The socket is bound, so this fails only without memory. Then the acceptor crashes and reports it, too.
+            // The socket is bound, so listening fails only if memory is exhausted. Then the acceptor crashes and reports it, too.
             if let Err(why) = bound.socket.set_backlog(backlog(config, name)) {
                 let address = bound.socket.address();
                 tracing::error!(target: "angarium::listener", %address, %why, "cannot listen");

@@ -33,11 +33,11 @@ struct ParsedCertificate {
 /// Whether a certificate is valid at some time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Validity {
-    /// It is.
+    /// The certificate is valid.
     Valid,
-    /// Only from then on.
+    /// The certificate becomes valid only at this time.
     NotYet(Timestamp),
-    /// It has expired then.
+    /// The certificate expired at this time.
     Expired(Timestamp),
 }
 
@@ -61,7 +61,7 @@ impl Certificate {
         let first = chain.first().ok_or(TlsError::NoCertificate)?.clone();
         let (_, leaf) = X509Certificate::from_der(&first).map_err(|_| TlsError::Malformed)?;
         let key = PrivateKeyDer::from_pem_slice(&key).map_err(|_| {
-            // PKCS #8 says so in its label, and the older form of OpenSSL in the header Proc-Type.
+            // An encrypted key is marked in its PEM label (PKCS #8), or in the header Proc-Type (the older format of OpenSSL).
             let marks = [b" ENCRYPTED", b",ENCRYPTED"];
             let is_encrypted = marks
                 .iter()
@@ -86,13 +86,14 @@ impl Certificate {
         })))
     }
 
-    /// Its DNS names in lower case: `mx.example.org`, `*.example.org`. The common name is not one of them (RFC 9525 §2).
+    /// The certificate's DNS names in lower case: `mx.example.org`, `*.example.org`. The common name is not one of them (RFC 9525
+    /// §2).
     #[must_use]
     pub fn names(&self) -> &[Box<str>] {
         &self.0.names
     }
 
-    /// Whether it is valid for this host name, which is in lower case.
+    /// Whether the certificate is valid for this host name, which must be in lower case.
     #[must_use]
     pub fn covers(&self, name: &str) -> bool {
         let wildcard = wildcard_for(name);
@@ -101,7 +102,7 @@ impl Certificate {
             .any(|own| **own == *name || wildcard.as_deref() == Some(own))
     }
 
-    /// Whether it is valid at this time.
+    /// Whether the certificate is valid, not yet valid or expired at this time.
     #[must_use]
     pub fn validity(&self, at: Timestamp) -> Validity {
         match &*self.0 {
@@ -111,7 +112,7 @@ impl Certificate {
         }
     }
 
-    /// From when until when it is valid.
+    /// The start and the end of the certificate's validity period.
     #[must_use]
     pub fn period(&self) -> (Timestamp, Timestamp) {
         (self.0.from, self.0.until)
@@ -135,7 +136,7 @@ impl Certificate {
         self.0.end_point.as_deref()
     }
 
-    /// Whether its key is an RSA key.
+    /// Whether the certificate's key is an RSA key.
     #[must_use]
     pub fn is_rsa(&self) -> bool {
         self.0.certified_key.key.algorithm() == SignatureAlgorithm::RSA
@@ -145,7 +146,7 @@ impl Certificate {
         &self.0.certified_key
     }
 
-    /// Whether a client supports its type of key.
+    /// Whether a client supports the certificate's type of key.
     pub(super) fn is_supported_by(&self, hello: &ClientHello<'_>) -> bool {
         offer::accepts_key(hello, &*self.0.certified_key.key)
     }
@@ -199,7 +200,7 @@ fn end_point(certificate: &[u8], signature: &AlgorithmIdentifier<'_>) -> Option<
     Some(digest::digest(hash, certificate).as_ref().into())
 }
 
-/// Times before 1970 become 1970.
+/// Converts seconds since 1970. Earlier times become 1970.
 fn timestamp(seconds: i64) -> Timestamp {
     Timestamp::from_secs(u64::try_from(seconds).unwrap_or_default())
 }

@@ -3,7 +3,7 @@
 use rustls::pki_types::CertificateDer;
 use x509_parser::{certificate::X509Certificate, extensions::GeneralName, prelude::FromDer as _};
 
-/// Addresses that are read from a certificate.
+/// The most email addresses that are read from a client certificate.
 const MAX_ADDRESSES: usize = 16;
 
 /// The longest name in bytes: that of an email address (RFC 5321 §4.5.3.1.3).
@@ -12,14 +12,14 @@ const MAX_NAME: usize = 254;
 /// The identity of a client. All names are printable and short.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientIdentity {
-    /// Its email addresses (rfc822Name, RFC 5280 §4.2.1.6).
+    /// The certificate's email addresses (rfc822Name, RFC 5280 §4.2.1.6).
     pub mailboxes: Box<[Box<str>]>,
-    /// The name in logs: its first address, host name or common name.
+    /// The name in logs: the certificate's first address, host name or common name.
     pub name: Box<str>,
 }
 
 impl ClientIdentity {
-    /// Reads it from a verified certificate.
+    /// Reads the client's identity from a verified certificate.
     pub(super) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
         let names = certificate.subject_alternative_name().ok()?;

@@ -11,7 +11,7 @@ use super::{Certificate, ClientIdentity};
 const EXPORTER_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
 const EXPORTER_LENGTH: usize = 32;
 
-/// What was negotiated.
+/// The parameters that were negotiated in a TLS handshake.
 #[derive(Clone, Debug)]
 pub struct Handshake {
     /// The version, such as `TLSv1.3`.
@@ -22,7 +22,7 @@ pub struct Handshake {
     pub server_name: Option<Box<str>>,
     /// The protocol (ALPN, RFC 7301).
     pub alpn: Option<Box<str>>,
-    /// For SCRAM with channel binding.
+    /// The channel binding data, for the SCRAM-PLUS mechanisms.
     pub channel_bindings: Bindings,
     /// The client, if it has a certificate of a trusted authority.
     pub client: Option<ClientIdentity>,
@@ -41,7 +41,7 @@ impl Handshake {
             },
             cipher: match suite.and_then(|suite| suite.suite().as_str()) {
                 None => "unknown".into(),
-                // rustls names those of TLS 1.3 `TLS13_…`, unlike RFC 8446 §B.4.
+                // rustls names the cipher suites of TLS 1.3 `TLS13_…`, unlike RFC 8446 §B.4.
                 Some(name) => match name.strip_prefix("TLS13_") {
                     Some(rest) => format!("TLS_{rest}").into(),
                     None => name.into(),
@@ -78,8 +78,8 @@ impl Handshake {
     }
 }
 
-/// `tls-exporter`, only with TLS 1.3: TLS 1.2 needs the extended master secret (RFC 9266 §2), and rustls does not tell whether
-/// it was used.
+/// The channel binding `tls-exporter`, only with TLS 1.3: TLS 1.2 needs the extended master secret (RFC 9266 §2), and rustls does
+/// not tell whether it was used.
 fn exporter(session: &ServerConnection) -> Option<Secret> {
     if session.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
         return None;

@@ -13,7 +13,7 @@ pub struct IssuedCertificates(Arc<Mutex<ByName>>);
 #[derive(Debug, Default)]
 struct ByName {
     preferred: HashMap<String, Certificate>,
-    /// For clients that cannot use the preferred certificate.
+    /// RSA certificates by host name, for clients that cannot use the preferred certificate.
     rsa: HashMap<String, RsaCertificate>,
 }
 
@@ -33,7 +33,8 @@ impl IssuedCertificates {
         self.lock().preferred.insert(name.to_owned(), certificate);
     }
 
-    /// Adds or replaces the RSA certificate of a name. Other mail servers get a new one only after [`Self::set_rsa_passes_dane`].
+    /// Adds or replaces the RSA certificate of a name. Other mail servers get a new RSA certificate only after
+    /// [`Self::set_rsa_passes_dane`].
     pub fn insert_rsa(&self, name: &str, certificate: Certificate) {
         let mut all = self.lock();
         if all
@@ -60,14 +61,14 @@ impl IssuedCertificates {
         }
     }
 
-    /// Removes the certificates of all other names.
+    /// Removes the certificates of all names for which `is_kept` returns false.
     pub fn retain(&self, is_kept: impl Fn(&str) -> bool) {
         let mut all = self.lock();
         all.preferred.retain(|name, _| is_kept(name));
         all.rsa.retain(|name, _| is_kept(name));
     }
 
-    /// Removes the RSA certificates of all other names.
+    /// Removes the RSA certificates of all names for which `is_kept` returns false.
     pub fn retain_rsa(&self, is_kept: impl Fn(&str) -> bool) {
         self.lock().rsa.retain(|name, _| is_kept(name));
     }

@@ -8,12 +8,13 @@ use super::Certificate;
 
 type Source = Arc<dyn Fn() -> Option<Certificate> + Send + Sync>;
 
-/// Clones share the certificate.
+/// A certificate that is generated at its first use. Clones share it.
 #[derive(Clone)]
 pub(super) struct LazyCertificate {
     read: Source,
     make: Source,
-    /// A failure is kept, too, so that clients cannot make the server compute one key after the other.
+    /// The result of generating the certificate. A failure is cached, too, so that clients cannot make the server compute one key
+    /// after the other.
     made: Arc<OnceCell<Option<Certificate>>>,
 }
 

@@ -29,9 +29,10 @@ use super::{
 pub struct Certificates {
     all: Vec<Certificate>,
     by_name: HashMap<Box<str>, Vec<usize>>,
-    /// For other names: the first certificate, and those that share a name with it but may have another type of key.
+    /// Indexes of the certificates for unknown host names: the first certificate, and those that share a name with it but may have
+    /// another type of key.
     fallback: Vec<usize>,
-    /// For clients that would get the first certificate, but can use only RSA.
+    /// An RSA certificate that is generated on demand, for clients that would get the first certificate, but can use only RSA.
     lazy_rsa: Option<LazyCertificate>,
 }
 
@@ -85,7 +86,7 @@ impl Certificates {
         self.lazy_rsa.as_ref()?.existing().await
     }
 
-    /// All of them, beginning with that for unknown names.
+    /// All certificates. The first is the default for unknown host names.
     #[must_use]
     pub fn all(&self) -> &[Certificate] {
         &self.all
@@ -147,19 +148,20 @@ pub struct ListenerTls {
     certificates: Certificates,
     listener: String,
     tickets: TicketKeys,
-    /// One for each certificate.
+    /// One rustls configuration for each certificate.
     configs: Vec<Arc<ServerConfig>>,
     settings: TlsSettings,
     issued: IssuedCertificates,
     /// Whether the clients are other mail servers, which may compare the certificate with TLSA records.
     serves_senders: bool,
-    /// The configurations of certificates that come later, each made at its first handshake.
+    /// The rustls configurations of certificates that are issued or generated after the start. Each is made at its first handshake.
     later_configs: Mutex<HashMap<Slot, ConfiguredCertificate>>,
 }
 
 type ConfiguredCertificate = (Certificate, Arc<ServerConfig>);
 
-/// The place of a certificate that a listener does not have from its start. A renewed certificate takes the place of the old one.
+/// The cache key for the rustls configuration of a certificate that is added after the start. A renewed certificate has the same
+/// key as the old one.
 #[derive(Debug, PartialEq, Eq, Hash)]
 enum Slot {
     Issued(String),
@@ -194,7 +196,7 @@ impl ListenerTls {
         })
     }
 
-    /// The same with certificates that change while it is in use.
+    /// Adds the issued certificates, which can be replaced while the listener is in use.
     pub(crate) fn with(self, issued: IssuedCertificates, protocol: Protocol) -> Self {
         Self {
             issued,
@@ -241,7 +243,8 @@ impl ListenerTls {
     pub fn choose(&self, hello: &ClientHello<'_>) -> Option<(Certificate, Arc<ServerConfig>)> {
         let name = hello.server_name().unwrap_or_default().to_ascii_lowercase();
         if let Some((issued_name, certificate)) = self.issued_for(&name) {
-            // The client's preferences do not count: whoever can use the usual certificate gets the key that it has always got.
+            // The client's preferences are ignored: a client that can use the usual certificate always gets it, so the key that it
+            // sees never changes.
             if !certificate.is_supported_by(hello)
                 && offer::accepts_rsa(hello)
                 && let Some(rsa) = self.issued_rsa_for(issued_name)
@@ -275,7 +278,8 @@ impl ListenerTls {
             return None;
         }
 
-        // Not each name has an RSA certificate. The certificate of the server's own name serves the many devices that compare no names.
+        // Not every host name has an RSA certificate. Fall back to that of the server's own name, which suits the many devices that
+        // do not check names.
         [name, IssuedCertificates::DEFAULT].into_iter().find_map(|name| {
             let certificate = self.issued.get_rsa(name)?;
             self.configure(Slot::IssuedRsa(name.to_owned()), certificate)
@@ -337,13 +341,13 @@ fn server_config(
     let mut config = builder.with_cert_resolver(Arc::new(resolver));
     let protocols = settings.protocols.iter();
     config.alpn_protocols = protocols.map(|name| name.as_bytes().to_vec()).collect();
-    // Our order begins with AES, which servers have in hardware.
+    // Prefer the server's order of cipher suites. It begins with AES, which server CPUs accelerate.
     config.ignore_client_order = true;
     // Sessions are stored in tickets by the clients, so the server needs no memory for them.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     if settings.client_roots.is_none() {
         config.ticketer = tickets.ticketer(listener, certificate.der());
-        // Mail clients open one connection at a time.
+        // One ticket is enough, because mail clients open one connection at a time.
         config.send_tls13_tickets = 1;
     } else {
         // A resumed session would accept the client's certificate after it has expired.

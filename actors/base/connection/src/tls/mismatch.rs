@@ -19,7 +19,7 @@ const LOG_PERIOD: Duration = Duration::from_secs(60);
 /// Each cause has a rate of its own, so that a flood with one cause does not hide a device with another cause.
 static LOG_RATES: Mutex<BTreeMap<Mismatch, LogRate>> = Mutex::new(BTreeMap::new());
 
-/// What keeps a client and a listener from agreeing.
+/// The reason why a client and a listener cannot agree on TLS parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mismatch {
     Version,
@@ -36,7 +36,7 @@ pub(super) enum Mismatch {
 }
 
 impl Mismatch {
-    /// What a handshake with this certificate will fail for, as far as the client's first message shows it.
+    /// Predicts from the ClientHello why a handshake with this certificate will fail; `None` if no mismatch is visible.
     pub(super) fn foresee(hello: &ClientHello<'_>, certificate: &Certificate) -> Option<Self> {
         if !offer::has_common_cipher(hello) {
             Some(Self::Ciphers)
@@ -146,7 +146,8 @@ pub fn log_failed_handshake(peer: &dyn Display, why: &io::Error) -> Option<&'sta
     if let Some(count) = mismatch.and_then(admit_line) {
         tracing::info!(target: "angarium::security", %peer, %why, cause, count, "TLS handshake failed");
     } else {
-        // Failures without a mismatch get only `debug`, because port scanners cause them all day. So do those above the rate.
+        // Log at `debug` only: port scanners cause failures without a mismatch all day. Failures above the log's rate limit end up
+        // here, too.
         tracing::debug!(target: "angarium::security", %peer, %why, cause, "TLS handshake failed");
     }
     cause

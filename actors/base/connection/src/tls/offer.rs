@@ -38,7 +38,7 @@ pub(super) fn has_common_group(hello: &ClientHello<'_>) -> bool {
         .any(|group| offered.contains(&group.name()))
 }
 
-/// rustls does not show the client's versions, but TLS 1.3 has cipher suites of its own.
+/// Whether the client offers TLS 1.3. rustls does not expose the client's versions, but TLS 1.3 has its own cipher suites.
 fn has_tls13(hello: &ClientHello<'_>) -> bool {
     common_suites(hello).any(|suite| suite.tls13().is_some())
 }

@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use runtime::clock::Clock;
 use rustls::server::ProducesTickets;
 
-/// A key encrypts in one period, and decrypts also in the next. Then it is forgotten, for forward secrecy.
+/// The rotation period of ticket keys. A key encrypts during one period, and still decrypts during the next. Then it is forgotten,
+/// for forward secrecy.
 const PERIOD_SECONDS: u32 = 6 * 3600;
 
 const SALT_OCTETS: usize = 32;
@@ -37,7 +38,7 @@ impl TicketKeys {
         *self.0.lock() = secrets;
     }
 
-    /// A session must not be resumed with another certificate or on another listener.
+    /// Makes a ticketer whose tickets are bound to this listener and certificate, so that a session cannot be resumed with others.
     pub(super) fn ticketer(&self, listener: &str, certificate: &[u8]) -> Arc<dyn ProducesTickets> {
         Arc::new(Ticketer {
             keys: self.clone(),
@@ -66,7 +67,7 @@ struct Ticketer {
 }
 
 impl Ticketer {
-    /// Each ticket has a key of its own, so the nonce can be constant.
+    /// Derives the key of one ticket from its salt. Each ticket has its own key, so the nonce can be constant.
     fn cipher(&self, secret: &[u8], salt: &[u8]) -> Option<(LessSafeKey, Nonce)> {
         let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, salt).extract(secret);
         let key = UnboundKey::from(extracted.expand(&[self.scope.as_slice()], &AES_256_GCM).ok()?);

@@ -23,7 +23,7 @@ impl ImapFraming {
         continues
     }
 
-    /// What is shown of the output.
+    /// The lines of the server's output that a trace shows.
     pub(super) fn replies(&mut self, mut output: &[u8]) -> Vec<String> {
         let (mut lines, mut hidden) = (Vec::new(), 0);
         while !output.is_empty() {

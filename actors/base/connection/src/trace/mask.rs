@@ -4,10 +4,10 @@ use super::TracedProtocol;
 
 /// Replaces a password.
 pub(super) const MASKED: &str = "***";
-/// Bytes of a line that are shown.
+/// The most bytes that a trace shows of one line.
 const MAX_SHOWN: usize = 512;
 
-/// SMTP commands without passwords. RFC 5321 and its extensions
+/// SMTP commands whose arguments contain no password. RFC 5321 and its extensions
 const SMTP: &str = "HELO EHLO LHLO MAIL RCPT DATA BDAT RSET NOOP QUIT VRFY EXPN HELP STARTTLS ETRN";
 /// POP3 commands without passwords. RFC 1939 and its extensions
 const POP3: &str = "USER STAT LIST RETR DELE NOOP RSET QUIT TOP UIDL CAPA STLS UTF8 LANG";
@@ -33,7 +33,8 @@ const PRIVATE: [&str; 8] = [
 const MECHANISMS: &str = "PLAIN LOGIN CRAM-MD5 DIGEST-MD5 SCRAM-SHA-1 SCRAM-SHA-1-PLUS SCRAM-SHA-256 \
     SCRAM-SHA-256-PLUS EXTERNAL OAUTHBEARER XOAUTH2";
 
-/// The first line of a command without passwords. A session may take more with it, such as the text after a DATA that it refuses.
+/// Returns the first line of a command, with passwords masked. The session may have consumed more input with it, such as the text
+/// after a refused DATA.
 pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
     let text = String::from_utf8_lossy(split_line(line).0);
     let text = text.trim_end_matches(['\r', '\n']);
@@ -43,7 +44,7 @@ pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
         TracedProtocol::Smtp => SMTP,
         TracedProtocol::Pop3 => POP3,
         TracedProtocol::Imap => return imap_command(line),
-        // Their strings may be scripts or passwords.
+        // The string arguments of these commands may be scripts or passwords.
         TracedProtocol::ManageSieve if has_word("AUTHENTICATE PUTSCRIPT CHECKSCRIPT", verb) => {
             return match words
                 .next()
@@ -76,7 +77,7 @@ pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
     }
 }
 
-/// A line of a reply without SASL challenges.
+/// Returns a line of a reply, with SASL challenges masked.
 pub(super) fn reply(protocol: TracedProtocol, line: &[u8]) -> String {
     let challenge: &[u8] = match protocol {
         TracedProtocol::Smtp => b"334",
@@ -90,7 +91,7 @@ pub(super) fn reply(protocol: TracedProtocol, line: &[u8]) -> String {
     }
 }
 
-/// The first line of an IMAP command without passwords. The rest are literals and the arguments between them.
+/// Returns the first line of an IMAP command, with passwords masked. The further lines are literals and the arguments between them.
 fn imap_command(input: &[u8]) -> String {
     let line = String::from_utf8_lossy(split_line(input).0);
     let mut words = line.split(' ');
@@ -133,7 +134,7 @@ pub(super) fn is_one_string(reply: &[u8]) -> bool {
     reply.starts_with(b"\"") && split_line(reply).1.is_empty()
 }
 
-/// Stands for message data.
+/// The placeholder that a trace shows instead of message data.
 pub(super) fn omitted(count: u64) -> String {
     format!("<{count} bytes>")
 }

@@ -57,7 +57,7 @@ struct Record {
     priority: Option<u16>,
     ttl: Option<u32>,
     proxied: Option<bool>,
-    /// The fields of SRV and TLSA.
+    /// The structured fields of an SRV or TLSA record.
     #[serde(default)]
     data: Value,
 }
@@ -139,7 +139,8 @@ impl Record {
             ..Listed::default()
         };
         if record.kind == "CNAME" && record.name == apex {
-            // The name servers answer with the target's addresses, so the name may have MX and TXT records as well.
+            // A flattened CNAME is treated as an A record: the name servers answer with the target's addresses, so the name may
+            // have MX and TXT records as well.
             record.kind = "A".to_owned();
             record.value = format!("alias {}", record.value);
             record.serving = Serving::Computed("a flattened CNAME");
@@ -206,7 +207,7 @@ impl SingleRecords for ZoneRecords<'_> {
     }
 }
 
-/// A record that leads to this server is never proxied: the proxy passes no mail.
+/// The JSON body for a record. Records that point to this server are never proxied, because Cloudflare's proxy passes no mail.
 fn body(set: &RecordSet<'_>, value: &str, ttl: u32) -> Result<Value, Problem> {
     let RecordSet { name, kind, .. } = *set;
     let ttl = if ttl == AUTOMATIC_TTL {

@@ -121,7 +121,7 @@ impl Provider for Desec {
                 .iter()
                 .map(|value| to_zone_file(set.kind, value, Escapes::Decimal));
 
-            // The bulk form creates, replaces and deletes alike.
+            // The bulk endpoint creates, replaces and deletes record sets with the same request.
             let body = json!([{
                 "subname": relative_name(set.name, domain, ""),
                 "type": set.kind,

@@ -127,7 +127,7 @@ impl SingleRecords for DigitalOcean {
     }
 }
 
-/// The description of the API requires `flags` and `tag` also for types that do not use them.
+/// The JSON body for a record. The API's documentation requires `flags` and `tag` also for types that do not use them.
 fn body(set: &RecordSet<'_>, value: &str, ttl: u32) -> Result<Value, Problem> {
     let (data, [priority, weight, port]) = match set.kind {
         "MX" => {

@@ -22,7 +22,7 @@ use crate::{
 
 /// The lowest TTL that the API accepts, in seconds.
 const MIN_TTL: u32 = 60;
-/// The pauses between two looks at an action double from the first to the longest. Each look counts against the request limit.
+/// The first pause when polling an action. Pauses double up to the longest, because each poll counts against the rate limit.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 

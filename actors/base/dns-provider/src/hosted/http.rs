@@ -23,7 +23,7 @@ const REQUEST_TIME: Duration = Duration::from_secs(30);
 const MAX_BODY: usize = 8 << 20;
 /// The most that one throttled request pauses in total: enough for a limit per minute. A longer wait is left to the caller.
 const MAX_PAUSES: Duration = Duration::from_secs(65);
-/// The longest `Retry-After` that is believed. No provider's request limit spans more than a day.
+/// The longest `Retry-After` that is honoured. No provider's request limit spans more than a day.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 /// The characters that are percent-encoded: all but the unreserved ones, as AWS's signature requires. RFC 3986 §2.3
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
@@ -34,7 +34,8 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
 
 /// Proves to a provider who sends a request.
 pub(super) trait Credentials: Send + Sync {
-    /// Called for each attempt, because a signature expires. The request has its path and its `Host`.
+    /// Adds the credentials to a request. Called for each attempt, because a signature expires. The request has its path and its
+    /// `Host`.
     fn authorise(&self, url: &str, request: &mut Request<Bytes>) -> Result<(), Problem>;
 }
 
@@ -83,7 +84,8 @@ impl Api {
         self.send(method, path, content).await
     }
 
-    /// Returns only a success. The status 403 is an error of the kind `NotAllowed`, and 404 one of the kind `NotFound`.
+    /// Sends a request, and returns the response only if its status is a success. The status 403 is an error of the kind
+    /// `NotAllowed`, and 404 one of the kind `NotFound`.
     pub(super) async fn send(
         &self,
         method: Method,
@@ -96,7 +98,7 @@ impl Api {
             if response.status().is_success() {
                 return Ok(response);
             }
-            // Only a throttled request is repeated: any other may have had its effect.
+            // Only a throttled request is retried: any other failed request may have taken effect.
             if !is_throttled(&response) {
                 return Err(refusal(&response));
             }
@@ -170,7 +172,7 @@ pub(super) fn encoded(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }
 
-/// Route 53 throttles with the status 400 and a code.
+/// Whether the response reports a rate limit. Route 53 does so with the status 400 and an error code, instead of 429.
 fn is_throttled(response: &Response<Bytes>) -> bool {
     if response.status() == StatusCode::TOO_MANY_REQUESTS {
         return true;

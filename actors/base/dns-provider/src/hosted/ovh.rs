@@ -70,7 +70,7 @@ impl Credentials for Keys {
 }
 
 impl Ovh {
-    /// `None` if the endpoint is unknown.
+    /// Makes a client for OVH's API; `None` if the endpoint is unknown.
     pub(super) fn new(endpoint: &str, application: &str, secret: &str, consumer: &str) -> Option<Self> {
         let base = match endpoint {
             "ovh-eu" => "https://eu.api.ovh.com/1.0",
@@ -90,7 +90,7 @@ impl Ovh {
         Some(Self(Api::new(base, keys)))
     }
 
-    /// The API matches names by patterns, so records of other names may be in its answer.
+    /// Lists the records of one type in a set. The API matches names by patterns, so records of other names may be in its answer.
     async fn read(&self, set: &RecordSet<'_>, field_type: &str) -> Result<Vec<Listed>, Problem> {
         let zone = set.zone.as_str();
         let name = encoded(relative_name(set.name, zone, ""));

@@ -45,7 +45,7 @@ async fn open_tunnel(proxy: &Intercept, url: &WebhookUrl, tls: &TlsClient) -> Re
     }
     let request = request.body(String::new())?;
 
-    // Some proxies understand only the usual spelling of fields.
+    // Some proxies understand header names only in title case.
     let (mut sender, connection) = http1::Builder::new()
         .title_case_headers(true)
         .handshake(TokioIo::new(stream))

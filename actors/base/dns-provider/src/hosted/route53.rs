@@ -1,5 +1,5 @@
-//! Amazon Route 53. A change deletes the set as it was read and creates the new set in one transaction, so it fails if
-//! somebody else was faster.
+//! Amazon Route 53. A change deletes the set as it was read and creates the new set in one transaction, so it fails if somebody
+//! else has changed the set meanwhile.
 //!
 //! A set with an alias has neither TTL nor values, and a set with a routing policy shares its name and type with other sets.
 
@@ -57,7 +57,7 @@ impl Route53 {
         }
     }
 
-    /// The parameters of the query must be sorted, for the signature.
+    /// Sends a GET request, and returns the body. The query parameters in `path` must be sorted, as the AWS signature requires.
     async fn get(&self, path: &str) -> Result<String, Problem> {
         let response = self.api.send(Method::GET, path, None).await?;
         Ok(String::from_utf8_lossy(response.body()).into_owned())
@@ -215,7 +215,7 @@ struct Page {
 impl Page {
     fn parse(xml: &str) -> Option<Self> {
         let mut page = Self::default();
-        // What the records of the set that is being read have in common, and their values.
+        // The fields that all records of the current record set have in common, and the values of these records.
         let mut shared = Listed::default();
         let mut spellings = Vec::new();
 

@@ -1,5 +1,5 @@
-//! Asks the name servers of a zone themselves. A resolver shows a change only after the TTL, and once it was asked for a record
-//! that is not published yet, it remembers the absence.
+//! Queries the authoritative name servers of a zone directly. A resolver shows a change only after the TTL, and once it was asked
+//! for a record that is not published yet, it remembers the absence.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -24,9 +24,9 @@ use super::{
 };
 use crate::is_public;
 
-/// Name servers of a zone that are asked.
+/// The most name servers of a zone that are asked.
 const MAX_SERVERS: usize = 8;
-/// Addresses of one of them that are tried.
+/// The most addresses of one name server that are tried.
 const MAX_ADDRESSES: usize = 4;
 
 /// A zone, with those of its name servers that answer for it: at least one.
@@ -40,7 +40,7 @@ impl DnsZone {
     /// Finds the zone that a name belongs to. Without `allow_private`, only public addresses are asked.
     ///
     /// # Errors
-    /// When it has no name server that answers this machine.
+    /// Fails if the zone has no name server that answers this machine.
     pub async fn find(settings: &DnsSettings, name: &str, allow_private: bool) -> Result<Self, DnsError> {
         let resolver = Resolver::new(settings, false)?;
         let (apex, hosts) = delegation(&resolver, name).await?;
@@ -87,7 +87,7 @@ impl DnsZone {
         join_all(answers).await.into_iter().flatten().collect()
     }
 
-    /// The name of each server, and the zone with only that one.
+    /// Yields the name of each name server, with a copy of the zone that asks only that server.
     pub fn each_server(&self) -> impl Iterator<Item = (&str, Self)> {
         self.servers.iter().map(|server| {
             (
@@ -144,7 +144,7 @@ async fn answering_address(
                 ..settings.clone()
             })
             .ok()?;
-            // A network that diverts port 53 to its own resolver does not set this bit.
+            // Require the AA (authoritative answer) bit. A network that diverts port 53 to its own resolver does not set it.
             server.ask(request).await.ok()?.1.authoritative.then_some(address)
         }
     });
@@ -152,10 +152,11 @@ async fn answering_address(
 }
 
 impl Resolver {
-    /// Asks the servers of these zones for their names, and those of `settings` for all others. It does not validate.
+    /// Makes a resolver that asks the authoritative servers of these zones for names within them, and the servers of `settings` for
+    /// all other names. It does not validate DNSSEC.
     ///
     /// # Errors
-    /// As [`Self::new`].
+    /// Fails for the same reason as [`Self::new`].
     pub fn of_zones(settings: &DnsSettings, zones: &[DnsZone]) -> Result<Self, DnsError> {
         let mut by_apex = Vec::new();
         for zone in zones {

@@ -7,16 +7,17 @@ use hickory_resolver::proto::{
     rr::{Name, RData, Record, RecordType},
 };
 
-/// NSEC3 records of a response that are used. A proof needs three, and a chain of aliases one more for each wildcard.
+/// The most NSEC3 records of a response that are used. A proof needs three, and a chain of aliases one more for each wildcard.
 const MAX_NSEC3: usize = 16;
-/// With more iterations, a zone counts as unsigned. RFC 9276 §3.2
+/// The most NSEC3 hash iterations that are computed. A zone with more counts as unsigned. RFC 9276 §3.2
 const MAX_ITERATIONS: u16 = 100;
 
-/// The denials that one zone has signed. Those of a parent would also cover the names in its children.
+/// The NSEC and NSEC3 records that one zone has signed. A parent zone's records are left out: they would also cover the names in
+/// its children.
 pub(super) struct Denials<'m> {
     zone: &'m Name,
     nsec: Vec<(&'m Name, &'m NSEC)>,
-    /// With the hash of their name.
+    /// The NSEC3 records, each with the hash from its owner name.
     nsec3: Vec<(Vec<u8>, &'m NSEC3)>,
     /// Whether the zone has NSEC3 records whose hashes are not computed.
     pub(super) is_too_costly: bool,
@@ -35,7 +36,7 @@ pub(super) fn signature<'m>(section: &'m [Record], name: &Name, kind: RecordType
 }
 
 impl<'m> Denials<'m> {
-    /// The signatures in the message must have been verified.
+    /// Collects the NSEC and NSEC3 records that `zone` has signed. The signatures in the message must have been verified.
     pub(super) fn new(message: &'m Message, zone: &'m Name) -> Self {
         let mut denials = Self {
             zone,
@@ -110,7 +111,7 @@ impl<'m> Denials<'m> {
         closest.prepend_label("*").ok()
     }
 
-    /// The names of the zone between which this one would be.
+    /// The owner and the next name of the NSEC record that covers `name`.
     fn nsec_around(&self, name: &Name) -> Option<(&'m Name, &'m Name)> {
         self.nsec.iter().find_map(|&(owner, nsec)| {
             let next = nsec.next_domain_name();

@@ -1,7 +1,7 @@
 //! The DNS servers, which are asked one at a time, in the order of the configuration.
 //!
-//! Each has a pool of hickory to itself. A pool of several gives up at the second truncated answer if it asks them at once, and
-//! spends all its time on a dead server if it does not.
+//! Each server has its own hickory pool. A pool of several servers gives up at the second truncated answer if it asks them at once,
+//! and spends all its time on a dead server if it does not.
 
 use std::{
     fs,
@@ -32,7 +32,7 @@ const RESOLV_CONF: &str = "/etc/resolv.conf";
 pub(super) const DNS_PORT: u16 = 53;
 /// How often each server is asked while none replies.
 const ROUNDS: usize = 2;
-/// For so long, a server is asked last after another had to answer in its place.
+/// How long a DNS server is asked last, after another server had to answer in its place.
 const DEMOTION_TIME: Duration = Duration::from_secs(60);
 
 /// At least one server. Clones share what is known about them.
@@ -82,13 +82,14 @@ impl NameServers {
             for server in &servers {
                 match server.ask(request.clone()).await {
                     Ok(response) => {
-                        // Only now is it known that they are at fault, and not the servers of the name.
+                        // Another server has answered, so the silent servers are at fault, and not the name's authoritative
+                        // servers.
                         for server in silent {
                             server.demote();
                         }
                         return Ok((server, response));
                     }
-                    // That a name is refused holds only if no server has tried it and failed.
+                    // Report REFUSED only if no other server has tried the lookup and failed.
                     Err(NetError::Dns(Refusal::ResponseCode(ResponseCode::Refused))) => {
                         error_code = error_code.or(Some(ResponseCode::Refused));
                     }
@@ -128,7 +129,7 @@ impl NameServer {
         }
     }
 
-    /// An error is anything but records, or the statement that there are none.
+    /// Asks over UDP, and over TCP if the answer is truncated. Any reply other than records or "no records" is an error.
     pub(super) async fn ask(&self, request: DnsRequest) -> Result<DnsResponse, NetError> {
         let mut answer = self.udp.send(request.clone()).first_answer().await;
         if let Err(NetError::Truncated) = answer {
@@ -166,7 +167,7 @@ impl NameServer {
     }
 }
 
-/// Its connections end when it is dropped.
+/// Makes a hickory pool for one server. The pool's connections end when it is dropped.
 fn pool(
     mut server: NameServerConfig,
     port: u16,
@@ -178,7 +179,7 @@ fn pool(
     NameServerPool::from_config([server], Arc::clone(context), TokioRuntimeProvider::default())
 }
 
-/// Makes a response again of what hickory has turned into an error.
+/// Turns hickory's error for "no records" back into a DNS response.
 fn negative_response(none: NoRecords) -> Result<DnsResponse, NetError> {
     // A server without recursion names other servers, which does not mean that there are no records. RFC 2308 §2.2
     let is_referral = none.response_code == ResponseCode::NoError && none.ns.is_some() && none.soa.is_none();
@@ -203,7 +204,8 @@ fn system_servers() -> Result<Vec<SocketAddr>, DnsError> {
     }
 }
 
-/// As in the C library, other lines do not matter, and this machine is asked if no server is listed. See resolv.conf(5).
+/// The `nameserver` entries of resolv.conf. As in the C library, other lines are ignored, and this machine is asked if no server is
+/// listed. See resolv.conf(5).
 pub(super) fn listed_servers(resolv_conf: &str) -> Vec<SocketAddr> {
     let listed = resolv_conf.lines().filter_map(|line| {
         let value = line.trim_start().strip_prefix("nameserver")?;

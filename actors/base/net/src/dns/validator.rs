@@ -35,14 +35,15 @@ use super::{
     servers::{NameServer, NameServers},
 };
 
-/// Results of validation that are cached: 4 MB; the default of a million entries took 47 MB after 10,000 domains.
+/// The most validation results that are cached, which take 4 MB. The default of a million entries took 47 MB after 10,000 domains.
 const CACHED_PROOFS: usize = 1024;
 /// How long it is remembered whether a server validates.
 const VALIDATES_TIME: Duration = Duration::from_secs(60);
 /// How long it is remembered that no signatures arrive. Short, because mail is sent without DANE meanwhile.
 const UNSIGNED_TIME: Duration = Duration::from_secs(1);
 
-/// Gives responses in which the `proof` of each record tells whether it is secure. A forged one is an error.
+/// Validates DNSSEC. In its responses, the `proof` of each record tells whether the record is secure. A forged response is an
+/// error.
 #[derive(Clone)]
 pub(super) struct Validator {
     servers: NameServers,
@@ -52,21 +53,21 @@ pub(super) struct Validator {
     probes: Arc<Mutex<Probes>>,
 }
 
-/// What was found out about the servers, and when.
+/// Cached results of probing the DNS servers for DNSSEC support, with the time of each probe.
 #[derive(Default)]
 struct Probes {
     validates: HashMap<SocketAddr, (bool, Instant)>,
     unsigned_at: Option<Instant>,
 }
 
-/// What a signed zone says about a name one label below what is known to be in it.
+/// What a signed zone proves about a child name, one label below a name that is known to be in the zone.
 #[derive(Debug, PartialEq, Eq)]
 enum Child {
-    /// It is in the same zone.
+    /// The child name is in the same zone.
     SameZone,
     SignedZone,
     UnsignedZone,
-    /// It does not exist, or the response proves nothing.
+    /// The child name does not exist, or the response proves nothing.
     Unproven,
 }
 
@@ -87,7 +88,7 @@ impl Validator {
     /// Whether DNSSEC can be used: not if the server removes signatures, or has a root zone with unknown keys.
     ///
     /// # Errors
-    /// When a lookup fails or a signature is invalid. Both may pass, so neither is a reason to do without DNSSEC.
+    /// When a lookup fails or a signature is invalid. Both may be temporary, so neither is a reason to do without DNSSEC.
     pub(super) async fn has_signatures(&self) -> Result<bool, NetError> {
         if self
             .probes()
@@ -97,7 +98,7 @@ impl Validator {
             return Ok(false);
         }
 
-        // The root zone is signed and has no MX record. To prove that takes all that a server may have removed.
+        // The root zone is signed and has no MX record. Proving that needs all the DNSSEC records that a server might strip.
         let query = Query::query(Name::root(), RecordType::MX);
         let (server, response) = self.servers.ask(&request(query.clone())).await?;
         if self.relies_on(server).await {
@@ -152,7 +153,7 @@ impl Validator {
         Err(failure)
     }
 
-    /// Whether the server is trusted, and validates. Without the latter, a missing AD bit would say nothing.
+    /// Whether the server is trusted and validates DNSSEC. If it did not validate, a missing AD bit would mean nothing.
     async fn relies_on(&self, server: &NameServer) -> bool {
         let is_trusted = match self.mode {
             Dnssec::Auto => server.address.ip().to_canonical().is_loopback(),
@@ -191,12 +192,13 @@ impl Validator {
             return Ok(with_proof(response, Proof::Secure));
         }
 
-        // Insecure is a proof with more NSEC3 iterations than are computed, which is as good as none. RFC 9276 §3.2
+        // `Proof::Insecure` means that the proof has more NSEC3 iterations than are computed, so the zone counts as unsigned. RFC
+        // 9276 §3.2
         if !matches!(denial, Proof::Secure | Proof::Insecure) {
             if !proves_no_records(query, &response) {
                 return Err(Refusal::DnssecBogus.into());
             }
-            // The code is not signed, and some servers say NXDOMAIN of a name that their own proof shows to exist.
+            // The response code is not signed, and some servers say NXDOMAIN of a name that their own proof shows to exist.
             response.metadata.response_code = ResponseCode::NoError;
         }
         Ok(with_proof(response, Proof::Secure))
@@ -274,8 +276,8 @@ impl Child {
     }
 }
 
-/// The servers, as hickory's verifier gets them. For each unsigned record it would search the zone with queries for NS records,
-/// which the servers of some zones never answer. [`Validator::is_unsigned`] does without.
+/// The DNS servers as hickory's verifier sees them, with its zone search blocked. For each unsigned record the verifier would
+/// search the zone with NS queries, which the servers of some zones never answer. [`Validator::is_unsigned`] needs no such queries.
 #[derive(Clone)]
 struct WithoutZoneSearch(NameServers);
 
@@ -308,7 +310,7 @@ fn is_signed(response: &Message) -> bool {
     records.any(|record| record.record_type() == RecordType::RRSIG)
 }
 
-/// Only the answers, all with this proof.
+/// Keeps only the answer section of a response, and marks all its records with `proof`.
 fn with_proof(mut response: DnsResponse, proof: Proof) -> DnsResponse {
     response.authorities.clear();
     response.additionals.clear();

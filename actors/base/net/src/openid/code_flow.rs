@@ -1,4 +1,4 @@
-//! The provider's side of a log-in with an authorization code. OpenID Connect Core 1.0 §3.1
+//! The requests to the OpenID provider for a login with the authorization code flow. OpenID Connect Core 1.0 §3.1
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ impl OpenIdProvider {
     /// The provider of the section `oidc`.
     ///
     /// # Errors
-    /// When there is none, or its authorities cannot be read.
+    /// Fails if no provider is configured, or its CA certificates cannot be read.
     pub fn for_administrators(config: &Config) -> Result<Self, String> {
         let oidc = &config.oidc;
         let (issuer, client) = oidc
@@ -40,7 +40,7 @@ impl OpenIdProvider {
     /// Where browsers are sent to log in.
     ///
     /// # Errors
-    /// Why that is not known.
+    /// Fails if the provider's metadata cannot be fetched, or names no HTTPS endpoint.
     pub async fn authorization_endpoint(&self) -> Result<HttpsUrl, &'static str> {
         let url = HttpsUrl::new(&self.discovered().await?.discovery.authorization_endpoint);
         url.ok_or("its authorization_endpoint is not an HTTPS address")
@@ -49,7 +49,7 @@ impl OpenIdProvider {
     /// Sends a form to the token endpoint. Returns the subject and the claims of the verified ID token in the answer.
     ///
     /// # Errors
-    /// Why there is none, for the log.
+    /// Fails if the provider returns no valid ID token. The error text is meant for the log.
     pub async fn exchange(&self, form: String, now: Timestamp) -> Result<(String, Value), String> {
         let url = HttpsUrl::new(&self.discovered().await?.discovery.token_endpoint);
         let url = url.ok_or("its token_endpoint is not an HTTPS address")?;

@@ -12,7 +12,7 @@ use tokio::{
 /// Larger responses are truncated over UDP.
 const MAX_DATAGRAM: usize = 1232;
 
-/// Changes a response. Without a result, the client gets none.
+/// Changes a response. If the function returns `None`, the response is dropped.
 type Change = Arc<dyn Fn(&Query, Message) -> Option<Message> + Send + Sync>;
 
 pub(crate) struct Forwarder {

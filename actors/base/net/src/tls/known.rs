@@ -9,7 +9,8 @@ use x509_parser::parse_x509_certificate;
 
 use super::TlsFailure;
 
-/// Whether it may vouch for others. rustls would let any trusted certificate do that. Old authorities have no constraints.
+/// Whether a trusted certificate may issue others. rustls would let any trusted certificate do that. Old CA certificates have no
+/// basic constraints.
 pub(super) fn is_authority(certificate: &CertificateDer<'_>) -> bool {
     let Ok((_, parsed)) = parse_x509_certificate(certificate) else {
         return false;
@@ -19,7 +20,8 @@ pub(super) fn is_authority(certificate: &CertificateDer<'_>) -> bool {
         .is_ok_and(|constraints| constraints.is_none_or(|it| it.value.ca))
 }
 
-/// Checks the date and the name of one that a server presents as its own. Self-signed ones often have only a common name.
+/// Checks the dates and the name of a known certificate that a server presents as its own. Self-signed certificates often have only
+/// a common name.
 pub(super) fn verify(
     certificate: &CertificateDer<'_>,
     name: &ServerName<'_>,

@@ -11,10 +11,10 @@ use rustls::{
 
 /// Decides whether a certificate is that of the right server.
 pub trait CertificateRule: Debug + Send + Sync {
-    /// `chain` has the further certificates that the server has sent.
+    /// Checks the server's certificate. `chain` has the further certificates that the server has sent.
     ///
     /// # Errors
-    /// Why the certificate is refused.
+    /// Fails with the reason why the certificate is refused.
     fn check(
         &self,
         certificate: &CertificateDer<'_>,
@@ -32,7 +32,7 @@ pub struct RuleVerifier<R> {
 }
 
 impl<R: CertificateRule> RuleVerifier<R> {
-    /// For `with_custom_certificate_verifier`.
+    /// Makes a verifier to pass to rustls' `with_custom_certificate_verifier`.
     pub fn new(rule: R) -> Self {
         Self {
             rule,

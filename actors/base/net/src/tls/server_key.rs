@@ -1,4 +1,4 @@
-//! The public key in the certificate of a server, whatever else that says.
+//! Extracts the public key from a server's certificate, ignoring the rest of the certificate.
 //!
 //! rustls reads only certificates that an authority could have issued today. Mail servers also have self-signed ones of version 1
 //! or with odd extensions, of which DANE (RFC 7672 §3.1.1) and opportunistic TLS need nothing but the key.
@@ -16,7 +16,8 @@ use x509_parser::{
     x509::SubjectPublicKeyInfo,
 };
 
-/// The key with its algorithm. rustls reads it if it can, so that it is the key whose chain rustls verifies.
+/// The certificate's public key with its algorithm. rustls' parser is tried first, so that this is the same key whose chain rustls
+/// verifies.
 pub(crate) fn of(certificate: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
     ParsedCertificate::try_from(certificate)
         .map(|parsed| parsed.subject_public_key_info())
@@ -53,7 +54,7 @@ pub(super) fn verify_tls12_signature(
     Ok(HandshakeSignatureValid::assertion())
 }
 
-/// The content of the first field, as it is encoded. RFC 5280 §4.1
+/// The encoded algorithm identifier of a public key: the content of the first field of SubjectPublicKeyInfo. RFC 5280 §4.1
 pub(super) fn algorithm_of(key: &[u8]) -> Option<&[u8]> {
     let (_, fields) = Any::from_der(key).ok()?;
     let (_, algorithm) = Any::from_der(fields.data).ok()?;

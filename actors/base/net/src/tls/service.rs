@@ -26,11 +26,11 @@ use super::{public_roots, read_certificates, server_key};
 /// What is checked of a certificate. Each level includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verification {
-    /// Only that the server has the certificate's key.
+    /// Checks only that the server has the certificate's private key.
     None,
-    /// That the certificate is trusted, or issued by a trusted authority.
+    /// Also checks that the certificate is trusted, or issued by a trusted authority.
     Authority,
-    /// That the certificate names the host.
+    /// Also checks that the certificate names the host.
     Name,
 }
 
@@ -91,7 +91,8 @@ impl ServiceVerifier {
         Ok(self)
     }
 
-    /// rustls would let any trusted certificate vouch for others, even a server's or an expired one.
+    /// The trusted certificates that may issue others now. rustls would let any trusted certificate vouch for others, even a
+    /// server's or an expired one.
     fn roots(&self, now: UnixTime) -> RootCertStore {
         if self.trusted.is_empty() {
             return public_roots();

@@ -9,7 +9,7 @@ use rustls::pki_types::CertificateDer;
 
 use super::server_key;
 
-/// Whether one of the records with this usage is about this certificate.
+/// Whether one of the TLSA records with this usage matches the certificate.
 pub(super) fn matches(records: &[TLSA], usage: CertUsage, certificate: &CertificateDer<'_>) -> bool {
     let key = server_key::of(certificate);
     records
@@ -30,7 +30,7 @@ pub(super) fn matches(records: &[TLSA], usage: CertUsage, certificate: &Certific
         })
 }
 
-/// Certificates of authorities that are in the records themselves: servers need not send those.
+/// The CA certificates that TLSA records contain in full. Servers need not send these certificates.
 pub(super) fn anchors(records: &[TLSA]) -> impl Iterator<Item = CertificateDer<'_>> {
     records
         .iter()

@@ -21,20 +21,20 @@ pub struct WatchReport {
     pub logins: usize,
     /// The number of recipients that are watched.
     pub recipients: usize,
-    /// Logins first, each kind in the order of the alphabet.
+    /// The findings: logins first, then recipients, each in alphabetical order.
     pub findings: Vec<Finding>,
 }
 
 /// A login or a recipient that worked on the old site, was refused here, and would be refused again.
 #[non_exhaustive]
 pub struct Finding {
-    /// Tells it from all other findings, such as `login/carol`.
+    /// A unique key of the finding, such as `login/carol`.
     pub object: String,
-    /// The heading.
+    /// The heading under which `today` shows the finding.
     pub what: String,
     /// The cause and the remedy, then the last refusal.
     pub why: String,
-    /// A command of the shell.
+    /// The shell command that fixes the cause.
     pub command: String,
 }
 
@@ -109,7 +109,8 @@ impl WatchReport {
     }
 }
 
-/// Looks up the accounts that the refusals are about. To add a renamed one again would give its user an empty mailbox. Blocks.
+/// Finds the current addresses of refused accounts that were renamed. Advising to add such an account again would give its user an
+/// empty mailbox. Blocks.
 fn find_renames(record: &Record, directory: &DirectorySnapshot, view: &View) -> Result<Renames, Problem> {
     let mut accounts: Vec<&String> = Vec::new();
     for key in record.failed_logins.keys() {
@@ -135,7 +136,7 @@ fn find_renames(record: &Record, directory: &DirectorySnapshot, view: &View) -> 
             continue;
         };
 
-        // The first holder is the one who came from the old site.
+        // The first holder of the address is the account that came from the old site.
         let mut holders = former_holders(view, tenant, &address)?;
         holders.sort_by_key(|holder| holder.until);
         if let Some(present) = holders
@@ -305,7 +306,7 @@ fn recipient_finding(
 }
 
 fn remedy_for_alias(address: &EmailAddress, targets: &[String], directory: &DirectorySnapshot) -> Remedy {
-    // An alias is refused although it exists, if none of its targets does.
+    // An existing alias is still refused if none of its targets exists.
     let is_missing = |target: &String| {
         EmailAddress::parse_utf8(target).is_ok_and(|target| directory.resolve(&target) == Resolution::Unknown)
     };

@@ -23,13 +23,14 @@ use store::record::{ban::Network, credential::Fingerprint, directory::Protocol};
 use super::PERIOD;
 use crate::erasure::Erased;
 
-/// The refused clients that are kept for each login name.
+/// The most refused clients that are kept for each login name.
 const MAX_REFUSED_CLIENTS: usize = 8;
 
-/// A client that has failed with this many names, apart from lost ones, is guessing passwords.
+/// A client that has failed with this many login names is guessing passwords. Names that worked on the old site and are missing
+/// here do not count.
 const NAMES_OF_A_GUESSER: usize = 3;
 
-/// The clients whose failed names are remembered. After that, all are forgotten.
+/// The most clients whose failed login names are remembered. Above this, all are forgotten.
 const MAX_FAILING_CLIENTS: usize = 10_000;
 
 /// What `adopt` sends.
@@ -44,9 +45,9 @@ pub(super) struct OldLogin {
     pub(super) name: String,
     /// The address of the account that the name stood for.
     pub(super) account: String,
-    /// Where it was used from, as far as the logs tell.
+    /// The IP addresses from which the login was used, as far as the logs tell.
     clients: Vec<IpAddr>,
-    /// Those of the clients that have used it on port 25.
+    /// The clients that have used the login on port 25.
     clients_on_port_25: Vec<IpAddr>,
     /// The tenant of the account's domain at the switch.
     #[serde(default)]
@@ -56,9 +57,9 @@ pub(super) struct OldLogin {
 #[derive(Serialize, Deserialize)]
 pub(super) struct OldRecipient {
     pub(super) address: String,
-    /// The addresses that its mail went to. That of a mailbox has its own.
+    /// The addresses to which the recipient's mail went. For a mailbox, that is its own address.
     pub(super) targets: Vec<String>,
-    /// The tenant of its domain at the switch.
+    /// The tenant of the recipient's domain at the switch.
     #[serde(default)]
     tenant: Option<TenantId>,
 }
@@ -76,11 +77,12 @@ pub(super) struct Tally {
 #[derive(Serialize, Deserialize)]
 pub(super) struct FailedLogin {
     pub(super) tally: Tally,
-    /// The password that the client's did not match. `None` if the name had no account or no password.
+    /// The fingerprint of the account's password at the time of the failure. `None` if the name had no account or no password.
     pub(super) password: Option<Fingerprint>,
 }
 
-/// The keys of all maps are those of [`login_key`] or [`EmailAddress::lookup_key`].
+/// What worked on the old site, and what was refused here. The keys of all maps come from [`login_key`] or
+/// [`EmailAddress::lookup_key`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct Record {
     pub(super) started: Timestamp,
@@ -91,7 +93,7 @@ pub(super) struct Record {
     pub(super) failed_logins: BTreeMap<String, Vec<FailedLogin>>,
     pub(super) refused_on_port_25: BTreeMap<String, Tally>,
     pub(super) refused_recipients: BTreeMap<String, Tally>,
-    /// The names with which each client has failed, apart from lost ones.
+    /// The login names with which each client has failed, except names that worked on the old site and are missing here.
     #[serde(skip)]
     tried_names: HashMap<Network, BTreeSet<String>>,
 }
@@ -132,7 +134,7 @@ impl Record {
         self.started + PERIOD
     }
 
-    /// This and the other `note_` methods return whether the file must be written.
+    /// Notes a refused recipient. This and the other `note_` methods return whether the file must be written.
     pub(super) fn note_recipient(
         &mut self,
         written: &str,
@@ -169,7 +171,7 @@ impl Record {
             }
         }
 
-        // Several people can be behind one address. The sender may tell which of them it is.
+        // Several people can be behind one IP address. The sender may tell which of them it is.
         if suspects.iter().any(|(_, is_sender)| *is_sender) {
             suspects.retain(|(_, is_sender)| *is_sender);
         }
@@ -217,7 +219,8 @@ impl Record {
         true
     }
 
-    /// When a client turns out to guess passwords, its earlier failures with lost names are taken back.
+    /// Notes a failed login name of a client. If the client turns out to be guessing passwords, its earlier failures are dropped,
+    /// except for logins that it used on the old site.
     fn note_guess(&mut self, name: String, client: IpAddr) -> bool {
         if self.is_guesser(client) {
             return false;
@@ -238,7 +241,7 @@ impl Record {
         names.is_some_and(|names| names.len() >= NAMES_OF_A_GUESSER)
     }
 
-    /// A client that gets into an account has been mended, even if it uses another name or port now.
+    /// Notes a successful login. A client that gets into an account counts as fixed, even if it uses another name or port now.
     pub(super) fn note_login(&mut self, attempt: &LoginAttempt, directory: &DirectorySnapshot) -> bool {
         let key = login_key(&attempt.name);
         let account = directory
@@ -302,7 +305,7 @@ impl Record {
     }
 }
 
-/// Whether mail is refused for want of an address. A suspension is the administrator's decision.
+/// Whether mail is refused because the address is missing. A suspension does not count: it is the administrator's decision.
 pub(super) const fn is_lost(resolution: &Resolution) -> bool {
     matches!(
         resolution,

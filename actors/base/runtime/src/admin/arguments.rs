@@ -15,15 +15,15 @@ use store::record::{ban::Network, directory::Identity, reason::ReasonKind};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arg<T>(pub T);
 
-/// What can be parsed from a word.
+/// A type that can be parsed from one word of a command line.
 pub trait Word: Sized {
     /// The format in the schema: help shows it, completion looks it up.
     const FORMAT: &'static str;
 
-    /// Parses it.
+    /// Parses a word of a command line.
     ///
     /// # Errors
-    /// A sentence about the word, without a full stop.
+    /// Fails with a sentence that says what is wrong with the word, without a full stop.
     fn parse(word: &str) -> Result<Self, String>;
 }
 
@@ -204,7 +204,7 @@ impl<T: FromStr> Word for Limit<T> {
 }
 
 impl<T: fmt::Display> fmt::Display for Limit<T> {
-    /// As it is typed.
+    /// Formats the limit as an administrator would type it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Some(limit) => limit.fmt(f),

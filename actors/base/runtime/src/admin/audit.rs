@@ -11,7 +11,7 @@ use store::{
 
 use super::{AdminContext, Arg, Call, Operation};
 
-/// Entries of a page if no number is given, and at most: an entry may have 200 KiB.
+/// The default and the maximum number of entries on a page. They are low because an entry may have 200 KiB.
 const DEFAULT_LIMIT: u64 = 50;
 const MAX_LIMIT: u64 = 1000;
 

@@ -1,4 +1,4 @@
-//! Bounds what a caller can make the server keep about their requests.
+//! Limits the bytes of audit entries and stored responses that a caller can make the server keep.
 
 use operation_schema::Problem;
 use store::record::audit::AuditEntry;
@@ -14,12 +14,12 @@ type CountBytes = dyn Fn(&Caller, usize) -> Result<(), Problem> + Send + Sync;
 pub struct AuditQuota(pub Box<CountBytes>);
 
 impl AdminContext {
-    /// Counts a record with so many bytes of text, before it is written.
+    /// Counts a record with `bytes` bytes of text against the caller's quota, before the record is written.
     ///
     /// # Errors
     /// When the quota of the caller is used up.
     pub fn count_record(&self, caller: &Caller, bytes: usize) -> Result<(), Problem> {
-        // Only operators can use a server that does not run.
+        // A stopped server has no quota service, and needs none: only operators can use it.
         let Ok(AuditQuota(count)) = self.service::<AuditQuota>() else {
             return Ok(());
         };

@@ -13,22 +13,22 @@ use tokio::sync::mpsc;
 /// Bytes that arrive in pieces.
 pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
 
-/// What a client of the socket sends after its request, in pieces. The client waits while they are not taken. It ends when the
-/// client goes away, so only its content can tell that it is complete.
+/// What a client of the socket sends after its request, in pieces. The client is blocked until the pieces are read. The input ends
+/// when the client disconnects, so only its content shows whether it is complete.
 pub type Input = mpsc::Receiver<Vec<u8>>;
 
 /// An answer that is not JSON.
 pub struct Download {
-    /// Its media type.
+    /// The media type of the answer.
     pub content_type: String,
-    /// The name under which a browser saves it.
+    /// The file name under which a browser saves the answer.
     pub file_name: Option<String>,
-    /// Its content. An error ends the response as incomplete.
+    /// The content of the answer. An error in the stream ends the response as incomplete.
     pub content: ByteStream,
 }
 
 impl Download {
-    /// One that is in memory.
+    /// A download whose content is already in memory.
     pub fn whole(content_type: &str, file_name: Option<String>, content: Bytes) -> Self {
         Self {
             content_type: content_type.to_owned(),
@@ -44,12 +44,12 @@ pub struct Bodies {
     /// The body of the request.
     pub upload: Bytes,
     download: Arc<Mutex<Option<Download>>>,
-    /// `None` over HTTP.
+    /// The input of a request on the administration socket; `None` over HTTP.
     input: Option<Arc<Mutex<Option<Input>>>>,
 }
 
 impl Bodies {
-    /// Those of a request with this body.
+    /// The bodies for an HTTP request with this body.
     pub fn new(upload: Bytes) -> Self {
         Self {
             upload,
@@ -58,7 +58,7 @@ impl Bodies {
         }
     }
 
-    /// Those of a request on the socket.
+    /// The bodies for a request on the administration socket.
     pub fn of_input(input: Input) -> Self {
         Self {
             input: Some(Arc::new(Mutex::new(Some(input)))),
@@ -78,7 +78,7 @@ impl Bodies {
         *self.download.lock() = Some(download);
     }
 
-    /// What the operation has answered.
+    /// Takes the download that the operation has set as its answer, if there is one.
     pub fn take_download(&self) -> Option<Download> {
         self.download.lock().take()
     }

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 use super::{Bodies, Caller, Download, Input};
 
-/// Parts of an answer that wait for a slow reader before the operation has to wait.
+/// The most parts of an answer that are buffered for a slow reader. After that, the operation waits.
 const WAITING_PARTS: usize = 16;
 
 /// One call of an operation.
@@ -20,7 +20,7 @@ pub struct Call {
     pub caller: Caller,
     /// The command line, without passwords.
     pub line: String,
-    /// Why, if a reason was given.
+    /// The reason that the caller has given for the call, if any.
     pub reason: Option<String>,
     /// Whether a change is only to be checked.
     pub is_dry_run: bool,
@@ -43,18 +43,19 @@ impl Call {
         }
     }
 
-    /// The body of the request: as large as a message for routes that send mail, else as any request.
+    /// The body of the HTTP request. It may be as large as a message on routes that send mail; elsewhere the usual request limit
+    /// applies.
     ///
     /// # Errors
-    /// In the shell.
+    /// Fails if the call comes from the shell instead of HTTP.
     pub fn upload(&self) -> Result<Bytes, Problem> {
         Ok(self.bodies()?.upload.clone())
     }
 
-    /// Answers with this instead of JSON.
+    /// Answers with a download instead of JSON.
     ///
     /// # Errors
-    /// In the shell.
+    /// Fails if the call comes from the shell instead of HTTP.
     pub fn download(&self, download: Download) -> Result<(), Problem> {
         self.bodies()?.set_download(download);
         Ok(())
@@ -63,7 +64,7 @@ impl Call {
     /// What the client sends after its request, if the operation [has input](super::Registered::with_input). It can be taken once.
     ///
     /// # Errors
-    /// On another node than that of the client.
+    /// Fails if the operation runs on another node than the one that the client is connected to.
     pub fn input(&self) -> Result<Input, Problem> {
         let input = self.bodies.as_ref().and_then(Bodies::take_input);
         input.ok_or_else(|| Problem::usage("this runs only on the node that has the files; leave out --node"))
@@ -75,7 +76,7 @@ impl Call {
     }
 }
 
-/// Where parts of an answer and progress reports go. It waits for slow readers, and so does the operation.
+/// Where parts of an answer and progress reports go. A slow reader makes the operation wait (backpressure).
 #[derive(Clone, Debug)]
 pub struct Output(mpsc::Sender<String>);
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub struct Caller {
     /// The name of the user or the token.
     pub name: String,
-    /// As in the audit log: `administrator root (0)`.
+    /// How the audit log names the caller: `administrator root (0)`.
     pub description: String,
     /// What the caller may do in the shell.
     pub role: Role,
@@ -30,10 +30,10 @@ pub struct Caller {
     pub peer: Option<IpAddr>,
 }
 
-/// What a caller is responsible for.
+/// The part of the server that a caller may administer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reach {
-    /// Everything.
+    /// The whole server.
     Server,
     /// A tenant.
     Tenant(TenantId),
@@ -70,7 +70,7 @@ impl fmt::Display for Caller {
 }
 
 impl Reach {
-    /// Its level, to compare with that of a route.
+    /// The level of this reach, to compare with the level that a route requires.
     pub const fn level(&self) -> Level {
         match self {
             Self::Server => Level::Server,
@@ -80,7 +80,7 @@ impl Reach {
         }
     }
 
-    /// The tenant to which it is limited.
+    /// The tenant to which the caller is limited; `None` for the whole server.
     pub const fn tenant(&self) -> Option<TenantId> {
         match self {
             Self::Server => None,
@@ -88,7 +88,7 @@ impl Reach {
         }
     }
 
-    /// Whether it includes a domain, provided that this belongs to its tenant.
+    /// Whether this reach includes a domain, assuming that the domain belongs to the caller's tenant.
     pub fn has_domain(&self, domain: &DomainName) -> bool {
         match self {
             Self::Server | Self::Tenant(_) => true,
@@ -97,7 +97,7 @@ impl Reach {
         }
     }
 
-    /// Whether it includes an address, provided that this belongs to its tenant.
+    /// Whether this reach includes an address, assuming that the address belongs to the caller's tenant.
     pub fn has_address(&self, address: &EmailAddress) -> bool {
         match self {
             Self::Server | Self::Tenant(_) => true,

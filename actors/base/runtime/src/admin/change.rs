@@ -74,15 +74,15 @@ impl Call {
 }
 
 impl<'c> Change<'c> {
-    /// Sets the command that undoes it.
+    /// Sets the command that undoes the change.
     #[must_use]
     pub fn undone_by(mut self, undo: impl Into<String>) -> Self {
         self.undo = Some(undo.into());
         self
     }
 
-    /// Adds a parameter to the receipt, for a fact that is not among the names and switches of the request. The pages word their
-    /// confirmation from the parameters. The value must not be a secret.
+    /// Adds a parameter to the receipt, for a fact that is not among the names and switches of the request. The web pages word
+    /// their confirmation from the parameters. The value must not be a secret.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.parameters.insert(name.to_owned(), value.into());
@@ -95,14 +95,15 @@ impl<'c> Change<'c> {
         self.with(name, items.iter().map(ToString::to_string).collect::<Value>())
     }
 
-    /// Sets how many things it changes.
+    /// Sets how many objects the change affects.
     #[must_use]
     pub fn touching(mut self, touches: usize) -> Self {
         self.touches = touches as u64;
         self
     }
 
-    /// Makes it even if the audit log cannot be written: ending sessions and restarting actors must work on a full disk.
+    /// Lets the change be made even if the audit log cannot be written: ending sessions and restarting actors must work on a full
+    /// disk.
     #[must_use]
     pub fn even_unrecorded(mut self) -> Self {
         self.needs_record = false;
@@ -112,7 +113,7 @@ impl<'c> Change<'c> {
     /// Makes the change, unless it is a dry run. Once begun, it is finished and recorded even if the client goes away.
     ///
     /// # Errors
-    /// What `apply` returns, which is recorded; or that the change cannot be recorded, and is not made.
+    /// Fails with the error of `apply`, which is recorded. Also fails if the change cannot be recorded; it is then not made.
     pub fn make<A: Send + 'static>(
         self,
         context: &'c AdminContext,
@@ -121,7 +122,7 @@ impl<'c> Change<'c> {
         self.make_typed(context, Box::pin(apply)).boxed()
     }
 
-    /// Generic only over the answer, which most changes have in common.
+    /// The body of [`Self::make`]. It is generic only over the answer type, which most changes share, to keep the binary small.
     async fn make_typed<A: Send + 'static>(
         self,
         context: &AdminContext,
@@ -133,7 +134,7 @@ impl<'c> Change<'c> {
         Ok(Changed { receipt, answer })
     }
 
-    /// Not generic, so that the program has it once.
+    /// Records and makes the change. It is not generic, so that the binary contains this code only once.
     async fn make_boxed(
         self,
         context: &AdminContext,
@@ -202,7 +203,7 @@ impl<'c> Change<'c> {
     }
 }
 
-/// A tenant sees the changes that were made in its context.
+/// Makes an audit entry visible to the tenant in whose context the change was made.
 async fn show_to_tenant(context: &AdminContext, receipt: ReceiptId) -> Result<(), Problem> {
     let Some(tenant) = context.store.tenant() else {
         return Ok(());

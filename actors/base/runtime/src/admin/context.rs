@@ -33,12 +33,13 @@ pub struct AdminContext {
     running: Arc<ArcSwapOption<Running>>,
 }
 
-/// Handles of the services of a running server, one of each type. An area asks for its own, so that this knows none of them.
+/// Handles of the services of a running server, one of each type. Each operation looks up its service by type, so that this crate
+/// depends on none of them.
 #[derive(Clone, Default)]
 pub struct RunningServices(HashMap<TypeId, Arc<dyn Any + Send + Sync>>);
 
 impl RunningServices {
-    /// The same with one more.
+    /// Adds a service, under its type.
     #[must_use]
     pub fn with<T: Send + Sync + 'static>(mut self, service: T) -> Self {
         self.0.insert(TypeId::of::<T>(), Arc::new(service));
@@ -145,7 +146,7 @@ impl AdminContext {
     /// Reads from the store on a thread that may block.
     ///
     /// # Errors
-    /// What the reading returns, or that it panicked.
+    /// Fails if `read` fails or panics.
     pub fn read<T: Send + 'static, E: Into<Problem>>(
         &self,
         read: impl FnOnce(&Store) -> Result<T, E> + Send + 'static,
@@ -153,7 +154,7 @@ impl AdminContext {
         typed(self.read_boxed(Box::new(|store| Ok(Box::new(read(store).map_err(Into::into)?)))))
     }
 
-    /// Not generic, so that the program has it once, not for each read of each operation.
+    /// Runs a type-erased read. It is not generic, so that the binary contains this code once instead of once for each read.
     fn read_boxed(&self, read: BoxedRead) -> BoxFuture<'_, Result<AnyValue, Problem>> {
         Box::pin(async { self.node.read(read).await? })
     }

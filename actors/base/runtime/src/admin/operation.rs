@@ -11,15 +11,15 @@ use serde_json::{Map, Value};
 
 use super::{AdminContext, Call, Sensitivity, receipts, remote};
 
-/// An operation of administrators. Its type is its request: the doc comments are the help, the fields are arguments and
-/// options. One that wraps the request of another needs `#[serde(transparent)]`.
+/// An operation of administrators. Its type is its request: the doc comments are the help, the fields are arguments and options. An
+/// operation that wraps the request of another needs `#[serde(transparent)]`.
 pub trait Operation: DeserializeOwned + JsonSchema + Send + 'static {
-    /// Its name, effect and permissions.
+    /// The operation's name, effect and permissions.
     const SPEC: Spec;
-    /// What it answers.
+    /// The type of the operation's answer.
     type Answer: Serialize + JsonSchema + Send;
 
-    /// Runs it. Changes go through [`Call::change`].
+    /// Runs the operation. Changes go through [`Call::change`].
     fn run(
         self,
         context: &AdminContext,
@@ -32,12 +32,12 @@ pub trait Operation: DeserializeOwned + JsonSchema + Send + 'static {
     }
 }
 
-/// An operation in the table of all.
+/// An entry in the table of all operations.
 #[derive(Clone, Copy)]
 pub struct Registered {
-    /// Its description.
+    /// The operation's name, help and schema.
     pub command: CommandSchema,
-    /// Its place in the REST API, if it has one.
+    /// The operation's route in the REST API, if it has one.
     pub route: Option<HttpRoute>,
     needs_leader: bool,
     has_input: bool,
@@ -63,7 +63,8 @@ impl Registered {
             has_input: false,
             takes_restricted: false,
             sensitivity: |_| Sensitivity::Ordinary,
-            // This exists once for each operation. For an owned `Value`, serde would add code for arrays and for dropping it.
+            // This closure is compiled once for each operation, so it borrows the request: for an owned `Value`, serde would add
+            // code for arrays and for dropping it.
             start: |context, call, request| {
                 let request = O::deserialize(request)?;
                 Ok(Box::pin(async move {
@@ -112,89 +113,90 @@ impl Registered {
         Ok(receipts::with_code(&self.command, request, operation))
     }
 
-    /// In a cluster it runs on the leader, if one is known.
+    /// Makes the operation run on the cluster's leader, if one is known.
     #[must_use]
     pub const fn on_leader(mut self) -> Self {
         self.needs_leader = true;
         self
     }
 
-    /// On the socket, all that follows its request is its [input](Call::input), and the connection ends with its answer.
+    /// Marks the operation as having input: on the socket, all that follows the request is its [input](Call::input), and the
+    /// connection ends with the answer.
     #[must_use]
     pub const fn with_input(mut self) -> Self {
         self.has_input = true;
         self
     }
 
-    /// Whether it is [`Self::with_input`].
+    /// Whether the operation was registered [`Self::with_input`].
     #[must_use]
     pub const fn has_input(&self) -> bool {
         self.has_input
     }
 
-    /// A restricted token may call it. The operation must then keep to the caller's restriction itself.
+    /// Lets restricted tokens call the operation. The operation must then keep to the caller's restriction itself.
     #[must_use]
     pub const fn for_restricted(mut self) -> Self {
         self.takes_restricted = true;
         self
     }
 
-    /// Whether it is [`Self::for_restricted`].
+    /// Whether restricted tokens may call the operation; see [`Self::for_restricted`].
     #[must_use]
     pub const fn takes_restricted(&self) -> bool {
         self.takes_restricted
     }
 
-    /// A web session needs a recent login or proof for it.
+    /// Marks the operation as sensitive: a web session needs a recent login or re-authentication to call it.
     #[must_use]
     pub const fn sensitive(self) -> Self {
         self.sensitive_by(|_| Sensitivity::Sensitive)
     }
 
-    /// What a web session needs for it depends on the fields of the request, which are not checked yet.
+    /// Lets `rule` decide from the fields of each request how sensitive it is. The rule sees the fields before they are validated.
     #[must_use]
     pub const fn sensitive_by(mut self, rule: fn(&Map<String, Value>) -> Sensitivity) -> Self {
         self.sensitivity = rule;
         self
     }
 
-    /// What a web session needs for a request.
+    /// Which re-authentication a web session needs for a request.
     #[must_use]
     pub fn sensitivity(&self, request: &Map<String, Value>) -> Sensitivity {
         (self.sensitivity)(request)
     }
 
-    /// With a route for GET.
+    /// Gives the operation a GET route in the REST API.
     #[must_use]
     pub const fn get(self, path: &'static str, scope: Scope, level: Level) -> Self {
         self.at("GET", path, scope, level)
     }
 
-    /// With a route for POST.
+    /// Gives the operation a POST route in the REST API.
     #[must_use]
     pub const fn post(self, path: &'static str, scope: Scope, level: Level) -> Self {
         self.at("POST", path, scope, level)
     }
 
-    /// With a route for PUT.
+    /// Gives the operation a PUT route in the REST API.
     #[must_use]
     pub const fn put(self, path: &'static str, scope: Scope, level: Level) -> Self {
         self.at("PUT", path, scope, level)
     }
 
-    /// With a route for PATCH.
+    /// Gives the operation a PATCH route in the REST API.
     #[must_use]
     pub const fn patch(self, path: &'static str, scope: Scope, level: Level) -> Self {
         self.at("PATCH", path, scope, level)
     }
 
-    /// With a route for DELETE.
+    /// Gives the operation a DELETE route in the REST API.
     #[must_use]
     pub const fn delete(self, path: &'static str, scope: Scope, level: Level) -> Self {
         self.at("DELETE", path, scope, level)
     }
 
-    /// With a request of this media type; see [`Call::upload`].
+    /// Sets the media type of the route's request body; see [`Call::upload`].
     #[must_use]
     pub const fn consumes(mut self, media_type: &'static str) -> Self {
         if let Some(route) = &mut self.route {
@@ -203,7 +205,7 @@ impl Registered {
         self
     }
 
-    /// With an answer of this media type; see [`Call::download`].
+    /// Sets the media type of the route's response body; see [`Call::download`].
     #[must_use]
     pub const fn produces(mut self, media_type: &'static str) -> Self {
         if let Some(route) = &mut self.route {

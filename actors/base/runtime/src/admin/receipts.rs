@@ -24,7 +24,8 @@ const NAME_FORMATS: [&str; 16] = [
     "network", "script", "sender", "session", "tenant",
 ];
 
-/// A longer list is replaced by its count. The answer for an `Idempotency-Key` is kept only if it is not much larger than its request.
+/// The longest list in a receipt's parameters. A longer list is replaced by its count. The answer for an `Idempotency-Key` is kept
+/// only if it is not much larger than its request.
 const MAX_LISTED: usize = 20;
 
 tokio::task_local! {
@@ -55,7 +56,8 @@ pub(super) fn with_code<'a>(
 
 /// The fields of a request that cannot hold a secret.
 fn given_parameters(command: &CommandSchema, request: &Map<String, Value>) -> Parameters {
-    // Listing the fields builds a schema, which reads need not wait for: only `check store` has a receipt.
+    // Listing the fields builds a schema, which is slow. Read-only operations skip that: among them, only `check store` has a
+    // receipt.
     if command.spec.effect == Effect::Reads {
         return Parameters::new();
     }
@@ -87,7 +89,7 @@ struct ReceiptWithId {
     id: String,
 }
 
-/// Returns an answer without a receipt as it is.
+/// Adds the code and the parameters to the receipt in an answer. An answer without a receipt is returned unchanged.
 fn add_code(answer: JsonAnswer, operation: &str, mut parameters: Parameters) -> Result<JsonAnswer, Problem> {
     let Ok(AnswerWithReceipt { receipt }) = serde_json::from_str(answer.get()) else {
         return Ok(answer);
@@ -102,7 +104,7 @@ fn add_code(answer: JsonAnswer, operation: &str, mut parameters: Parameters) -> 
     }
 
     let mut whole: Value = serde_json::from_str(answer.get())?;
-    // Serde also takes a list of one item for a struct of one field.
+    // The answer may still be no object: serde also accepts a list of one item for a struct of one field.
     let Some(Value::Object(receipt)) = whole.get_mut("receipt") else {
         return Ok(answer);
     };

@@ -26,10 +26,10 @@ const POLL_TIME: Duration = Duration::from_secs(1);
 /// How long each of the two nodes waits for the other.
 const SILENCE_LIMIT: Duration = Duration::from_secs(35);
 
-/// Operations that a node runs for others at the same time.
+/// The most operations that a node runs for others at the same time.
 const MAX_RUNNING: usize = 256;
 
-/// An answer to a poll takes no further lines once it has so many bytes.
+/// The answer to a poll takes no further lines once it has this many bytes.
 const BATCH_BYTES: usize = 256 << 10;
 
 /// How an operation ends.
@@ -60,7 +60,7 @@ enum Polled {
 /// Runs an operation on a node.
 ///
 /// # Errors
-/// Those of the operation, or that the node does not answer.
+/// Fails if the operation fails, or the node does not answer.
 pub async fn run_on(
     node: NodeId,
     context: &AdminContext,

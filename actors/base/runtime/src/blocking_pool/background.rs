@@ -1,7 +1,7 @@
 //! Runs a job on a thread that gets only the CPU time that other threads leave.
 //!
-//! A thread without privileges cannot raise its priority again, and the threads of a pool are borrowed. So each of them has a
-//! helper with the lowest priority, and waits for it.
+//! A thread without privileges cannot raise its priority again, and the threads of a pool are borrowed. So each pool thread has a
+//! helper thread with the lowest priority, and waits for the helper.
 
 use std::{
     cell::{Cell, OnceCell},
@@ -19,7 +19,7 @@ use tokio::runtime::Handle;
 type Work = Box<dyn FnOnce() + Send>;
 
 thread_local! {
-    /// The helper ends when this is dropped with its thread.
+    /// The channel to this thread's low-priority helper thread. The helper ends when the channel is dropped at this thread's exit.
     static HELPER: OnceCell<io::Result<mpsc::Sender<Work>>> = const { OnceCell::new() };
     static IS_HELPER: Cell<bool> = const { Cell::new(false) };
 }
@@ -29,7 +29,7 @@ pub(super) fn is_current_thread() -> bool {
     IS_HELPER.get()
 }
 
-/// Returns when the work is done. It must not panic.
+/// Runs `work` on the low-priority helper thread, and returns when it is done. `work` must not panic.
 pub(super) fn run(work: impl FnOnce() + Send + 'static) {
     let (done, is_done) = mpsc::sync_channel::<()>(0);
     let runtime = Handle::current();
@@ -50,7 +50,7 @@ pub(super) fn run(work: impl FnOnce() + Send + 'static) {
         work();
     }
 
-    // Nothing is sent: this ends when the channel closes.
+    // Nothing is ever sent: `recv` returns when the finished job closes the channel.
     let _ = is_done.recv();
 }
 
@@ -59,7 +59,8 @@ fn start_helper() -> io::Result<mpsc::Sender<Work>> {
     let serve = move || {
         IS_HELPER.set(true);
 
-        // With the highest niceness instead, a thread that wakes would still wait for the end of this one's time slice.
+        // Use the idle scheduling policy. With only the highest nice value, a waking thread would still wait for the end of this
+        // thread's time slice.
         let idle = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
         if let Err(why) = set_thread_priority_and_policy(thread_native_id(), ThreadPriority::Min, idle) {
             warn_once(&why);

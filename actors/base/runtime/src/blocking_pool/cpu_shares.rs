@@ -18,7 +18,7 @@ use rustix::time::{ClockId, clock_gettime};
 /// The part of all processors that a tenant may use at the normal priority.
 const SHARE: f64 = 1.0 / 8.0;
 
-/// The debt from which a tenant is busy.
+/// The debt of CPU time from which a tenant counts as busy, so that its jobs run at low priority.
 const BURST: Duration = Duration::from_millis(20);
 
 /// A tenant is busy for at most this long after its last job, and counts as working for as long.
@@ -27,7 +27,7 @@ const MEMORY: Duration = Duration::from_secs(10);
 /// How a job is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Priority {
-    /// No other tenant works, so its time is not measured.
+    /// No other tenant has jobs, so this job's CPU time is not measured.
     Alone,
     Normal,
     Background,
@@ -43,7 +43,7 @@ pub(super) struct CpuShares {
 struct State {
     /// The last two different tenants that began a job, and when. The first is the newer one.
     newest: [Option<(TenantId, Instant)>; 2],
-    /// When the debt of each tenant will be paid.
+    /// When each tenant's debt of CPU time will be paid off.
     paid_at: HashMap<TenantId, Instant>,
 }
 

@@ -1,7 +1,7 @@
 //! Which job of a pool runs next. Each tenant has a lane, and so has the server's own work.
 //!
-//! A free thread goes to the lane that has the fewest. A running job cannot be interrupted, so a lane gets its first threads even
-//! when others occupy the whole pool. A tenant that is alone can use all of it.
+//! A free thread goes to the lane that has the fewest running jobs. A running job cannot be interrupted, so a lane gets its first
+//! threads even when others occupy the whole pool. A tenant that is alone can use the whole pool.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,23 +9,23 @@ use message::id::TenantId;
 
 use super::Job;
 
-/// Threads for which a lane does not wait.
+/// The number of threads that each lane gets even when the pool is full.
 const GUARANTEED_THREADS: usize = 2;
 
-/// Threads beyond the limit of the pool. They are borrowed from the runtime, which has 512 for all pools.
+/// The most threads beyond the limit of the pool. They are borrowed from the runtime, which has 512 for all pools.
 const MAX_EXTRA_THREADS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Lanes {
-    /// Only those with waiting or running jobs.
+    /// The lanes that have waiting or running jobs, by tenant.
     lanes: BTreeMap<Option<TenantId>, Lane>,
-    /// The sum over the lanes.
+    /// The number of running jobs in all lanes.
     pub(super) running: usize,
 }
 
 #[derive(Default)]
 struct Lane {
-    /// In the order of their numbers.
+    /// The waiting jobs, in the order of their numbers.
     waiting: VecDeque<Job>,
     running: usize,
 }

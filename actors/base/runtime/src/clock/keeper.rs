@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Clock, record, steady::SteadyTime};
 
-/// The pause between two looks at the clock.
+/// The pause between two checks for clock jumps.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The actor takes no messages.
@@ -24,10 +24,10 @@ pub struct Args {
     pub data: PathBuf,
 }
 
-/// The keeper of the clock.
+/// The actor that watches for clock jumps and saves the steady time.
 pub struct ClockKeeper;
 
-/// Its state.
+/// The state of the [`ClockKeeper`].
 pub struct State {
     args: Args,
     _watching: HeldTasks,
@@ -61,7 +61,7 @@ impl Actor for ClockKeeper {
     }
 }
 
-/// Looks at the clock again and again, and saves the steady time whenever the saved one is out of date.
+/// Reads the clock periodically, and saves the steady time whenever the saved one is out of date.
 async fn watch(args: Args) {
     let mut saved: Option<SteadyTime> = None;
     let mut is_failing = false;

@@ -6,12 +6,12 @@ use nix::time::ClockId;
 
 const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 
-/// Has the same id. The unit of systemd sets it, because its sandbox hides `/proc/sys`.
+/// An environment variable with the boot id. The systemd unit sets it, because its sandbox hides `/proc/sys`.
 const BOOT_ID_VARIABLE: &str = "BOOT_ID";
 
 const SYNCHRONISED_FILE: &str = "/run/systemd/timesync/synchronized";
 
-/// Counts the time in suspend too, so that waking up is no jump.
+/// The uptime clock. It includes time in suspend, so that waking up is not taken for a clock jump.
 #[cfg(target_os = "linux")]
 const UPTIME: ClockId = ClockId::CLOCK_BOOTTIME;
 #[cfg(not(target_os = "linux"))]
@@ -24,17 +24,17 @@ pub(super) fn uptime_millis() -> u64 {
     u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Names this boot of the machine; none if the system does not tell. Blocks.
+/// The id of the machine's current boot; none if the system does not tell. Blocks.
 pub(super) fn boot_id() -> Option<String> {
     let id = fs::read_to_string(BOOT_ID_FILE)
         .or_else(|_| env::var(BOOT_ID_VARIABLE))
         .ok()?;
-    // The kernel writes it with hyphens, systemd without.
+    // The kernel writes the boot id with hyphens, systemd without.
     let id = id.trim().replace('-', "");
     (!id.is_empty()).then_some(id)
 }
 
-/// Whether a time server has set the system's clock since the boot. Only systemd-timesyncd tells. Blocks.
+/// Whether a time server has set the system's clock since the boot. Only systemd-timesyncd reports this. Blocks.
 pub(super) fn is_synchronised() -> bool {
     Path::new(SYNCHRONISED_FILE).exists()
 }

@@ -38,7 +38,7 @@ impl Record {
 pub fn resume(clock: Clock, data: &Path) {
     load(clock, data);
 
-    // A server that is killed at once must leave a record too.
+    // Save now, so that even a server that is killed right after its start leaves a record.
     if let Err(error) = save(clock, data) {
         log_unsaved(&error);
     }

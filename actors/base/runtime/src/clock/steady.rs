@@ -1,7 +1,7 @@
-//! The steady time, and the rules for when it follows the system's time. Pure: callers bring the readings.
+//! The steady time, and the rules for when it follows the system's time. This module reads no clock: callers pass in the readings.
 //!
-//! The steady time runs with the machine's uptime. When the system's time leaves it, either may be the true one, so the clock is in
-//! doubt until the system's time returns, has lasted a day, or is accepted by an administrator.
+//! The steady time runs with the machine's uptime. When the system's time jumps away from it, either may be the true one, so the
+//! clock is in doubt until the system's time returns, has lasted a day, or is accepted by an administrator.
 
 #[cfg(test)]
 mod tests;
@@ -12,13 +12,14 @@ use message::time::Timestamp;
 use operation_schema::text::duration;
 use serde::{Deserialize, Serialize};
 
-/// A correction of the system's time up to this is no jump.
+/// A change of the system's time up to this size is a correction, not a jump.
 pub(super) const TOLERANCE: Duration = Duration::from_secs(60);
 
 /// How long a new time must last before it is believed. An administrator has this long to correct it.
 pub(super) const TRIAL: Duration = Duration::from_hours(24);
 
-/// Within one [`CORRECTION_PERIOD`], small corrections may add up to this, so that many of them cannot replace a jump.
+/// Small corrections may add up to this much within one [`CORRECTION_PERIOD`], so that a series of them cannot amount to an
+/// unnoticed jump.
 const MAX_CORRECTIONS: Duration = Duration::from_secs(120);
 const CORRECTION_PERIOD: Duration = Duration::from_hours(1);
 
@@ -43,7 +44,7 @@ pub(super) struct Reading {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Doubt {
-    /// What the system says.
+    /// The time that the system's clock shows.
     pub system: Timestamp,
     /// What the time would be without the jump.
     pub steady: Timestamp,
@@ -75,7 +76,7 @@ impl Doubt {
         format!("{difference} {direction} the expected time")
     }
 
-    /// The rest of the day after which the system's time is believed. None for a date before this software existed.
+    /// The time left until the system's time is trusted, at most a day. `None` for a date before this software existed.
     #[must_use]
     pub fn believed_in(&self) -> Option<Duration> {
         (self.system >= FIRST_PLAUSIBLE).then(|| TRIAL.saturating_sub(self.lasted))
@@ -92,10 +93,10 @@ pub struct SetBack {
     pub by: Duration,
 }
 
-/// What a reading has changed about the doubt.
+/// How a reading of the clocks has changed the state of trust in the system's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// A doubt has begun, or the system's time has jumped again.
+    /// The system's time has jumped, for the first time or again.
     Jumped(Doubt),
     /// The system's time is near the steady time again.
     Returned,
@@ -113,7 +114,7 @@ pub(super) enum Reason {
     Accepted,
 }
 
-/// A difference between the two times that is believed once it has lasted a day.
+/// The probation of a clock jump: the difference between the system's and the steady time is accepted once it has lasted a day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Trial {
     /// The system's time minus the steady time, when the trial began.
@@ -142,7 +143,7 @@ impl Trial {
 pub(super) struct SteadyTime {
     time: Timestamp,
     uptime_millis: u64,
-    /// Present while the clock is in doubt.
+    /// The probation of a clock jump; `None` while the system's time is trusted.
     trial: Option<Trial>,
     /// The machine was off for an unknown time, which `time` lacks, and the system's time has not been believed since.
     lacks_downtime: bool,
@@ -190,7 +191,7 @@ impl SteadyTime {
         self.age >= TRIAL
     }
 
-    /// The doubt at the last reading, whose system time is `system`.
+    /// The unresolved clock jump at the last reading, if there is one. `system` is the system's time of that reading.
     pub(super) fn doubt(&self, system: Timestamp) -> Option<Doubt> {
         self.trial.map(|trial| Doubt {
             system,
@@ -200,7 +201,7 @@ impl SteadyTime {
         })
     }
 
-    /// Whether this state should replace a saved one: that is old, or the clock was corrected or has jumped since.
+    /// Whether this state should replace a saved one: the saved state is old, or the clock was corrected or has jumped since.
     pub(super) fn outdates(&self, saved: &Self) -> bool {
         let elapsed = Duration::from_millis(self.uptime_millis.saturating_sub(saved.uptime_millis));
         let was_corrected = !is_within(self.ahead_millis(saved.time + elapsed), Duration::from_secs(1));
@@ -299,7 +300,7 @@ impl SteadyTime {
         Change::Believed(reason)
     }
 
-    /// Remembers a move back, so that a duration that began before it can still end on time.
+    /// Remembers when the steady time moves back, so that a period that began before the move can still end on time.
     fn note_move_to(&mut self, believed: Timestamp) {
         let by = self.time.since(believed);
         if by > TOLERANCE {

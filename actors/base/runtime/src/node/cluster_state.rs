@@ -15,13 +15,13 @@ use tokio::time::timeout;
 use super::Node;
 use crate::cluster::NodeState;
 
-/// How long a read index may take. That is enough for an election.
+/// The timeout for catching up with the leader (Raft's read index). It is long enough for an election.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Every version that can share a database has this format level.
 const FIRST_LEVEL_WITH_SHARDS: u32 = 7;
 
-/// Nodes that share databases report their format level from this one on. Below it, their store format tells.
+/// Nodes that share databases report their format level from this level on. Below it, the level is derived from their store format.
 const FIRST_REPORTED_LEVEL: u32 = 10;
 
 impl Node {
@@ -46,14 +46,14 @@ impl Node {
         Ok(roster.is_some_and(|it| it.format_level >= level))
     }
 
-    /// Its number in the cluster; 0 for a node alone.
+    /// This node's number in the cluster; 0 for a node alone.
     pub fn number(&self) -> NodeId {
         self.cluster
             .as_ref()
             .map_or(NodeId::new(0), |cluster| cluster.number())
     }
 
-    /// Reads its state in the cluster; `None` for a node alone.
+    /// Reads this node's state in the cluster; `None` for a node alone.
     pub fn cluster_state<T>(&self, read: impl FnOnce(&NodeState) -> T) -> Option<T> {
         Some(read(&self.cluster.as_ref()?.state().borrow()))
     }
@@ -69,9 +69,9 @@ impl Node {
             .collect()
     }
 
-    /// Why it takes no new sessions.
+    /// Why this node takes no new sessions; `None` if it is ready.
     pub fn unready(&self) -> Option<String> {
-        // Without the reason, because strangers read this.
+        // The cause of the outage is left out, because unauthenticated clients see this text.
         if self.store.outage().is_some() {
             return Some("the database is unavailable".to_owned());
         }
@@ -94,7 +94,7 @@ impl Node {
         let Some(cluster) = &self.cluster else {
             return Ok(());
         };
-        // Boxed, so that it does not enlarge the futures of a node alone.
+        // Boxed, so that this future does not enlarge the caller's future on servers without a cluster.
         let caught_up = Box::pin(timeout(CATCH_UP_LIMIT, cluster.catch_up())).await;
         caught_up
             .unwrap_or_else(|elapsed| Err(elapsed.into()))

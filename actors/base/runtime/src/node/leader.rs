@@ -62,7 +62,7 @@ impl Node {
         })
     }
 
-    /// Waits until this node leads. What is to be sent must be read afterwards.
+    /// Waits until this node leads. Read the mail to send only after this returns.
     pub async fn send_permit(&self) -> SendPermit {
         let mut term = None;
         if let Some(cluster) = &self.cluster {
@@ -78,7 +78,7 @@ impl Node {
         }
     }
 
-    /// Waits until all confirmed permits are dropped, for ten seconds at most. If this comes between the end of `leading` and a
+    /// Waits until all confirmed permits are dropped, for ten seconds at most. If this is called between the end of `leading` and a
     /// handover, the next leader sends no message a second time.
     pub async fn finish_sending(&self) {
         if timeout(FINISH_LIMIT, self.sending.closed()).await.is_err() {
@@ -90,7 +90,7 @@ impl Node {
 /// The right to send mail to other servers during one term. It is kept until the results are in the store.
 pub struct SendPermit {
     cluster: Option<Arc<dyn Cluster>>,
-    /// `None` once it has expired.
+    /// The election term for which the permit is valid; `None` once the permit has expired.
     term: Option<u64>,
     sending: watch::Sender<()>,
     confirmed: Option<watch::Receiver<()>>,
@@ -100,7 +100,7 @@ impl SendPermit {
     /// Whether a step that cannot be undone, such as the final dot, may be taken now. Waits while the leader has no lease.
     pub async fn confirm(&mut self) -> bool {
         let Some(cluster) = &self.cluster else { return true };
-        // Before the state is read: either a handover waits for this permit, or this notices the handover.
+        // Subscribe before reading the state: then either a handover waits for this permit, or this method notices the handover.
         self.confirmed = Some(self.sending.subscribe());
         while self.term.is_some() && cluster.state().borrow().leading == self.term {
             if cluster.has_lease() {

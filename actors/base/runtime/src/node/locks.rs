@@ -1,7 +1,8 @@
 //! Advisory locks for the whole cluster. A node takes a lock in its own memory, then asks the others whether they have it, too.
 //! So a lock survives elections, ends with its process, and needs no write and no renewal.
 //!
-//! The locks of a node that does not answer are ignored. What must hold during a partition, too, is for a store command to decide.
+//! The locks of a node that does not answer are ignored. A rule that must also hold during a network partition has to be enforced
+//! by a store command.
 
 use std::{collections::HashSet, future::ready, sync::Arc, time::Duration};
 
@@ -20,7 +21,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 const WAIT_LIMIT: Duration = Duration::from_secs(30);
 const MAX_PAUSE: Duration = Duration::from_millis(100);
 
-/// A lock, which is released when this is dropped.
+/// An advisory lock for the whole cluster, which is released when dropped.
 #[derive(Debug)]
 pub struct NamedLock {
     name: String,
@@ -52,7 +53,7 @@ impl Node {
     /// Takes a lock, unless it is held or another node tries at the same moment. The store then has what its last holder wrote.
     ///
     /// # Errors
-    /// As [`Self::catch_up`].
+    /// Fails if this node cannot catch up with the cluster; see [`Self::catch_up`].
     pub async fn try_lock(&self, name: &str) -> Result<Option<NamedLock>, Problem> {
         let Some(lock) = self.lock_here(name) else {
             return Ok(None);
@@ -71,7 +72,7 @@ impl Node {
     /// Waits for a lock that is seldom held.
     ///
     /// # Errors
-    /// When that takes too long, and as [`Self::catch_up`].
+    /// Fails if the wait times out, or if this node cannot catch up with the cluster; see [`Self::catch_up`].
     pub async fn lock(&self, name: &str) -> Result<NamedLock, Problem> {
         let deadline = Instant::now() + WAIT_LIMIT;
         while Instant::now() < deadline {

@@ -1,4 +1,4 @@
-//! How parts below the scanners, such as calendars, have mail scanned that they compose from a user's text.
+//! Lets crates that cannot depend on the scanners, such as the calendars, scan mail that they compose from a user's text.
 
 use std::sync::Arc;
 
@@ -8,8 +8,8 @@ use store::{blob::SealedBlob, command::Spooled};
 
 use super::Node;
 
-/// Ends with the new text of the message, if a scanner has changed it. A refusal is "not allowed" if it is permanent, and otherwise
-/// "unavailable".
+/// A scan in progress. It yields the new text of the message, if a scanner has changed it. A refusal is "not allowed" if it is
+/// permanent, and otherwise "unavailable".
 pub type MailScan<'a> = BoxFuture<'a, Result<Option<Vec<u8>>, Problem>>;
 
 /// The virus and spam scanners for mail of users.
@@ -19,7 +19,7 @@ pub trait MailScanner: Send + Sync {
 }
 
 impl Node {
-    /// A copy for a part that composes mail.
+    /// A copy of this node with a scanner, for a component that composes mail.
     #[must_use]
     pub fn with_mail_scanner(&self, scanner: Arc<dyn MailScanner>) -> Self {
         Self {
@@ -28,7 +28,7 @@ impl Node {
         }
     }
 
-    /// What [`Self::with_mail_scanner`] was given.
+    /// The scanner that was set with [`Self::with_mail_scanner`], if any.
     #[must_use]
     pub fn mail_scanner(&self) -> Option<&dyn MailScanner> {
         self.mail_scanner.as_deref()

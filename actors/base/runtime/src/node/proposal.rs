@@ -1,4 +1,4 @@
-//! Dates a command, and a message that the server makes itself.
+//! Chooses the timestamp of a command, and of a message that the server makes itself.
 //!
 //! The store reads no clock, and stamps what it writes with the time of the proposal.
 
@@ -15,7 +15,7 @@ use super::Node;
 use crate::clock::Clock;
 
 impl Node {
-    /// A proposal that is dated so that a clock in doubt makes nothing expire early.
+    /// Makes a proposal, with a timestamp that lets nothing expire early after a clock jump.
     #[must_use]
     pub fn proposal(&self, id: CommandId, command: Command) -> Proposal {
         Proposal::new(id, time_of(&command, &self.clock), command)

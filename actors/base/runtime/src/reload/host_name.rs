@@ -2,7 +2,7 @@
 
 use config::Config;
 
-/// What will happen and what is left to the operator, if the host name changes on a public server.
+/// What will happen and what is left to the operator, as notes for a reload in which the host name changes on a public server.
 pub(super) fn next_steps(old: &Config, new: &Config) -> Vec<String> {
     let earlier = &old.server.hostname;
     let name = &new.server.hostname;

@@ -60,7 +60,8 @@ impl Operation for Reload {
             return Ok(report(reloaded));
         }
 
-        // It stays in use: a secret manager that is down must not keep a renewed certificate out.
+        // The new configuration stays in use even if secrets are unreadable: a secret manager that is down must not block a renewed
+        // certificate.
         let mut report = report(reloaded);
         report.errors = super::secrets::unreadable(&context.config(), started).await;
         if !report.errors.is_empty() {

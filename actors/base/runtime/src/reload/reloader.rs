@@ -1,7 +1,7 @@
 //! The reloader: replaces the configuration, one reload at a time.
 //!
-//! Supervised by `/` (permanent). The configuration in use belongs to the process and is not lost with it. A reload that has begun to
-//! switch is finished even if the reloader dies; its caller learns that the outcome is unknown.
+//! Supervised by `/` (permanent). The configuration in use belongs to the process and is not lost with the actor. A reload that has
+//! begun to switch is finished even if the reloader dies; its caller learns that the outcome is unknown.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -32,7 +32,7 @@ pub const CALL_LIMIT: Duration = Duration::from_secs(300);
 /// How long a reload waits until every actor has taken the new settings. A busy actor takes them later.
 const CONFIGURE_LIMIT: Duration = Duration::from_secs(10);
 
-/// How long it waits for the audit log: a reload may be what makes the store writable again.
+/// How long a reload waits for the audit log. The wait is limited because a reload may be what makes the store writable again.
 const RECORD_LIMIT: Duration = Duration::from_secs(10);
 
 /// Messages to the reloader.
@@ -56,9 +56,9 @@ pub enum Msg {
     Edit {
         /// The setting and its value.
         edit: SettingEdit,
-        /// Whether it is only to be checked.
+        /// Whether the edit is only checked, and not applied.
         is_plan: bool,
-        /// Where its effect goes, or the reason why the old value stays.
+        /// Where the edit's effect goes, or the reason why the old value stays.
         reply: Reply<Result<EditEffect, Problem>>,
     },
 }
@@ -94,7 +94,7 @@ pub async fn request(reloader: &Address<Msg>, request: ReloadRequest) -> Result<
 /// Changes a saved setting and waits until it is in use, or only checks the change.
 ///
 /// # Errors
-/// Why the old value stays, or that the outcome is unknown.
+/// Fails if the edit is refused, so that the old value stays, or if its outcome is unknown.
 pub async fn edit(reloader: &Address<Msg>, edit: SettingEdit, is_plan: bool) -> Result<EditEffect, Problem> {
     let message = |reply| Msg::Edit { edit, is_plan, reply };
     match reloader.call(CALL_LIMIT, message).await {
@@ -122,7 +122,8 @@ pub struct Args {
 /// The configuration in use.
 pub struct InUse {
     loaded: Loaded,
-    /// When the reload began that loaded it. A reload that a crashed reloader had begun must not replace that of its successor.
+    /// When the reload that loaded this configuration began. A late reload from a crashed reloader must not replace the
+    /// configuration of a newer reload.
     reload: Option<Instant>,
 }
 
@@ -139,7 +140,7 @@ impl Loader for Mutex<InUse> {
     }
 }
 
-/// The same for the lock that version 1.0 had.
+/// Loads the configuration in use from a `std::sync::Mutex`, the lock type that version 1.0 had.
 impl Loader for std::sync::Mutex<InUse> {
     fn load(&self) -> Result<Loaded, Vec<String>> {
         Ok(self.lock().unwrap_or_else(PoisonError::into_inner).loaded.clone())
@@ -149,8 +150,8 @@ impl Loader for std::sync::Mutex<InUse> {
 /// The actor that replaces the configuration.
 pub struct Reloader;
 
-/// Its state: the arguments, and tasks that reply when all actors have the new settings. The reloader cannot wait for that, because
-/// it must take the new settings itself.
+/// The reloader's state: the arguments, and tasks that reply when all actors have the new settings. The reloader cannot wait for
+/// that, because it must take the new settings itself.
 pub struct State {
     args: Args,
     replies: Tasks,
@@ -303,8 +304,8 @@ impl Args {
         checked.await.unwrap_or_else(|why| Err(refusal(&[why])))
     }
 
-    /// Prepares everything that may fail, then switches. Once begun this is finished, whatever happens to the reloader. What is
-    /// returned waits until every actor has taken the new settings.
+    /// Prepares everything that may fail, then switches. Once begun, the switch is finished, whatever happens to the reloader. The
+    /// returned future waits until every actor has taken the new settings.
     async fn switch(
         &self,
         reload: Instant,

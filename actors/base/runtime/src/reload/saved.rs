@@ -17,7 +17,7 @@ use operation_schema::Problem;
 use super::{Loaded, Loader};
 use crate::file::read_file;
 
-/// The readers of the shell may run `check config`. The file has no secrets.
+/// The file is world-readable, because users with read access to the shell may run `check config`. The file has no secrets.
 const FILE_MODE: u32 = 0o644;
 
 /// Reads the saved settings. Without the file there are none. Blocks.
@@ -40,7 +40,7 @@ pub fn read(path: &Path) -> Result<SavedSettings, Vec<ConfigError>> {
 pub struct SettingEdit {
     /// The setting.
     pub setting: &'static UsualSetting,
-    /// `None` leaves it to the configuration file again.
+    /// The new value; `None` returns the setting to its value in the configuration file.
     pub value: Option<String>,
 }
 
@@ -51,9 +51,9 @@ pub struct EditEffect {
     pub old: String,
     /// The value in use afterwards.
     pub new: String,
-    /// What the file had before.
+    /// The value in the file of saved settings before the edit.
     pub old_saved: Option<String>,
-    /// What it has afterwards.
+    /// The value in the file of saved settings after the edit.
     pub new_saved: Option<String>,
 }
 
@@ -98,7 +98,8 @@ impl SettingEdit {
         })
     }
 
-    /// Old spellings override all other sources, also from the configuration file.
+    /// Fails if the edit would have no effect because another source overrides it. A setting's old spelling overrides all other
+    /// sources, even from the configuration file.
     fn check_is_effective(&self, next: &Sourced) -> Result<(), Problem> {
         let key = self.setting.key;
         let value = next.values.iter().find(|value| value.key == key);
@@ -115,7 +116,8 @@ impl SettingEdit {
         Ok(())
     }
 
-    /// Somebody may be halfway through an edit of the configuration file, which a form in the console must not apply.
+    /// Fails if the edit would also change other settings. Somebody may be halfway through an edit of the configuration file, which
+    /// a form in the console must not apply.
     fn check_is_alone(&self, in_use: &Sourced, next: &Sourced) -> Result<(), Problem> {
         let others: Vec<String> = difference(in_use, next)
             .into_iter()
@@ -144,7 +146,7 @@ impl Loader for CheckedEdit {
     }
 }
 
-/// Why the old value stays.
+/// The error for an edit that is refused, so that the old value stays.
 pub(super) fn refusal(errors: &[impl ToString]) -> Problem {
     let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
     Problem::failed(format!("nothing was changed: {}", errors.join("; ")))

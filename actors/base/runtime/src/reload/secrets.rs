@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::ConfigSubscriber;
 use crate::secret::{read_local, secret_state};
 
-/// An error that is still there after this time is not taken for one from before the reload.
+/// How long to wait for a secret to be read again. An error that remains after this time is not a leftover from before the reload.
 const ERROR_WAIT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -94,7 +94,7 @@ impl Operation for SettingReset {
 }
 
 fn why_locked(context: &AdminContext, setting: &UsualSetting) -> Option<String> {
-    // The value would be saved on one node, and the next reload of another would take it back.
+    // The value would be saved on one node, and the next reload of another node would revert it.
     if context.cluster.is_some() && context.store.is_remote() {
         return Some(
             "change settings in the configuration file of every node, and run `reload` on each".to_owned(),

@@ -24,7 +24,7 @@ pub(super) fn sample() {
         PROCESS_CPU_MILLISECONDS.reached(ticks.saturating_mul(1_000 / TICKS_PER_SECOND));
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        // One of them is for reading this directory.
+        // One of the listed descriptors is the one for reading this directory.
         PROCESS_DESCRIPTORS_OPEN.set(open.count().saturating_sub(1) as u64);
     }
     if let Some(soft_limit) = number_after("Max open files", &read("limits")) {

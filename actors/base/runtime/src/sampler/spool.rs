@@ -12,7 +12,7 @@ use store::{
 };
 use telemetry::{QUEUE_SPOOL_DUE, QUEUE_SPOOL_HELD, QUEUE_SPOOL_MESSAGES, QUEUE_SPOOL_OLDEST};
 
-/// Messages and recipients in the spool that are counted at most.
+/// The most messages and recipients that a sample counts in the spool.
 const MAX_COUNTED: usize = 10_000;
 
 /// The contents of the spool.

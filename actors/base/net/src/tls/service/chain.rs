@@ -16,7 +16,7 @@ use x509_parser::{
 
 use crate::tls::server_key;
 
-/// Also ends a chain that runs in a circle.
+/// The most intermediate certificates in a chain. This limit also ends a chain that loops.
 const MAX_INTERMEDIATES: u32 = 6;
 
 pub(super) fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>, CertificateError> {
@@ -26,12 +26,13 @@ pub(super) fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>, Certifica
     }
 }
 
-/// `openssl x509 -req` makes certificates of version 1, and `openssl req -x509` marks each as an authority.
+/// Whether a server certificate has version 1 or is marked as a CA, which rustls refuses. `openssl x509 -req` makes certificates of
+/// version 1, and `openssl req -x509` marks each as an authority.
 pub(super) fn is_irregular(server: &X509Certificate<'_>) -> bool {
     server.version() == X509Version::V1 || server.is_ca()
 }
 
-/// A certificate that cannot be parsed is taken to have constraints.
+/// Whether a certificate has name constraints. One that cannot be parsed is assumed to have them.
 pub(super) fn constrains_names(certificate: &CertificateDer<'_>) -> bool {
     !parse(certificate).is_ok_and(|parsed| matches!(parsed.name_constraints(), Ok(None)))
 }
@@ -124,7 +125,8 @@ pub(super) fn verify(
     Err(CertificateError::UnknownIssuer.into())
 }
 
-/// `depth` is the number of intermediates between the issuer and the server.
+/// Finds the issuer of a certificate among the candidates. `depth` is the number of intermediates between the issuer and the
+/// server.
 fn find_issuer<'a>(
     certificate: &X509Certificate<'_>,
     candidates: &'a [CertificateDer<'_>],
@@ -177,7 +179,7 @@ fn has_signed(
     })
 }
 
-/// The content of a certificate's second field, as it is encoded. RFC 5280 §4.1
+/// The encoded signature algorithm of a certificate: the content of its second field. RFC 5280 §4.1
 fn signature_algorithm_of(certificate: &[u8]) -> Option<&[u8]> {
     let fields = Any::from_der(certificate).ok()?.1.data;
     let after_first = Any::from_der(fields).ok()?.0;

@@ -3,7 +3,8 @@
 use rustls::pki_types::ServerName;
 use x509_parser::{certificate::X509Certificate, extensions::GeneralName};
 
-/// The first common name counts only if no alternative name is of the host's type. RFC 6125 §6.4.4
+/// Whether the certificate names the host. The first common name counts only if no alternative name is of the host's type. RFC 6125
+/// §6.4.4
 ///
 /// Alternative names that are IP addresses are left to rustls.
 pub(super) fn has_name(certificate: &X509Certificate<'_>, host: &ServerName<'_>) -> bool {
