@@ -39,7 +39,7 @@ use crate::{
     postdated::is_postdated_session,
 };
 
-/// The beginning of the secret of a restricted token. That of other tokens has a hexadecimal digit after `ang_`.
+/// The beginning of the secret of a restricted token. The secrets of other tokens have a hexadecimal digit after `ang_`.
 pub(crate) const RESTRICTED_PREFIX: &str = "ang_r";
 
 /// The secret of a token, a session or a link.
@@ -55,7 +55,7 @@ impl CredentialSecret {
         ))
     }
 
-    /// A value from which neither the secret nor the value for another purpose can be found.
+    /// Derives a key from the secret for one purpose. The key reveals neither the secret nor the key for another purpose.
     #[must_use]
     pub fn derive(&self, purpose: &str) -> [u8; 32] {
         blake3::derive_key(purpose, self.0.as_bytes())
@@ -69,7 +69,7 @@ impl CredentialSecret {
         blake3::hash(self.0.as_bytes()).into()
     }
 
-    /// Whether so much of the directory is loaded that [`Credential::verify`] can decide.
+    /// Whether enough of the directory is loaded that [`Credential::verify`] can decide.
     #[must_use]
     pub fn can_be_verified(&self, snapshot: &DirectorySnapshot) -> bool {
         match self.find(snapshot) {
@@ -78,12 +78,12 @@ impl CredentialSecret {
         }
     }
 
-    /// Its credential, valid or not.
+    /// Looks up the stored credential that has this secret, whether or not the credential is still valid.
     #[must_use]
     pub fn find<'s>(&self, snapshot: &'s DirectorySnapshot) -> Option<&'s IndexedCredential> {
         let hash = self.hash();
         let found = snapshot.access.credentials.get(&id_of(&hash))?;
-        // In constant time.
+        // Comparing `blake3::Hash` values takes constant time, so timing reveals nothing about the stored hash.
         (blake3::Hash::from(hash) == found.record.hash).then_some(found)
     }
 }
@@ -93,7 +93,7 @@ pub(crate) fn id_of(hash: &[u8; 32]) -> String {
     HEXLOWER.encode(&hash[..12])
 }
 
-/// Stores a credential under its tenant. It is accepted when this returns.
+/// Stores a credential under its tenant. Requests can use the credential as soon as this function returns.
 pub(crate) async fn save(context: &AdminContext, record: &StoredCredential) -> Result<(), Problem> {
     let tenant = record.grant.tenant().unwrap_or(SYSTEM_TENANT);
     let save = Save::new(&CREDENTIALS, tenant, &id_of(&record.hash), record)?;
@@ -101,17 +101,18 @@ pub(crate) async fn save(context: &AdminContext, record: &StoredCredential) -> R
     Ok(())
 }
 
-/// What a client has sent.
+/// The secret that a client has sent with a request, and how it arrived.
 pub struct Presented<'s> {
-    /// The secret.
+    /// The secret of the token or session.
     pub secret: &'s CredentialSecret,
-    /// Whether it came in the cookie, not as a bearer token.
+    /// Whether the secret came in the cookie, not as a bearer token.
     pub is_cookie: bool,
     /// The address of the client.
     pub peer: IpAddr,
-    /// Whether that is in `web.console`. Elsewhere the session of an administrator is only that of an owner.
+    /// Whether the client's address is in the setting `web.console`. From other addresses, an administrator's session has only the
+    /// rights of an account owner.
     pub is_console: bool,
-    /// Whether a page has sent it without any action of the user. That does not keep a session alive.
+    /// Whether a page has sent the request without any action of the user. Such a request does not reset the session's idle timeout.
     pub is_background: bool,
 }
 
@@ -128,18 +129,18 @@ struct Circumstances {
     purpose: Purpose,
     peer: IpAddr,
     is_console: bool,
-    /// When the user of a session has last given a proof. The login is none.
+    /// When the user of the session last re-authenticated (gave a proof). The login itself does not count.
     proved: Option<Timestamp>,
 }
 
 /// A token or a session that was valid when its request came.
 #[derive(Clone)]
 pub struct Credential {
-    /// Its rights at that time.
+    /// The rights that the credential had when the request came.
     pub caller: Caller,
-    /// Its id, which is not secret.
+    /// The id of the token or session, which is not secret.
     pub id: String,
-    /// A key that is derived from its secret, and is stored nowhere.
+    /// A key that is derived from the credential's secret, and is stored nowhere.
     pub key: [u8; 32],
     grant: Grant,
     access: Access,
@@ -154,15 +155,16 @@ impl Credential {
     /// Verifies a secret in memory, and notes the use. `None` if it is unknown.
     ///
     /// # Errors
-    /// Why a known one is refused, or that its tenant may not be loaded yet.
+    /// Fails if the secret is known but refused, or if its tenant may not be loaded yet.
     pub fn verify(context: &AdminContext, presented: &Presented<'_>) -> Result<Option<Self>, Problem> {
         Self::verify_for(Purpose::Any, context, presented)
     }
 
-    /// The same for the requests that set up a second factor. A session that is overdue with one passes, without any scope.
+    /// Like [`Self::verify`], for the requests that set up a second factor. A session whose deadline for the setup has passed is
+    /// accepted, but has no scopes.
     ///
     /// # Errors
-    /// Why a known secret is refused.
+    /// Fails if the secret is known but refused.
     pub fn verify_for_setup(
         context: &AdminContext,
         presented: &Presented<'_>,
@@ -234,7 +236,7 @@ impl Credential {
         }))
     }
 
-    /// Begins to watch this token or session, for a stream.
+    /// Begins to watch for the end of this token or session, so that a long-lived stream can be closed then.
     #[must_use]
     pub fn watch_end(&self) -> CredentialEnd {
         let source = if self.is_session {
@@ -254,7 +256,7 @@ impl Credential {
         )
     }
 
-    /// What it may do within its account. Only a token can be restricted.
+    /// What the credential may do within its account. Only a token can be restricted.
     #[must_use]
     pub const fn access(&self) -> &Access {
         &self.access
@@ -273,13 +275,14 @@ impl Credential {
         factor_rule::deadline(&snapshot, &snapshot.access.credentials.get(&self.id)?.record)
     }
 
-    /// Its role.
+    /// The role of this credential, with the tenant and domains that the role applies to.
     #[must_use]
     pub fn details(&self) -> GrantDetails {
         GrantDetails::of(&self.directory.snapshot(), &self.grant)
     }
 
-    /// Its rights now; `None` if it is no longer valid. This reads only memory, and does not count as a use.
+    /// The credential's current rights; `None` if the credential is no longer valid. This reads only memory, and does not count as a
+    /// use.
     #[must_use]
     pub fn current(&self) -> Option<Caller> {
         self.caller_now(self.circumstances.is_console)
@@ -292,7 +295,7 @@ impl Credential {
         owner.reach.has_address(address).then_some(owner)
     }
 
-    /// Whether it goes back to a log-in of this account. A token that an administrator has made for the account does not.
+    /// Whether this credential derives from a log-in of this account. A token that an administrator has made for the account does not.
     #[must_use]
     pub fn is_made_by(&self, address: &EmailAddress) -> bool {
         let snapshot = self.directory.snapshot();
@@ -325,7 +328,7 @@ pub fn is_valid(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) -> bool 
     found.is_some_and(|found| Rights::of(snapshot, found, now).is_ok())
 }
 
-/// The same, but also true for a session that has ended only because it was not used.
+/// Like [`is_valid`], but also true for a session that has ended only because it was not used.
 #[must_use]
 pub fn is_valid_or_idle(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) -> bool {
     let found = snapshot.access.credentials.get(id);

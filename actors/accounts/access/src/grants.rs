@@ -12,10 +12,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use store::{read::directory::tenant_of_domain, record::access::Grant};
 
-/// Domains of one domain administrator.
+/// The most domains that one domain administrator can have.
 const MAX_DOMAINS: usize = 100;
 
-/// The same context for the tenant of this name, if one is given.
+/// Returns the context limited to the tenant with this name, or unchanged if no name is given.
 pub(crate) async fn in_tenant(context: &AdminContext, name: Option<String>) -> Result<AdminContext, Problem> {
     let Some(name) = name else {
         return Ok(context.clone());
@@ -29,7 +29,7 @@ pub(crate) async fn in_tenant(context: &AdminContext, name: Option<String>) -> R
     Ok(context.of_tenant(Some(*tenant)))
 }
 
-/// A role in the tenant of the context, or else in that of the domains or the default one.
+/// Builds the grant of a role. Its tenant is the tenant of the context, or else the tenant of the domains, or else the default tenant.
 pub(crate) async fn grant(
     context: &AdminContext,
     role: RoleName,

@@ -117,7 +117,7 @@ pub fn origin(context: &AdminContext) -> Option<String> {
     }
 }
 
-/// The credential of a caller, who is about to make a way into an account.
+/// The credential of a caller, who is about to make a link or other means of access to an account.
 ///
 /// # Errors
 /// When the caller's token or session has just ended.
@@ -160,7 +160,8 @@ pub async fn commit_invitation(
     Ok(link)
 }
 
-/// Ends the invitation of an account that is about to get a role, unless its maker is recorded. Returns whether it has.
+/// Ends the invitation of an account that is about to get a role, unless its maker is recorded. Returns whether an invitation was
+/// ended.
 pub(crate) async fn end_if_maker_is_unknown(
     context: &AdminContext,
     address: &EmailAddress,
@@ -254,7 +255,7 @@ pub async fn accept(
     let found = accounts::find(context, address).await?;
     let mut set = profiles::edit(context, &found).await?;
     let now = context.clock.timestamp();
-    // The comparison takes constant time.
+    // Comparing `blake3::Hash` values takes constant time, so timing reveals nothing about the stored hash.
     let is_valid = |it: &Invitation| blake3::Hash::from(code.hash()) == it.hash && now < it.expires;
     let Some(invitation) = set.after.invitation.take().filter(is_valid) else {
         return Ok(None);

@@ -10,10 +10,11 @@ use store::{
     record::people::ANYONE,
 };
 
-/// A new member reads all that the group and the groups above it have or were given. Whoever adds one needs power over that.
+/// A new member can read everything that the group and its parent groups own or that is shared with them. So the caller who adds a
+/// member needs the right to access all of that data.
 ///
 /// # Errors
-/// That it is not allowed.
+/// Fails if the caller is not allowed to add the member.
 pub async fn check_joining(
     context: &AdminContext,
     call: &Call,

@@ -1,7 +1,7 @@
 //! Passkeys (WebAuthn): adding and removing them, and the login with one.
 //!
-//! All passkeys of an account are one record, which changes by compare and swap. The user handle is the id of the account, so a
-//! login needs no index. `webauthn` checks the browser's answers, and `challenge` what they answer to.
+//! All passkeys of an account are one record, which changes by compare and swap. The user handle is the id of the account, so a login
+//! needs no index. `webauthn` checks the browser's answers, and `challenge` makes and checks the challenges.
 
 mod challenge;
 mod cose;
@@ -35,15 +35,15 @@ use crate::{
     sessions::{SessionUser, printable},
 };
 
-/// Passkeys of an account.
+/// The most passkeys that an account can have.
 const MAX_PASSKEYS: usize = 20;
-/// Challenges that an account can use within their lifetime.
+/// The most challenges that an account can use within the lifetime of a challenge.
 const MAX_SPENT: usize = 100;
 
 const EXPIRED: &str = "the challenge was used or has expired; try again";
 const UNKNOWN: &str = "the passkey is unknown, or its account cannot log in";
 
-/// The record of an account as it was read, and as it is to be written.
+/// The passkey record of an account as it was read, and as it is to be written.
 struct Edit {
     tenant: TenantId,
     name: String,
@@ -70,7 +70,7 @@ impl Edit {
             return Ok(false);
         }
 
-        // Twice the time, because the clock of another node may be behind.
+        // A used challenge is remembered for twice its lifetime, because the clock of another node may be behind.
         spent.retain(|it| now < it.expires + LIFETIME);
         if spent.len() >= MAX_SPENT {
             return Err(Problem::too_many("too many logins with passkeys", LIFETIME));
@@ -101,7 +101,7 @@ pub async fn of_account(
     Ok(Edit::read(context, owner).await?.new.keys)
 }
 
-/// What its owner sees of a passkey.
+/// The JSON that describes a passkey to its owner.
 #[must_use]
 pub fn describe(passkey: &Passkey) -> Value {
     json!({
@@ -258,7 +258,8 @@ pub async fn remove(
     Ok(())
 }
 
-/// The sessions that began with a passkey end with it. This command spares the caller's own, if that is one of them.
+/// Sessions that began with a passkey end when the passkey is removed. Returns the command that spares the caller's own session, if it
+/// began with that passkey.
 fn unbind_session(
     snapshot: &DirectorySnapshot,
     call: &Call,

@@ -36,7 +36,7 @@ pub enum ProofKind {
     Link,
 }
 
-/// The proofs that the user of a session can give.
+/// The ways in which the user of a session can re-authenticate.
 pub(crate) fn kinds(
     snapshot: &DirectorySnapshot,
     config: &Config,
@@ -62,7 +62,7 @@ pub(crate) fn kinds(
     kinds
 }
 
-/// The error that asks for a proof. Whoever answers the request adds the [kinds](crate::Credential::proofs) that are accepted.
+/// The error that asks for a proof. The handler of the request adds the [kinds](crate::Credential::proofs) that are accepted.
 #[must_use]
 pub fn refusal(reason: &str) -> Problem {
     Problem::not_allowed(format!("{reason}; confirm that it is you, and try again")).in_field(FIELD)
@@ -84,7 +84,7 @@ pub fn seal(snapshot: &DirectorySnapshot, session: &str, at: Timestamp) -> Resul
     Ok(CredentialSecret(format!("{}.{signature}", at.as_millis())))
 }
 
-/// The time in such a cookie, if it was made for this session.
+/// The time in a proof cookie from [`seal`], if the cookie was made for this session.
 pub(crate) fn open(
     snapshot: &DirectorySnapshot,
     session: &str,
@@ -93,7 +93,7 @@ pub(crate) fn open(
     let (millis, given) = cookie.0.split_once('.')?;
     let at = Timestamp::from_millis(millis.parse().ok()?);
 
-    // The comparison takes constant time.
+    // Comparing `blake3::Hash` values takes constant time, so timing reveals nothing about the signature.
     (blake3::Hash::from_hex(given).ok()? == signature(snapshot, session, at)?).then_some(at)
 }
 

@@ -32,7 +32,7 @@ pub(crate) struct Principal<'c> {
     pub(crate) caller: &'c Caller,
     pub(crate) snapshot: Arc<DirectorySnapshot>,
     pub(crate) grant: Grant,
-    /// None on the administration socket.
+    /// The caller's token or session. `None` on the administration socket.
     pub(crate) credential: Option<IndexedCredential>,
 }
 
@@ -52,10 +52,10 @@ impl<'c> Principal<'c> {
             .and_then(|id| snapshot.access.credentials.get(id));
         let grant = match (credential, &caller.reach) {
             (Some(credential), reach) => {
-                // It may have been revoked while the client sent the body.
+                // The credential may have been revoked while the client sent the body.
                 let rights = Rights::of(&snapshot, credential, now)?;
                 match reach {
-                    // Even if it is the session of an administrator.
+                    // A request that is limited to one account uses the stored grant, even if the session is an administrator's.
                     Reach::Account(..) => credential.record.grant.clone(),
                     _ => rights.grant,
                 }
@@ -71,7 +71,7 @@ impl<'c> Principal<'c> {
         })
     }
 
-    /// Whether it has this role or a wider one. Everybody is the owner of their own account.
+    /// Whether the caller has this role or a wider one. Everybody is the owner of their own account.
     pub(crate) fn includes(&self, grant: &Grant) -> bool {
         let own = self
             .caller
@@ -80,7 +80,7 @@ impl<'c> Principal<'c> {
         own.as_ref() == Some(grant) || includes(&self.snapshot, &self.grant, grant)
     }
 
-    /// Whether it also has all scopes of the role of an administrator. It may appoint an auditor without being one.
+    /// Whether the caller also has all scopes of the role of an administrator. The caller may appoint an auditor without being one.
     pub(crate) fn has_all_of(&self, grant: &Grant) -> bool {
         self.rights().has_all_of(&self.snapshot, grant)
     }
@@ -89,7 +89,8 @@ impl<'c> Principal<'c> {
         Rights::new(self.grant.clone(), self.caller.scopes)
     }
 
-    /// Those of these tokens and sessions that are in the tenant of the context and that the caller may see and delete, the newest first.
+    /// Filters tokens and sessions to those that are in the tenant of the context and that the caller may see and delete. The newest
+    /// comes first.
     pub(crate) fn visible<'s>(
         &self,
         context: &AdminContext,
@@ -124,7 +125,8 @@ impl<'c> Principal<'c> {
         self.visible(context, tokens)
     }
 
-    /// The owner of an account. One that is out of reach gets the answer of an unknown one.
+    /// Builds the owner's grant for an account. An account that the caller may not administer gets the same error as an unknown
+    /// account.
     pub(crate) fn owner(
         &self,
         context: &AdminContext,
@@ -139,7 +141,7 @@ impl<'c> Principal<'c> {
         found.ok_or_else(|| Problem::not_found(format!("there is no account {address}")))
     }
 
-    /// The domains of a request. One that is out of reach gets the answer of an unknown one.
+    /// Returns the domains that a request names. A domain that the caller may not administer gets the same error as an unknown domain.
     pub(crate) fn domains(&self, given: &[Arg<DomainName>]) -> Result<Vec<DomainName>, Problem> {
         match given.iter().find(|domain| !self.caller.reach.has_domain(domain)) {
             Some(domain) => Err(unknown_domain(domain)),
@@ -166,7 +168,7 @@ impl<'c> Principal<'c> {
 /// would give them to the caller. Unknown addresses and those out of reach pass, so that they get the usual answer.
 ///
 /// # Errors
-/// That it is not allowed.
+/// Fails if the account has rights that the caller lacks.
 pub fn check_rank(context: &AdminContext, caller: &Caller, address: &EmailAddress) -> Result<(), Problem> {
     let snapshot = context.service::<Directory>()?.snapshot();
     snapshot.require_tenant_of(&address.lookup_key())?;

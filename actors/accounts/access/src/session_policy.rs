@@ -101,7 +101,7 @@ async fn tenant_named(
     Ok((context.of_tenant(Some(tenant)), tenant))
 }
 
-/// A longer time would otherwise bring back the devices that the shorter one has logged out.
+/// Deletes the sessions that have expired. Otherwise a longer idle limit would revive devices that the shorter limit has logged out.
 async fn delete_ended_sessions(context: &AdminContext, tenant: TenantId) -> Result<(), Problem> {
     let snapshot = current_snapshot(context).await?;
     let now = context.clock.timestamp();

@@ -48,7 +48,7 @@ use crate::{
 const LIFETIME_WITHOUT_ACCOUNT: Duration = Duration::from_hours(12);
 /// How long the tokens of a user of the provider work after that user's last log-in.
 const PROVIDER_USER_LIFETIME: Duration = Duration::from_hours(30 * 24);
-/// Sessions of one user. Another one ends that which is missed least.
+/// The most sessions of one user. A further login ends the least important session: see `make_room`.
 const MAX_SESSIONS: usize = 50;
 /// Characters that are kept of the name of a user or a browser.
 const MAX_NAME: usize = 200;
@@ -59,7 +59,7 @@ pub struct SessionUser {
     grant: Grant,
     maker: Maker,
     password: Option<[u8; 32]>,
-    /// Only the user of an account has them.
+    /// The details of the session. `None` for a user without an account.
     details: Option<SessionDetails>,
 }
 
@@ -84,7 +84,7 @@ impl SessionUser {
         })
     }
 
-    /// The same user, who has asked to stay logged in on this device, or not.
+    /// Records whether the user has asked to stay logged in on this device.
     #[must_use]
     pub const fn remembered(mut self, is_remembered: bool) -> Self {
         if let Some(details) = &mut self.details {
@@ -93,7 +93,7 @@ impl SessionUser {
         self
     }
 
-    /// The same user after a login with the passkey that has this id.
+    /// Records that the user has logged in with the passkey that has this id.
     pub(crate) fn with_passkey(mut self, id: &[u8]) -> Self {
         if let Some(details) = &mut self.details {
             details.passkey = Some(Fingerprint::of(id));
@@ -161,7 +161,8 @@ impl SessionUser {
                 return Err(why);
             }
         };
-        // It belongs to no tenant, because its role can move to another; so it has no name, which erasure would have to remove.
+        // The record of the user belongs to no tenant, because its role can move to another; so it has no name, which erasure would
+        // have to remove.
         let user = StoredCredential {
             hash,
             name: String::new(),

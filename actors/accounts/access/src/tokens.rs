@@ -40,7 +40,7 @@ use crate::{
 const MAX_NAME_OCTETS: usize = 64;
 const MAX_NETWORKS: usize = 32;
 const MAX_LIFETIME: Duration = Duration::from_hours(3650 * 24);
-/// Tokens of the administrators of a tenant, and of the operators.
+/// The most tokens that the administrators of one tenant can have. The operators have the same limit.
 const MAX_TOKENS: usize = 1000;
 const MAX_TOKENS_OF_ACCOUNT: usize = 50;
 
@@ -231,7 +231,7 @@ impl TokenAdd {
             return Err(Problem::usage("a restricted token has no scopes to choose").in_field("scope"));
         }
 
-        // Before the folders are looked up, because the answer would tell which of them exist.
+        // The scope is checked before the folders are looked up, because the answer would tell which of them exist.
         if self.restriction.names_folders() {
             let reading = [Scope::MailRead.name().to_owned()];
             self.scopes(&reading, principal, maker, grant, context.clock.timestamp())?;
@@ -292,7 +292,8 @@ impl TokenAdd {
         Ok(scopes.with_masks())
     }
 
-    /// A token that is limited to networks passes this on.
+    /// The networks from which the new token may be used. A token that is limited to networks passes that limit on to the tokens that
+    /// it creates.
     fn networks(&self, parent: Option<&IndexedCredential>) -> Result<Vec<Network>, Problem> {
         let wanted: Vec<Network> = self.network.iter().map(|network| network.0).collect();
         let own = match parent.map(|parent| &parent.record.kind) {
@@ -517,7 +518,7 @@ impl Operation for TokenDelete {
             _ => return Err(Problem::failed("several tokens have this name; give the id")),
         };
         let snapshot = &principal.snapshot;
-        // The token itself comes first: that makes all of them invalid.
+        // The token itself is deleted first, because that makes all the tokens that it has created invalid.
         let mut tokens = vec![IndexedCredential::clone(token)];
         let mut makers = vec![token.id.clone()];
         while let Some(maker) = makers.pop() {

@@ -27,12 +27,12 @@ use crate::{compare_and_swap, passkeys, rights::Principal};
 
 const STEP_SECONDS: u64 = 30;
 const RECOVERY_CODES: usize = 10;
-/// After so many wrong codes in a row, from any address, there is a pause, which doubles with each further one.
+/// After this many wrong codes in a row, from any IP address, the next attempt must wait. The wait doubles with each further failure.
 const FREE_FAILURES: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_mins(1);
 const LONGEST_PAUSE: Duration = Duration::from_hours(12);
 
-/// A used step that is more than so many steps ahead was used while the clock was wrong.
+/// If the last used TOTP time step is more than this many steps in the future, it was recorded while the clock was wrong.
 const MAX_STEPS_AHEAD: u64 = 10;
 
 /// A new TOTP secret in base32.
@@ -41,7 +41,7 @@ pub fn new_secret() -> String {
     BASE32_NOPAD.encode(&rand::random::<[u8; 20]>())
 }
 
-/// RFC 4226 §5.3
+/// Computes the one-time code for a time step. RFC 4226 §5.3
 fn code_at(secret: &[u8], step: u64) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret);
     let tag = hmac::sign(&key, &step.to_be_bytes());
@@ -211,7 +211,7 @@ fn new_factor(secret: &str, code: &str, now: Timestamp) -> Result<(SecondFactor,
         .and_then(|it| it.try_into().ok());
     let secret =
         secret.ok_or_else(|| Problem::usage("expected 32 characters of base32").in_field("secret"))?;
-    // 80 bits each, so that a fast hash is enough.
+    // Each recovery code has 80 random bits, so that a fast hash is enough.
     let half = || {
         BASE32_NOPAD
             .encode(&rand::random::<[u8; 5]>())

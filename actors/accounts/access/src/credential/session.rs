@@ -1,4 +1,5 @@
-//! What only the credential of a web session has: a proof, a role that can lapse, and a device that may be remembered.
+//! The parts of a credential that only web sessions have: re-authentication (a proof), an administrative role that can lapse, and
+//! "remember this device".
 
 use config::Config;
 use directory::{
@@ -36,11 +37,11 @@ impl Credential {
         self
     }
 
-    /// Refuses a sensitive request of a session that has no recent proof. `account` is the one that the request is about.
-    /// A token needs no proof, because making it has needed one.
+    /// Refuses a sensitive request of a session that has not re-authenticated recently (has no recent proof). `account` is the one that
+    /// the request is about. A token needs no proof, because making it has needed one.
     ///
     /// # Errors
-    /// A [`proof::refusal`].
+    /// Fails with a [`proof::refusal`] if the user must re-authenticate first.
     pub fn require_proof(
         &self,
         sensitivity: Sensitivity,
@@ -78,7 +79,7 @@ impl Credential {
         is_within(proof::LIFETIME, proved, self.clock.timestamp()).then(|| proved + proof::LIFETIME)
     }
 
-    /// The proofs that the user of this session can give; none for a token.
+    /// The ways in which the user of this session can re-authenticate; empty for a token.
     #[must_use]
     pub fn proofs(&self, config: &Config) -> Vec<ProofKind> {
         let snapshot = self.directory.snapshot();
@@ -96,7 +97,7 @@ impl Credential {
         found.is_some_and(|found| sessions::remembered_for(&snapshot, found).is_some())
     }
 
-    /// The administrative role that a proof would bring back to this session.
+    /// The administrative role that this session would get back if its user re-authenticated.
     #[must_use]
     pub fn lapsed_role(&self) -> Option<RoleName> {
         let snapshot = self.directory.snapshot();

@@ -17,10 +17,10 @@ use store::{
     },
 };
 
-/// A use is written once in each period of so many seconds.
+/// The time of last use is written to the store once per period of this many seconds.
 const PERIOD: u64 = 5 * 60;
 
-/// How often a write is tried while other uses get in its way. It may be the only use of a device in months.
+/// How often the write of a last use is tried when it conflicts with concurrent uses. The use may be a device's only one in months.
 const ATTEMPTS: usize = 3;
 
 pub(super) fn note_use(context: &AdminContext, credential: &IndexedCredential, now: Timestamp) {

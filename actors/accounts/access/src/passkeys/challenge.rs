@@ -49,7 +49,8 @@ impl Challenges {
         challenge
     }
 
-    /// What must be stored so that the challenge is not used again; `None` if it is not ours, or has expired.
+    /// Verifies a challenge, and returns the entry to store so that it cannot be replayed. `None` if this server did not issue the
+    /// challenge, or it has expired.
     pub(super) fn check(&self, challenge: &[u8], now: Timestamp) -> Option<SpentChallenge> {
         let (signed, mac) = challenge.split_last_chunk::<32>()?;
         // The comparison of a `Hash` takes constant time.

@@ -50,7 +50,7 @@ pub(super) fn authenticator_data(attestation: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// The algorithm, and the key in a form that aws-lc parses. That checks whether the two fit.
+/// The algorithm, and the key in a form that aws-lc parses. aws-lc checks whether the key fits the algorithm.
 pub(super) fn public_key(bytes: &[u8]) -> Option<(i32, Vec<u8>)> {
     let map = Map::read(bytes)?;
     let key = match map.number(KEY_TYPE)? {

@@ -13,7 +13,7 @@ use store::record::access::Passkey;
 
 use super::cose;
 
-/// Numbers of COSE, in the order of preference.
+/// The COSE identifiers of the supported signature algorithms, in the order of preference.
 pub(super) const ALGORITHMS: [i32; 3] = [ES256, EDDSA, RS256];
 const ES256: i32 = -7;
 const EDDSA: i32 = -8;
@@ -23,9 +23,9 @@ const USER_PRESENT: u8 = 1;
 const USER_VERIFIED: u8 = 1 << 2;
 const HAS_CREDENTIAL: u8 = 1 << 6;
 
-/// Bytes of the id of a credential. §7.1
+/// The longest credential id, in bytes. WebAuthn §7.1
 const MAX_ID: usize = 1023;
-/// Bytes of a public key: RSA with 8192 bits.
+/// The largest public key, in bytes: enough for RSA with 8192 bits.
 const MAX_KEY: usize = 1100;
 
 /// Why an answer is not accepted.
@@ -37,7 +37,7 @@ const MALFORMED: Refusal = "expected the JSON form of a PublicKeyCredential";
 pub struct RelyingParty {
     /// The host without its port. A passkey works only there.
     pub host: String,
-    /// What the browser may call the origin of our pages.
+    /// The origins that the browser may report for our pages.
     pub origins: Vec<String>,
 }
 
@@ -68,7 +68,7 @@ struct RegistrationResponse {
     #[serde(rename = "clientDataJSON")]
     client_data: Binary,
     attestation_object: Option<Binary>,
-    // Browsers add these for convenience. Password managers leave them out, or empty.
+    // Browsers add this field and the following ones for convenience. Password managers leave them out, or empty.
     authenticator_data: Option<Binary>,
     public_key: Option<Binary>,
     public_key_algorithm: Option<i32>,
@@ -95,7 +95,7 @@ struct ClientData {
     cross_origin: bool,
 }
 
-/// Checks what the browser says, and returns the challenge.
+/// Checks the browser's `clientDataJSON`, and returns the challenge.
 fn check_client_data(json: &[u8], kind: &str, party: &RelyingParty) -> Result<Vec<u8>, Refusal> {
     let data: ClientData = serde_json::from_slice(json).map_err(|_| MALFORMED)?;
     if data.kind != kind {
@@ -107,7 +107,7 @@ fn check_client_data(json: &[u8], kind: &str, party: &RelyingParty) -> Result<Ve
     Ok(data.challenge.0)
 }
 
-/// What the authenticator says. §6.1
+/// The authenticator data of a response. WebAuthn §6.1
 struct AuthenticatorData<'d> {
     flags: u8,
     counter: u32,
@@ -200,7 +200,7 @@ impl Registration {
     }
 }
 
-/// The answer of a login, of which all is checked that needs neither the challenge nor the stored passkey.
+/// The browser's response to a login. It has passed all checks that need neither the challenge nor the stored passkey.
 pub(super) struct Assertion {
     pub(super) id: Vec<u8>,
     pub(super) challenge: Vec<u8>,
@@ -236,7 +236,7 @@ impl Assertion {
             return Err("the signature is wrong");
         }
 
-        // Passkeys that are synchronised between devices always send 0. §6.1.1
+        // Passkeys that are synchronised between devices always send 0 as their signature counter. §6.1.1
         if passkey.counter > 0 && self.counter <= passkey.counter {
             return Err("the counter of the passkey has not grown; it may have been copied");
         }

@@ -59,7 +59,8 @@ pub async fn propose(
     directory::require_level(context, directory::SELF_SERVICE_FORMAT_LEVEL).await?;
     let mut state = RecoveryState::read(context, account).await?;
 
-    // The address is bound to the password and the role that were just read, so the caller's rights must hold for those.
+    // The address is bound to the password and the role that were just read, so the caller's rights must hold for that password and
+    // role.
     if let Some(credential) = &call.caller.credential {
         if !is_valid(
             &*current_snapshot(context).await?,

@@ -26,7 +26,7 @@ use crate::{
     totp::{self, CodeResult},
 };
 
-/// Links of an account that work at the same time.
+/// The most reset links of one account that are valid at the same time.
 const MAX_LIVE_LINKS: usize = 3;
 
 /// Bounds the requests in progress. Their clients do not wait, so the number of connections is no bound.
@@ -34,7 +34,8 @@ static REQUESTS: Semaphore = Semaphore::const_new(256);
 
 /// Mails a reset link for a normalised login name, if its account can have one.
 ///
-/// All of that happens in the background, so that neither the answer nor its time depends on the account. The log has the result.
+/// The lookup and the mail happen in the background, so that neither the answer nor its time depends on the account. The log has the
+/// result.
 pub fn request(context: AdminContext, name: String, peer: IpAddr) {
     #[expect(
         clippy::disallowed_methods,
@@ -84,7 +85,7 @@ async fn mail_link(context: &AdminContext, name: &str, peer: IpAddr) -> Result<(
     state.commit_link(LinkKind::Reset, vec![mail]).await
 }
 
-/// What a client shows besides the link.
+/// The second factor that a client presents together with a reset link.
 pub enum SecondProof<'p> {
     /// Enough for an account without an authenticator app and without passkeys.
     Nothing,
@@ -141,13 +142,13 @@ impl ResetLink {
         &self.state.account.record.address
     }
 
-    /// Whether a code can be the second proof.
+    /// Whether the account has an authenticator app, so that a one-time code can serve as the second factor of the reset.
     #[must_use]
     pub fn has_totp(&self) -> bool {
         self.state.has_totp()
     }
 
-    /// Whether a passkey can be the second proof.
+    /// Whether the account has a passkey that can serve as the second factor of the reset.
     #[must_use]
     pub const fn has_passkeys(&self) -> bool {
         self.has_passkeys

@@ -1,4 +1,4 @@
-//! Who has set a recovery address. One that an administrator has set works only while that administrator could set the password.
+//! Who has set a recovery address. An address that an administrator has set works only while that administrator could set the password.
 
 use directory::credentials::{CredentialRef, CredentialSource, Fingerprint, provenance::provenance_name};
 use message::{AccountId, TenantId};
@@ -29,7 +29,7 @@ pub fn setter_of(
         return Ok(Some(recorded.credential));
     }
 
-    // Earlier versions recorded only the administrator's account, which then had the first epoch.
+    // Earlier versions recorded only the administrator's account, so the credential is assumed to have that account's first epoch.
     let administrator = to.set_by.filter(|setter| *setter != account);
     Ok(administrator.map(|administrator| CredentialRef {
         account: Some(administrator),

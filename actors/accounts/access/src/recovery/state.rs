@@ -34,9 +34,9 @@ use super::{
 use crate::postdated::is_postdated;
 use crate::{CredentialSecret, invitation};
 
-/// Links of each kind in a day, for a tenant whose tier has no limit.
+/// The most links of each kind per day, for a tenant whose tier sets no limit.
 const DEFAULT_TENANT_LINKS: u32 = 1000;
-/// Attempts to count a link. One fails only if another link of the tenant was counted meanwhile.
+/// How often the commit that counts a link is tried. An attempt fails only if another link of the tenant was counted meanwhile.
 const COUNT_ATTEMPTS: usize = 64;
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
@@ -81,7 +81,7 @@ pub(super) struct RecoveryState {
     /// Limited to the account's tenant, whose audit log then has the changes.
     pub(super) context: AdminContext,
     pub(super) account: FoundAccount,
-    /// What a commit writes.
+    /// The recovery record that the next commit writes.
     pub(super) recovery: Recovery,
     snapshot: Arc<DirectorySnapshot>,
     /// The addresses as they were read, each with the credential that has set it, if that is known.
@@ -169,7 +169,7 @@ impl RecoveryState {
         Ok(Some(state))
     }
 
-    /// Says why the account cannot reset its password with any address, if that is so.
+    /// Fails with the reason if the account cannot reset its password by mail, whatever its recovery address is.
     pub(super) async fn check_account(&self) -> Result<(), Problem> {
         profiles::check_own_password(&self.context, &self.account).await?;
         if !self.context.config().auth.password_reset {
@@ -200,7 +200,7 @@ impl RecoveryState {
         Ok(())
     }
 
-    /// Says why one of the account's addresses gets no links, if that is so.
+    /// Fails with the reason if no links may be mailed to this recovery address of the account.
     pub(super) fn check_address(&self, to: &RecoveryAddress) -> Result<(), Problem> {
         self.check_new_address(to)?;
 
@@ -221,7 +221,7 @@ impl RecoveryState {
         }
     }
 
-    /// Says why the account cannot have an address, whoever sets it.
+    /// Fails with the reason if the account cannot have this recovery address, whoever sets it.
     pub(super) fn check_new_address(&self, to: &RecoveryAddress) -> Result<(), Problem> {
         if !self.is_on_another_server(&to.address) {
             return Err(Problem::usage(
@@ -277,7 +277,7 @@ impl RecoveryState {
     }
 
     pub(super) fn accepts(&self, link: &MailedLink, code: &CredentialSecret) -> bool {
-        // The comparison takes constant time.
+        // Comparing `blake3::Hash` values takes constant time, so timing reveals nothing about the stored hash.
         blake3::Hash::from(code.hash()) == link.hash && self.is_live(link)
     }
 
