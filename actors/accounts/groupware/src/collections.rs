@@ -68,7 +68,7 @@ impl Groupware {
 }
 
 impl User {
-    /// The user's own collections, then those that are shared with it. The default ones are created if they are missing.
+    /// The user's own collections, then those that are shared with the user. The default ones are created if they are missing.
     pub async fn collections(&self) -> Result<Vec<Collection>> {
         if self.access.is_unrestricted() {
             return self.collections_with_defaults().await;
@@ -87,7 +87,7 @@ impl User {
             if repairs.is_empty() || self.link.is_some() {
                 return Ok(all);
             }
-            // Whoever has created the default collections, the next read finds them.
+            // Start again and read the default collections, whether this request or a concurrent one has created them.
             match self.commit(repairs).await {
                 Ok(_) | Err(GroupwareError::Exists) => Err(GroupwareError::Raced),
                 Err(error) => Err(error),
@@ -109,14 +109,14 @@ impl User {
         components: Option<Vec<String>>,
         properties: Properties,
     ) -> Result<Collection> {
-        // CalDAV has these two in the home of calendars. RFC 6638 §2
+        // CalDAV reserves the names `inbox` and `outbox` in the calendar home. RFC 6638 §2
         let is_reserved =
             kind.shares_names_with(CollectionKind::Calendar) && matches!(name, "inbox" | "outbox");
         if !is_name(name) || is_reserved {
             return Err(GroupwareError::BadName);
         }
         let mut create = self.new_collection(kind, name, properties);
-        // The name of a former default is free once that is deleted. Reusing it does not choose the new collection.
+        // The name of a former default is free once that is deleted. Reusing it does not make the new collection the default.
         if name == kind.default_name() {
             let properties = &mut create.properties;
             properties.insert(DEFAULT_MARK.to_owned(), NOT_CHOSEN.to_owned());
@@ -128,7 +128,7 @@ impl User {
                 return Err(calendar::CalendarError::Unsupported(wanted.join(", ")).into());
             }
         }
-        // First, so that the names of the default collections are taken.
+        // Listing creates any missing default collections. That comes first, so that their names are taken.
         self.collections().await?;
         let id = create.collection.mailbox;
         self.commit(vec![Command::CreateCollection(create)]).await?;
@@ -150,7 +150,7 @@ impl User {
         }
     }
 
-    /// Sets and removes properties. Those of a grantee are seen by nobody else.
+    /// Sets and removes properties. Properties that a grantee sets are seen by nobody else.
     pub async fn change_collection(&self, collection: &Collection, changes: PropertyChanges) -> Result<()> {
         let change = CollectionChange::Properties(self.account, changes);
         self.change(collection.key, change).await
@@ -170,7 +170,7 @@ impl User {
         self.change(collection.key, change).await
     }
 
-    /// Gives another account of the tenant access, or ends that.
+    /// Gives another account of the tenant access to a collection, or revokes the access.
     pub async fn share(
         &self,
         collection: &Collection,
@@ -197,7 +197,7 @@ impl User {
         Ok(secret.map(|secret| link_token(key, &secret)))
     }
 
-    /// Makes the user's credential the maker of the public link, which ends a pause. Returns the token of the link.
+    /// Makes the user's credential the maker of the public link, which resumes a paused link. Returns the token of the link.
     pub async fn confirm_link(&self, collection: &Collection) -> Result<String> {
         let key = collection.require(AccessLevel::Owner)?;
         let row = self

@@ -16,7 +16,8 @@ use crate::{
     user::User,
 };
 
-/// Properties whose names begin so belong to the account. Its default collection keeps them, and passes them on to the next.
+/// Properties whose names have this prefix belong to the account. Its default collection keeps them, and passes them on to the next
+/// default.
 pub const HOME_PREFIX: &str = "home ";
 
 /// The property that says whether a collection is the default. Without it, the collection's name decides.

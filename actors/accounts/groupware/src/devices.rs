@@ -19,7 +19,7 @@ pub const APP_PASSWORD_FACT: &str = "app-password";
 
 /// How many devices an account may have.
 const MAX_DEVICES: usize = 30;
-/// How often a change of a device begins again.
+/// How often a change of a device is tried when it conflicts with a concurrent request.
 const MAX_ATTEMPTS: usize = 20;
 
 impl User {
@@ -63,7 +63,7 @@ impl User {
         Err(GroupwareError::Raced.problem().into())
     }
 
-    /// Forgets a device. If it connects again, it is a new one.
+    /// Forgets a device. If the device connects again, it is treated as new.
     pub async fn remove_device(&self, id: &str) -> Result<()> {
         // The sweeper may rename the record meanwhile.
         retry(|| async {

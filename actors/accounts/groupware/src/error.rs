@@ -25,36 +25,36 @@ pub enum GroupwareError {
     NotFound,
     /// The folder for a new item does not exist.
     NoParent,
-    /// The user may not do this, for this reason.
+    /// The user is not allowed to do what was requested. The text is the reason.
     Forbidden(&'static str),
     /// The item is not as the precondition demands.
     ConditionFailed,
     /// The name is in use.
     Exists,
-    /// The item with this name has the same UID, or is to be replaced and has another.
+    /// The item with this name has the same UID as the new data, or it is the item to be replaced and has a different UID.
     UidConflict(String),
     /// The data is not valid for the collection.
     Invalid(CalendarError),
     /// The name is empty, too long, or has a character that names cannot have.
     BadName,
-    /// This limit is exceeded.
+    /// A size or count limit is exceeded. The text names the limit.
     TooLarge(String),
     /// The quota of the owner or of the tenant would be exceeded.
     OverQuota,
-    /// The lock with this root forbids it.
+    /// A WebDAV lock forbids the change. The text is the path of the lock's root.
     Locked(String),
     /// The changes since the sync token are not known.
     InvalidToken,
-    /// A rule of RFC 6638 forbids it.
+    /// A scheduling rule of RFC 6638 forbids the change.
     Scheduling {
         /// The name of the CalDAV precondition.
         precondition: &'static str,
-        /// The reason.
+        /// The reason for the refusal, in words.
         why: String,
     },
-    /// What was read has changed since. Public functions begin again instead of returning this.
+    /// A concurrent write has changed the data since it was read. Public functions retry instead of returning this error.
     Raced,
-    /// Anything on which a protocol need not act.
+    /// Any other error, which needs no special handling by a protocol.
     Other(Problem),
 }
 
@@ -97,7 +97,7 @@ impl From<ProposeError> for GroupwareError {
             ProposeError::Rejected(Rejected::Exists(Noun::Collection)) => Self::Exists,
             ProposeError::Rejected(Rejected::NotPermitted(why)) => Self::Forbidden(why),
             ProposeError::Rejected(why @ Rejected::TooLarge { .. }) => Self::TooLarge(why.to_string()),
-            // Of an invitation. Clients keep the change and try again.
+            // Sending an invitation has hit the daily sending limit. Clients keep the change and try again.
             ProposeError::Rejected(why @ Rejected::DailyLimit { .. }) => {
                 Self::Other(Problem::too_many(why.to_string(), Duration::from_secs(3600)))
             }

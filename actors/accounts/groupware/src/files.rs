@@ -23,7 +23,7 @@ use crate::{
     user::{User, retry},
 };
 
-/// Of a file: when it was last changed by the clock of its client, in Unix seconds.
+/// Property of a file. It holds the modification time that the client gave, in Unix seconds.
 pub const MODIFIED: &str = "modified";
 
 /// The date that the client has given to a file, or else when its content was stored.
@@ -38,9 +38,9 @@ pub fn last_modified(item: &Item) -> Timestamp {
 
 /// How large an upload may become.
 struct UploadLimit {
-    /// By the settings.
+    /// The largest file that the settings allow, in bytes.
     file: u64,
-    /// By the quota.
+    /// The bytes that are left in the quota.
     quota_left: u64,
 }
 
@@ -59,7 +59,7 @@ impl UploadLimit {
 }
 
 impl User {
-    /// Stores a file of at most `max` octets. What would refuse it in the end is also checked before its body is read.
+    /// Stores a file of at most `max` bytes. The checks that could refuse the file at the commit also run before its body is read.
     #[expect(clippy::too_many_arguments, reason = "these are the parts of a PUT request")]
     pub async fn put_file(
         &self,
@@ -75,7 +75,7 @@ impl User {
             .await
     }
 
-    /// The same for a file that keeps the date which it has at the client.
+    /// Like [`Self::put_file`], for a file that keeps the modification time that it has at the client.
     #[expect(clippy::too_many_arguments, reason = "these are the parts of a PUT request")]
     pub async fn put_dated_file(
         &self,
@@ -215,7 +215,7 @@ fn require_files(collection: &Collection) -> Result<()> {
     is_for_files.ok_or(GroupwareError::Forbidden("the collection is not for files"))
 }
 
-/// As much of a range as there is.
+/// Returns a range of the data, cut off where the data ends.
 fn part(data: &Bytes, range: &Range<u64>) -> Bytes {
     let within = |offset: u64| offset.min(data.len() as u64) as usize;
     data.slice(within(range.start)..within(range.end))

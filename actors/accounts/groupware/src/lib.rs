@@ -1,7 +1,7 @@
 //! Calendars, contacts, tasks, notes and files of an account, for all protocols. Start at [`User`].
 //!
-//! Rights, validation, limits and locks are checked here and nowhere else. A write reads what it depends on, and commits
-//! on the condition that this has not changed; if it has, the write begins again.
+//! Rights, validation, limits and locks are checked here and nowhere else. A write reads what it depends on, and commits on the
+//! condition that this has not changed; if it has, the write is retried.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

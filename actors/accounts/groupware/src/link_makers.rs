@@ -1,4 +1,4 @@
-//! Who has made a public link. A link works only while that credential holds. Afterwards it is paused, until somebody who may
+//! Who has made a public link. A link works only while that credential is valid. Afterwards it is paused, until somebody who may
 //! publish confirms it. A link whose maker is not recorded is never paused.
 
 use std::fmt;
@@ -26,9 +26,9 @@ use crate::{
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct PublicLink {
-    /// The credential that has made or last confirmed it, if that is recorded.
+    /// The credential that has made or last confirmed the link, if that is recorded.
     pub maker: Option<CredentialRef>,
-    /// Why it does not work.
+    /// Why the link is paused. `None` if it works.
     pub pause: Option<LinkPause>,
 }
 
@@ -38,7 +38,7 @@ pub struct PublicLink {
 pub enum LinkPause {
     /// The credential of its maker has ended.
     Credential(Ended),
-    /// A colleague has made it, who may no longer write to these files.
+    /// The link was made by a colleague who may no longer write to these files.
     ShareEnded,
 }
 
@@ -115,7 +115,8 @@ impl Reader<'_> {
 }
 
 impl User {
-    /// The command that records the user's credential as the maker of a link. `None` if there is no credential, or a node is older.
+    /// The command that records the user's credential as the maker of a link. `None` if there is no credential, or a node of the
+    /// cluster has an older version.
     pub(crate) async fn record_maker(&self, name: &str) -> Result<Option<Command>> {
         let Some(credential) = self.credential() else {
             return Ok(None);
@@ -124,7 +125,7 @@ impl User {
         Ok(provenance::record(node, self.tenant, name, credential.clone(), None).await?)
     }
 
-    /// Lets this guest follow a link, for as long as the credential of its maker holds. A paused link looks like a wrong one.
+    /// Lets this guest follow a link, for as long as the credential of its maker is valid. A paused link looks like a wrong one.
     pub(crate) fn following(self, link: Option<PublicLink>) -> Result<Self> {
         let Some(PublicLink { maker, pause: None }) = link else {
             return Err(GroupwareError::NotFound);

@@ -1,5 +1,5 @@
-//! Write locks on files and folders (RFC 4918 §6, §7). The locks of a collection are one record; a write commits on the
-//! condition that this is unchanged.
+//! Write locks on files and folders (RFC 4918 §6, §7). The locks of a collection are one record; a write commits on the condition that
+//! the record is unchanged.
 
 use std::time::Duration;
 
@@ -20,18 +20,18 @@ use crate::{
 
 /// How many locks a collection may have.
 const MAX_LOCKS: usize = 100;
-/// Octets of the token and the description of the owner together.
+/// The most bytes of a lock's token and its description of the owner together.
 const MAX_LOCK_OCTETS: usize = 1280;
 /// How long a lock lasts without a refresh.
 const MAX_LOCK_TIME: Duration = Duration::from_secs(60 * 60);
 
 /// The locks of a collection as a user has read them.
 pub(crate) struct LockTable {
-    /// `None` unless it is a collection of files.
+    /// The collection that the locks belong to. `None` unless it is a collection of files.
     key: Option<MailboxKey>,
     user: AccountId,
     stored: Option<FileLocks>,
-    /// Those that have not expired.
+    /// The locks that have not expired.
     active: Vec<FileLock>,
 }
 
@@ -43,7 +43,8 @@ impl LockTable {
             None => None,
         };
         let all = stored.iter().flat_map(|locks| &locks.0);
-        // A lock that ends far ahead was taken by a wrong clock. Twice the time, so that a small correction ends no lock.
+        // A lock that ends far ahead was taken by a wrong clock. The bound is twice the longest lock time, so that a small correction
+        // ends no lock.
         let active = all.filter(|lock| !is_due(lock.expires, MAX_LOCK_TIME * 2, reader.steady_now));
         Ok(Self {
             key,
@@ -63,7 +64,7 @@ impl LockTable {
         }
     }
 
-    /// The same for adding or removing a path, which changes its folder and all below it.
+    /// Checks the locks for adding or removing a path, which changes its parent folder and everything below the path.
     pub(crate) fn check_member(&self, path: &str, tokens: &[String]) -> Result<()> {
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
         let below = self.active.iter().filter(|lock| lock.is_within(path));
@@ -78,7 +79,7 @@ impl LockTable {
         Ok(Some(Command::Save(save)))
     }
 
-    /// The same, which also ends the locks at and below a path.
+    /// Like [`Self::unchanged`], but the command also releases the locks at and below a path.
     pub(crate) fn ending(&self, path: &str) -> Result<Option<Command>> {
         self.replaced(
             self.active
@@ -138,7 +139,7 @@ impl User {
         .await
     }
 
-    /// Ends a lock that covers a path. The owner of the collection may end those of others.
+    /// Ends a lock that covers a path. The owner of the collection may end the locks of other users.
     pub async fn unlock(&self, collection: &Collection, path: &str, token: &str) -> Result<()> {
         self.change_locks(collection, |locks| {
             let found = locks.iter().position(|it| it.token == token && it.covers(path));

@@ -1,6 +1,6 @@
 //! Moving and copying items. Neither sends invitations.
 //!
-//! One command does it, except where a folder with items is copied, replaced, or moved to another collection. A failure
+//! A move or copy is one store command, except where a folder with items is copied, replaced, or moved to another collection. A failure
 //! may then leave a part done, as RFC 4918 §9.8.3 allows.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ const MAX_COPIED: usize = 20_000;
 /// A collection and a path in it.
 type ItemPath<'p> = (&'p Collection, &'p str);
 
-/// A copy of which the top exists.
+/// A folder copy in progress: the top folder has been copied, but the items below it have not.
 struct PartialCopy {
     /// The items that are still to be copied, each after its folder.
     below: Vec<Uid>,
@@ -37,7 +37,7 @@ struct PartialCopy {
 }
 
 impl User {
-    /// Moves an item with all below it. In another collection it has another id. Public links end first.
+    /// Moves an item with everything below it. In another collection the item gets another id. Its public links are removed first.
     pub async fn move_item(
         &self,
         from: ItemPath<'_>,
@@ -57,7 +57,7 @@ impl User {
                     return Err(GroupwareError::Exists);
                 }
                 self.end_links(from.0.key, &linked).await?;
-                // What was read above is out of date now, so begin again.
+                // The data that was read above is out of date now, so retry from the start.
                 return Err(GroupwareError::Raced);
             }
 
@@ -85,7 +85,7 @@ impl User {
         Ok(written)
     }
 
-    /// Copies an item, and if `is_deep` all below it. Copies of large files share their data, but count for the quota.
+    /// Copies an item, and if `is_deep` everything below it. Copies of large files share their data, but count for the quota.
     pub async fn copy_item(
         &self,
         from: ItemPath<'_>,
@@ -231,7 +231,7 @@ impl User {
         Ok(removals)
     }
 
-    /// Commits a later part of a move or copy, which cannot begin again.
+    /// Commits a later part of a move or copy, which cannot be retried from the start, so a conflict becomes an ordinary error.
     async fn commit_step(&self, commands: Vec<Command>) -> Result<Outcome> {
         match self.commit(commands).await {
             Err(why @ GroupwareError::Raced) => Err(why.problem().into()),

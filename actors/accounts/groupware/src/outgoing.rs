@@ -1,4 +1,4 @@
-//! Mail that the server sends for an account, of Sieve scripts and of calendars: where it may go, and its signatures.
+//! Mail that the server sends for an account, on behalf of Sieve scripts and of calendars: where it may go, and its signatures.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub fn is_suppressed(
 pub struct AuthorSigner(Option<(Arc<DomainKeys>, MessageSigner)>);
 
 impl AuthorSigner {
-    /// Without an author nothing is signed.
+    /// Prepares to sign with the DKIM keys of the author's domain. Without an author nothing is signed.
     pub async fn new(
         node: &Node,
         directory: &Directory,
@@ -62,7 +62,7 @@ impl AuthorSigner {
         Ok(Self(keys.map(|keys| (keys, MessageSigner::new()))))
     }
 
-    /// Takes the next piece of the message.
+    /// Adds the next piece of the message to the DKIM hashes.
     pub fn feed(&mut self, piece: &[u8]) {
         self.0.iter_mut().for_each(|(_, signer)| signer.feed(piece));
     }

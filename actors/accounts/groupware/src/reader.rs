@@ -34,10 +34,12 @@ pub const DESCRIPTION: &str = "description";
 pub const TIME_ZONE: &str = "{urn:ietf:params:xml:ns:caldav}calendar-timezone";
 /// A calendar with this property does not count for free-busy.
 pub const TRANSPARENT: &str = "transparent";
-/// Of an item: which device has written its content, so that its next change is no conflict with that one.
+/// Property on an item. It names the device that last wrote the content, so that the device's next change does not conflict with its
+/// own write.
 pub const WRITER: &str = "writer";
 
-/// Of a private item: the id of the account, other than the owner, that has stored it as such and may still read it.
+/// Property on a private item. It holds the id of the account, other than the owner, that has stored the item as private and may still
+/// read it.
 pub(crate) const PRIVATE_TO: &str = "private-to";
 
 /// Properties to set, and with `None` to remove.
@@ -46,7 +48,7 @@ pub type PropertyChanges = Vec<(String, Option<String>)>;
 /// The largest content that is read as a whole. Scheduling may make an object larger than clients may.
 const MAX_WHOLE_OCTETS: u64 = 4 * calendar::MAX_OBJECT_SIZE as u64;
 
-/// In the order of [`ItemOutline::busy`].
+/// The busy types, indexed by the number in [`ItemOutline::busy`].
 pub(crate) const BUSY_TYPES: [BusyType; 4] = [
     BusyType::Free,
     BusyType::Tentative,
@@ -64,44 +66,44 @@ pub fn busy_type(outline: &ItemOutline) -> BusyType {
 /// A collection as one user sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Collection {
-    /// Its tenant, owner and id.
+    /// The tenant, the owner and the id of the collection.
     pub key: MailboxKey,
-    /// What it is for.
+    /// The kind of the collection, such as calendar, contacts or files.
     pub kind: CollectionKind,
-    /// Its name in URLs.
+    /// The name of the collection in URLs.
     pub name: String,
-    /// The iCalendar components that it accepts.
+    /// The iCalendar components that the collection accepts, such as VEVENT.
     pub components: Vec<String>,
-    /// What the user may do.
+    /// The user's level of access to the collection.
     pub access: AccessLevel,
-    /// Its properties, and over them those that a grantee has set.
+    /// The collection's properties. Those that the user has set as a grantee override the owner's.
     pub properties: Properties,
-    /// Who has access. A grantee sees only itself, and so does a restricted credential of the owner.
+    /// The accounts that the collection is shared with. A grantee sees only itself, and so does a restricted credential of the owner.
     pub shares: Vec<(AccountId, AccessLevel)>,
-    /// The token of its public link. Only the owner sees it.
+    /// The token of the collection's public link. Only the owner sees it.
     pub link: Option<String>,
-    /// When it was created.
+    /// When the collection was created.
     pub created: Timestamp,
-    /// Grows with each change of it or its items.
+    /// A counter that grows with each change of the collection or its items.
     pub modseq: ModSeq,
-    /// Removals up to this MODSEQ are forgotten.
+    /// Removals of items up to this MODSEQ are forgotten.
     pub floor: ModSeq,
-    /// The id of its newest item.
+    /// The id of the collection's newest item.
     pub last_id: Uid,
-    /// How many items it has.
+    /// The number of items in the collection.
     pub items: u32,
-    /// What they count for in the quota.
+    /// The bytes that the collection's items count towards the quota.
     pub octets: u64,
 }
 
 impl Collection {
-    /// Its id.
+    /// The id of the collection.
     #[must_use]
     pub const fn id(&self) -> MailboxId {
         self.key.mailbox
     }
 
-    /// Its owner.
+    /// The account that owns the collection.
     #[must_use]
     pub const fn owner(&self) -> AccountId {
         self.key.account
@@ -157,9 +159,9 @@ pub(crate) fn link_token(key: MailboxKey, secret: &[u8; 16]) -> String {
 /// Reads for one user. Its functions block.
 #[derive(Clone, Copy)]
 pub struct Reader<'r> {
-    /// The store.
+    /// The store, from which the content of large items is read.
     pub store: &'r Store,
-    /// The snapshot.
+    /// The snapshot of the store that all reads use.
     pub view: &'r View,
     pub(crate) tenant: TenantId,
     pub(crate) account: AccountId,
@@ -199,7 +201,7 @@ impl<'r> Reader<'r> {
         Self { account, ..*self }
     }
 
-    /// The user's own collections, then those that are shared with it.
+    /// The user's own collections, then those that are shared with the user.
     pub fn collections(&self) -> Result<Vec<Collection>> {
         let found = self.keys()?.map(|key| self.find(key).transpose());
         found.flatten().collect()
@@ -363,7 +365,8 @@ impl<'r> Reader<'r> {
         }
     }
 
-    /// The items after an id, in the order of their ids. This is one scan, which includes the content of small items.
+    /// The items whose ids are greater than a given one, in the order of their ids. This is one scan, which includes the content of
+    /// small items.
     pub fn items(
         &self,
         collection: &Collection,
@@ -384,7 +387,7 @@ impl<'r> Reader<'r> {
         Ok(stored::children(self.view, key, parent, after).map(|item| Ok(item?)))
     }
 
-    /// The content of an item. Of a private event, all but its owner get only the times.
+    /// The content of an item. For a private event, everybody but its owner gets only the times.
     pub fn data(&self, collection: &Collection, item: &Item) -> Result<Bytes> {
         collection.require(AccessLevel::Read)?;
         let data = match &item.content {
@@ -406,7 +409,8 @@ impl<'r> Reader<'r> {
             let local = self.view.get(&chunk(self.tenant, blob.id, number))?;
             match local.and_then(|stored| self.view.open_chunk(self.tenant, blob.id, number, &stored).ok()) {
                 Some(octets) if blob.octets <= MAX_WHOLE_OCTETS => whole.extend_from_slice(&octets),
-                // This reads from object storage, or says what is wrong.
+                // The chunk is not in the snapshot. The store's own read fetches the blob from object storage, or reports what is
+                // wrong.
                 _ => {
                     return Ok(self
                         .store
@@ -418,7 +422,7 @@ impl<'r> Reader<'r> {
         Ok(whole.into())
     }
 
-    /// The octets that an account uses, and those that it and its tenant have left if there is a quota.
+    /// The bytes that an account uses, and those that it and its tenant have left if there is a quota.
     pub fn quota(&self, owner: AccountId) -> Result<(u64, Option<u64>)> {
         if self.restriction().is_some() {
             return Err(GroupwareError::Forbidden(
@@ -435,12 +439,12 @@ impl<'r> Reader<'r> {
     }
 }
 
-/// Whether a collection or an item may be called so. XML cannot carry control characters.
+/// Whether a collection or an item may have this name. XML cannot carry control characters.
 pub(crate) fn is_name(name: &str) -> bool {
     !matches!(name, "" | "." | "..") && name.len() <= MAX_NAME_OCTETS && !name.contains(char::is_control)
 }
 
-/// The same for an event or card. Thunderbird names it after its UID, which may have a line break.
+/// Like [`is_name`], for an event or card. Thunderbird names these after its UID, which may have a line break.
 fn is_object_name(name: &str) -> bool {
     is_name(&name.replace(['\t', '\n', '\r'], " "))
 }

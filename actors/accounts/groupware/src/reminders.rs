@@ -14,40 +14,40 @@ use store::{key::outbox::PREFERENCES, read::outbound::saved};
 use crate::{Collection, Reader, Result, TOP, User, invitations::floating_zone, scheduling::Scheduling};
 
 const DAY: i64 = 86_400;
-/// A reminder that is further ahead of its event comes then.
+/// The longest time by which a reminder precedes its event, in seconds. An earlier alarm is postponed to this point.
 const MAX_LEAD: i64 = 31 * DAY;
-/// A reminder that was missed is still due until so long after the start, in seconds, but at most for a day.
+/// A missed reminder is still due until this many seconds after the start of its event, but for at most a day.
 const GRACE: i64 = 300;
-/// A calendar may take as much work as so many of the most expensive events.
+/// The budget for expanding the recurrences of one calendar, as a multiple of the budget for a single event.
 const BUDGET_OBJECTS: usize = 8;
-/// Of more reminders that are due at once, the latest count.
+/// The most reminders that are due at once. If there are more, the latest ones are kept.
 const MAX_DUE: usize = 200;
-/// The same for one series.
+/// The most reminders of one recurring event that are due at once.
 const MAX_DUE_OF_SERIES: usize = 4;
-/// A series with more instances in a day has no reminders. Its organizer could use up those of an attendee.
+/// A series with more instances in a day has no reminders. Its organizer could otherwise use up an attendee's limit of reminders.
 const MAX_DAILY_INSTANCES: usize = 48;
 
-/// When a reminder comes by mail, unless it asks for that itself.
+/// When a reminder is sent by mail, if its alarm does not itself ask for mail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReminderMail {
-    /// Never.
+    /// Reminders are not sent by mail.
     #[default]
     Never,
-    /// If no push service has taken it.
+    /// A reminder is sent by mail if no push service has accepted it.
     Fallback,
-    /// Always.
+    /// Every reminder is sent by mail.
     Always,
 }
 
 /// What a user has chosen in the app.
 #[non_exhaustive]
 pub struct ReminderChoices {
-    /// Minutes before the start.
+    /// The default reminder, in minutes before the start of an event.
     pub default_reminder: Option<u32>,
     /// Whether reminders come by mail.
     pub mail: ReminderMail,
-    /// For whole days and floating times.
+    /// The time zone for all-day events and floating times.
     pub zone: Option<TimeZone>,
     /// The language, clock and zone of reminder mail.
     locale: MailLocale,
@@ -59,7 +59,7 @@ struct Snooze {
     uid: String,
     /// The start of the instance. If the event is moved, it reminds by its own alarms again.
     start: i64,
-    /// When the reminder comes back.
+    /// When the snoozed reminder is due again, in Unix seconds.
     until: i64,
 }
 
@@ -85,15 +85,15 @@ pub struct DueReminder {
     pub uid: String,
     /// The title of the instance, at most 200 characters.
     pub title: String,
-    /// The instant of its start.
+    /// The start of the instance, in Unix seconds.
     pub start: i64,
-    /// The same as it is written.
+    /// The start of the instance as the event states it: a date, or a time with or without a zone.
     pub start_when: When,
     /// When the reminder became due, less than a day ago.
     pub at: i64,
     /// Whether its alarm asks for mail.
     pub is_mail: bool,
-    /// For that mail.
+    /// The text of the reminder mail.
     pub text: MailText,
     /// The tag of the language of `text`.
     pub language: &'static str,
@@ -103,14 +103,14 @@ pub struct DueReminder {
 #[derive(Default)]
 #[non_exhaustive]
 pub struct Reminders {
-    /// Also those that were sent already.
+    /// The reminders that are due, including those that were sent already.
     pub due: Vec<DueReminder>,
-    /// When to look again.
+    /// When to check the calendar for due reminders again, in Unix seconds.
     pub next: Option<i64>,
 }
 
 impl Reader<'_> {
-    /// Values that the app has not written count as absent.
+    /// Reads the user's reminder preferences. Values that the app has not written count as absent.
     pub fn reminder_choices(&self) -> Result<ReminderChoices> {
         let stored = saved(self.view, &PREFERENCES, self.tenant, &self.account.to_string())?;
         let all: Value = stored
@@ -148,7 +148,7 @@ fn mail_locale(preferences: &Value, zone: Option<TimeZone>) -> MailLocale {
     let text = |name: &str| preferences.get(name).and_then(Value::as_str);
     let mut subtags = text("shownLocale").unwrap_or_default().split('-');
     let shown_language = subtags.next().unwrap_or_default();
-    // A script has four letters, and a single letter begins the extensions.
+    // In a language tag, a script subtag has four letters, and a single letter begins the extensions. Neither is the region.
     let shown_region = subtags
         .find(|subtag| subtag.len() != 4)
         .filter(|subtag| subtag.len() > 1);
@@ -266,7 +266,7 @@ impl Reminders {
                 (alarm.at..alarm.at + DAY).contains(&now) && now < alarm.at.max(instance.start) + GRACE
             });
 
-            // Of several that have passed, as when an event is added shortly before its start, the last of each kind is enough.
+            // If several alarms have passed, as when an event is added shortly before its start, the last of each kind is enough.
             alarms.sort_by_key(|alarm| (alarm.is_mail, Reverse(alarm.at)));
             alarms.dedup_by_key(|alarm| alarm.is_mail);
             due.extend(alarms.into_iter().map(|alarm| (instance, alarm)));

@@ -28,18 +28,18 @@ use crate::{
     scheduling::{Meeting, calendar_account},
 };
 
-/// The wait for the directory to learn of a changed address. It also gathers the changes of an import of accounts.
+/// How long to wait for the directory to learn of a changed address. It also gathers the changes of an import of accounts.
 const AFTER_CHANGE: Duration = Duration::from_millis(500);
 /// The pause after a failure, such as a full quota.
 const AFTER_FAILURE: Duration = Duration::from_secs(60);
-/// The wait after changes were missed. Only a busy server makes the actor miss some.
+/// How long to wait after the actor has missed change notifications from the store, which happens only on a busy server.
 const AFTER_LAG: Duration = Duration::from_secs(10);
 /// How often all tenants are searched without a cause, in case the directory was slower than [`AFTER_CHANGE`].
 const INTERVAL: Duration = Duration::from_hours(1);
-/// Events that have been over for so many seconds keep the address that they had.
+/// Events that have been over for this many seconds keep the address that they had.
 const PAST: i64 = 24 * 60 * 60;
 
-/// The actor. Its only message crashes it with that text.
+/// The actor that updates the meetings of renamed accounts. Its only message is a text, with which the actor crashes.
 #[non_exhaustive]
 pub struct RenamedMeetings;
 

@@ -1,7 +1,7 @@
 //! What a restricted password or token may do. Three checks decide it:
 //!
 //! - The [`Reader`] leaves out the kinds of collections that the credential does not name, and lowers the level of the others.
-//! - [`User::commit`] takes only changes of items in collections that are still writable then.
+//! - [`User::commit`] accepts only changes of items in collections that are still writable after that.
 //! - The mail of a meeting needs the right to send from its author's address. So does a new attendee or organizer.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,8 @@ const ONLY_ITEMS: GroupwareError = GroupwareError::Forbidden(
 );
 
 impl Collection {
-    /// Whether the user's account owns it. Unlike [`AccessLevel::Owner`], this also holds for a restricted credential of the owner.
+    /// Whether the user's account owns the collection. Unlike [`AccessLevel::Owner`], this also holds for a restricted credential of
+    /// the owner.
     #[must_use]
     pub fn is_own(&self) -> bool {
         self.access == AccessLevel::Owner || self.shares.iter().any(|(user, _)| *user == self.owner())
@@ -37,7 +38,7 @@ impl Collection {
 }
 
 impl<'r> Reader<'r> {
-    /// The same reader, within the restriction of a credential.
+    /// Returns the reader limited by the restriction of a credential.
     #[must_use]
     pub const fn with_access(self, access: &'r Access) -> Self {
         Self {
@@ -76,7 +77,7 @@ impl<'r> Reader<'r> {
 }
 
 impl User {
-    /// The same user, within the restriction of a credential.
+    /// Returns the user limited by the restriction of a credential.
     #[must_use]
     pub fn with_access(mut self, access: Access) -> Self {
         self.access = access;
@@ -97,7 +98,7 @@ impl User {
                 Command::PutItem(put) => changed.extend([put.collection]),
                 Command::RemoveItem(removal) => changed.extend([removal.collection]),
                 Command::MoveItem(moving) => changed.extend([moving.from, moving.to]),
-                // The record and the mail of a meeting. They are taken only beside the change of an item.
+                // The record and the mail of a meeting. They are accepted only together with the change of an item.
                 Command::Save(_) | Command::Accept(_) => {}
                 _ => return Err(ONLY_ITEMS),
             }

@@ -32,8 +32,8 @@ use crate::{
     user::User,
 };
 
-/// Dates that an invitation excludes from its series, adds to it or changes: a daily meeting has as many in 27 years. Each is
-/// compared for each recipient.
+/// The most dates that an invitation may exclude from its series, add to it or change. A daily meeting has this many instances in 27
+/// years. Each is compared for each recipient.
 const MAX_EXCEPTIONS: usize = 10_000;
 
 /// Seconds by which a reply can be stamped ahead of the clock. A later stamp is from a wrong clock, or was written by a client.
@@ -68,7 +68,8 @@ impl From<ItipError> for GroupwareError {
     }
 }
 
-/// The only account that gets the mail of an address, if that is its own, an alias or an identity. Catch-alls do not count.
+/// The only account that gets the mail of an address, if the address is the account's own, an alias or an identity. Catch-alls do not
+/// count.
 pub fn calendar_account(directory: &DirectorySnapshot, address: &EmailAddress) -> Option<AccountId> {
     let Resolution::Local(_, routes) = directory.resolve(address) else {
         return None;
@@ -88,7 +89,8 @@ pub(crate) fn attendees(event: &Component) -> impl Iterator<Item = &Property> {
     event.entries().flat_map(|entry| entry.all("ATTENDEE"))
 }
 
-/// Addresses are compared in lower case, but that of an organizer may be the token of a relay, in which case counts.
+/// Returns a recipient's address as the message spells it. Addresses are compared in lower case, but an organizer's address may be the
+/// case-sensitive token of a relay.
 fn as_written(message: &ItipMessage, to: &str) -> String {
     let organizer = itip::organizer(&message.calendar).and_then(|line| line.value().split_once(':'));
     organizer
@@ -125,7 +127,7 @@ pub(crate) struct Scheduled {
 /// Whether mail gets to an attendee.
 enum Recipient {
     Routed(Box<mail::Routed>),
-    /// With the SCHEDULE-STATUS that says why not.
+    /// No mail can be sent to the attendee. The value is the SCHEDULE-STATUS that gives the reason.
     Undeliverable(&'static str),
 }
 
@@ -160,7 +162,7 @@ impl<'a> Scheduling<'a> {
             .is_some_and(|address| self.owns(&address))
     }
 
-    /// The address with which the owner is invited. Of several, a mask.
+    /// The address with which the owner is invited. If there are several, a masked address is preferred.
     pub(crate) fn attendee(&self, event: &Component) -> Option<String> {
         let mut addresses = attendees(event).filter_map(Property::address);
         self.invited_mask(event)
@@ -182,7 +184,7 @@ impl<'a> Scheduling<'a> {
         })
     }
 
-    /// Writes the mail for a change, and records that in `new`. Blocks.
+    /// Writes the mail for a change, and records its delivery status in `new`. Blocks.
     pub(crate) fn drafts(
         &self,
         view: &View,
@@ -212,7 +214,8 @@ impl<'a> Scheduling<'a> {
             }
         }
 
-        // An organizer ignores a reply that is stamped before an earlier one, which the copy may not know of.
+        // The new reply gets a DTSTAMP later than the last recorded reply, because an organizer ignores a reply with an older stamp.
+        // The copy itself may not have that stamp.
         let invitation = old.or(new.as_deref()).filter(|event| !self.organizes(event));
         let last_reply = match invitation.and_then(Component::uid) {
             Some(uid) => Meeting::last_reply(self.user, view, self.owner, &uid)?,
@@ -225,7 +228,7 @@ impl<'a> Scheduling<'a> {
         })?)
     }
 
-    /// Writes the mail for messages, and records in `new` what became of it. Blocks.
+    /// Writes the mail for messages, and records in `new` the delivery status for each recipient. Blocks.
     pub(crate) fn mail(
         &self,
         view: &View,

@@ -27,17 +27,17 @@ const UPDATED: &str = "subscription.updated";
 const NEXT_CHECK: &str = "subscription.next";
 const PROBLEM: &str = "subscription.problem";
 
-/// Subscriptions of an account.
+/// The most subscribed calendars that an account can have.
 const MAX_SUBSCRIPTIONS: usize = 20;
 
-/// Servers answer with an empty calendar when their database fails, so that is believed only the second time.
-/// The next check finds this text in the stored subscription, so it must not be reworded.
+/// Servers answer with an empty calendar when their database fails, so an empty feed is believed only the second time. The next check
+/// finds this text in the stored subscription, so it must not be reworded.
 const EMPTY: &str = "the feed has no events; if that lasts, the next check empties the calendar";
 
 /// The state of a subscription.
 #[non_exhaustive]
 pub struct Subscription {
-    /// Its feed.
+    /// The feed that the calendar mirrors.
     pub source: FeedSource,
     /// When the calendar last agreed with the feed.
     pub updated: Option<Timestamp>,
@@ -46,13 +46,13 @@ pub struct Subscription {
 }
 
 impl Collection {
-    /// Whether it mirrors a feed.
+    /// Whether the calendar mirrors a feed.
     #[must_use]
     pub fn is_subscribed(&self) -> bool {
         self.properties.contains_key(URL)
     }
 
-    /// Only the owner gets it: many URLs have a secret.
+    /// The subscription of this calendar. Only the owner gets it, because many feed URLs contain a secret.
     #[must_use]
     pub fn subscription(&self) -> Option<Subscription> {
         let url = self.property(URL).filter(|_| self.access == AccessLevel::Owner)?;
@@ -113,7 +113,7 @@ impl User {
         self.collection(calendar.id()).await
     }
 
-    /// Fetches the feed of a calendar, and records a failure in it. The caller holds [`Self::feed_lock`].
+    /// Fetches the feed of a calendar, and records a failure in the calendar's properties. The caller holds [`Self::feed_lock`].
     pub async fn refresh(&self, config: &Config, calendar: &Collection) -> Result<()> {
         let subscription = calendar.subscription().ok_or(GroupwareError::Forbidden(
             "it is not a subscription of this account",
@@ -195,7 +195,8 @@ impl CollectionJob for RefreshFeeds {
             return Ok(Some(next));
         }
 
-        // A failure is in the calendar for its owner to see. That change, like a success, causes the visit that learns the next time.
+        // A failed refresh is recorded in the calendar for its owner to see. Like a success, that change of the calendar triggers
+        // another visit, which schedules the next check.
         if let Some(_lock) = context.try_lock(&owner.feed_lock()).await?
             && let Err(error) = owner.refresh(&context.config(), &calendar).await
         {

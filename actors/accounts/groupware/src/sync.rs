@@ -1,4 +1,4 @@
-//! What has changed in a collection. The server keeps nothing for its clients: each brings its position along.
+//! What has changed in a collection. The server keeps no state for its clients: each client sends its own position.
 
 use std::{fmt, str::FromStr};
 
@@ -16,9 +16,9 @@ use crate::{
 /// How much a client knows of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncPoint {
-    /// It has the items that were last changed up to this MODSEQ.
+    /// The client has the items that were last changed up to this MODSEQ.
     pub position: ModSeq,
-    /// It has no item that was removed up to this MODSEQ. During a first listing this is above `position`, so that the listing
+    /// The client has no item that was removed up to this MODSEQ. During a first listing this is above `position`, so that the listing
     /// can continue although older removals are forgotten.
     pub base: ModSeq,
 }
@@ -52,7 +52,7 @@ impl FromStr for SyncPoint {
 }
 
 impl Collection {
-    /// The position of a client that knows all of it.
+    /// The sync position of a client that knows all changes of this collection.
     #[must_use]
     pub const fn sync_point(&self) -> SyncPoint {
         SyncPoint::at(self.modseq)
@@ -66,7 +66,7 @@ pub struct ItemChanges {
     pub changed: Vec<Item>,
     /// Items that were removed or renamed. Another item may have the name by now.
     pub removed: Vec<RemovedItem>,
-    /// The position of a client that has these.
+    /// The sync position of the client after it has applied these changes.
     pub next: SyncPoint,
     /// Whether further changes were left out.
     pub more: bool,
@@ -76,7 +76,7 @@ impl Reader<'_> {
     /// At most `limit` changes, and at least one if there are any; without a position, all items.
     ///
     /// # Errors
-    /// [`GroupwareError::InvalidToken`] if removals since then are forgotten, or the store was restored.
+    /// Fails with [`GroupwareError::InvalidToken`] if removals since that position are forgotten, or the store was restored.
     pub fn changes(
         &self,
         collection: &Collection,

@@ -26,23 +26,24 @@ pub struct WriteOptions {
     pub lock_tokens: Vec<String>,
     /// Whether attendees or the organizer are told.
     pub sending: Sending,
-    /// `put` keeps it as the item's property [`WRITER`](crate::WRITER), until the content is changed again.
+    /// Names the device that writes. `put` stores the name as the item's property [`WRITER`](crate::WRITER), until the content is
+    /// changed again.
     pub writer: Option<String>,
 }
 
 /// What must hold for an item at the moment at which it is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Precondition {
-    /// Nothing.
+    /// The write has no precondition.
     #[default]
     Any,
-    /// It does not exist.
+    /// The item must not exist.
     Absent,
-    /// It exists.
+    /// The item must exist.
     Present,
-    /// It has this ETag.
+    /// The item must have this ETag.
     Etag(Etag),
-    /// It has this Schedule-Tag.
+    /// The item must have this Schedule-Tag.
     ScheduleTag(Etag),
 }
 
@@ -62,32 +63,32 @@ impl Precondition {
 /// Whether a change of an event sends invitations, replies and cancellations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Sending {
-    /// It does.
+    /// The server sends the scheduling mail.
     #[default]
     Send,
-    /// It does not: it is imported, or the client sends them.
+    /// The server sends no scheduling mail: the event is imported, or the client sends the mail itself.
     Nothing,
 }
 
 /// An item as a write has left it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// Its id.
+    /// The id of the item in its collection.
     pub id: Uid,
-    /// Its ETag.
+    /// The item's ETag after the write.
     pub etag: Etag,
-    /// Its Schedule-Tag.
+    /// The item's Schedule-Tag after the write. Only items with an ORGANIZER have one.
     pub schedule_tag: Option<Etag>,
     /// The MODSEQ of the change.
     pub modseq: ModSeq,
-    /// Whether its name was unused.
+    /// Whether the write has created the item, because its name was unused.
     pub is_new: bool,
-    /// Whether the client's octets were stored unchanged, so that it may be told the ETag. RFC 4791 §5.3.4
+    /// Whether the client's bytes were stored unchanged, so that the client may be told the ETag. RFC 4791 §5.3.4
     pub is_verbatim: bool,
 }
 
 impl Written {
-    /// The result of a command that has written an item; `given` is the ETag of the client's octets.
+    /// The result of a command that has written an item; `given` is the ETag of the client's bytes.
     pub(crate) fn of(outcome: &Outcome, given: Etag) -> Result<Self> {
         let Outcome::ItemWritten(item) = outcome else {
             return Err(Problem::failed("the store has written no item").into());
@@ -108,7 +109,7 @@ pub(crate) struct WriteTarget {
     pub(crate) collection: Collection,
     pub(crate) parent: Uid,
     pub(crate) name: String,
-    /// What is there.
+    /// The item that is at the path now, if any.
     pub(crate) item: Option<Item>,
     pub(crate) locks: LockTable,
     /// The UID of the series from which the new item is split off.
@@ -116,7 +117,7 @@ pub(crate) struct WriteTarget {
 }
 
 impl WriteTarget {
-    /// Reads it, with the user's access of this moment.
+    /// Reads the item at a path, and checks that the user has write access at this moment.
     pub(crate) fn read(reader: &Reader<'_>, key: MailboxKey, path: &str) -> Result<Self> {
         let collection = reader.open(key)?;
         collection.require(AccessLevel::Write)?;
@@ -178,7 +179,7 @@ impl User {
         Ok(target)
     }
 
-    /// The same for an item that must exist.
+    /// Like [`Self::target`], for an item that must exist.
     pub(crate) async fn existing(
         &self,
         collection: &Collection,

@@ -30,20 +30,20 @@ use tokio::time::sleep;
 
 use crate::{Collection, Groupware, GroupwareError, Result, User};
 
-/// A series of changes causes one visit in this time.
+/// How long a visit is delayed after a change, so that a series of changes causes only one visit.
 const AFTER_CHANGE: Duration = Duration::from_secs(2);
 /// The pause after a failure, and the longest sleep, because the clock may be set meanwhile.
 const PAUSE: Duration = Duration::from_secs(60);
-/// A clock that goes back by up to this delays the planned visits too little to plan them anew.
+/// If the clock goes back by no more than this, the planned visits are kept, because they are only slightly delayed.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
-/// A suspended or deleted account may come back.
+/// How long to wait before visiting a collection of a suspended or deleted account again. The account may come back.
 const WHILE_SUSPENDED: Duration = Duration::from_secs(600);
 
-/// What is done with collections.
+/// A job that the timer runs on collections, such as sending reminders or refreshing feeds.
 pub trait CollectionJob: Send + Sync + 'static {
     /// The class of the actor.
     const CLASS: &'static str;
-    /// Visits at the same time. An account has only one.
+    /// The most visits that run at the same time. Each account has at most one running.
     const PARALLEL: usize;
     /// Whether the collections of an account are also visited after its preferences have changed.
     const READS_PREFERENCES: bool = false;
@@ -59,7 +59,7 @@ pub trait CollectionJob: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Option<Timestamp>>> + Send;
 }
 
-/// The actor. Its only message, which crashes it with that text, is kept for compatibility.
+/// The actor that visits collections for the job `J`. Its only message, a text with which it crashes, is kept for compatibility.
 pub struct CollectionTimer<J>(PhantomData<J>);
 
 impl<J: CollectionJob> Actor for CollectionTimer<J> {
@@ -90,7 +90,7 @@ struct Agenda {
 }
 
 impl Agenda {
-    /// An earlier time for the same collection stays.
+    /// Plans a visit to a collection. If an earlier visit to that collection is planned already, the earlier time stays.
     fn add(&mut self, key: MailboxKey, time: Timestamp) {
         let planned = self.times.entry(key).or_insert(time);
         self.in_order.remove(&(*planned, key));
@@ -184,7 +184,7 @@ async fn run<J: CollectionJob>(context: AdminContext, mut changes: Changes) {
 
 enum Changed {
     These(ChangedCollections),
-    /// The feed has dropped changes.
+    /// The change feed has dropped changes, so any collection may have changed.
     Unknown,
     Closed,
 }

@@ -20,15 +20,16 @@ use crate::{
     reader::Reader,
 };
 
-/// How often a write begins again. Of the clients that change one item at once, one succeeds in each round.
+/// How often a write is tried when it conflicts with concurrent writes. Of the clients that change one item at once, one succeeds in
+/// each round.
 const MAX_ATTEMPTS: usize = 100;
 
-/// What all users share.
+/// The services of the node that the handles of all users share.
 #[derive(Clone)]
 pub struct Groupware {
     /// Store, clock, ids and threads.
     pub node: Node,
-    /// The accounts.
+    /// The directory, in which accounts and their addresses are looked up.
     pub directory: Directory,
     /// The rate limits, for invitations.
     pub limits: Limits,
@@ -48,7 +49,7 @@ impl Groupware {
     /// The handle of an account. It reads only memory.
     ///
     /// # Errors
-    /// [`GroupwareError::NotFound`]
+    /// Fails with [`GroupwareError::NotFound`] if there is no such account.
     pub fn user(&self, account: AccountId) -> Result<User> {
         let tenant = self.directory.snapshot().tenant(account);
         Ok(User {
@@ -66,23 +67,23 @@ impl Groupware {
 /// Reads and writes with the rights of one account.
 #[derive(Clone)]
 pub struct User {
-    /// What all users share.
+    /// The services of the node that the handles of all users share.
     pub groupware: Groupware,
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The account. That of a guest does not exist.
+    /// The user's account. A guest who follows a public link has an id that belongs to no account.
     pub account: AccountId,
     /// The collection that a guest may read.
     pub(crate) link: Option<MailboxKey>,
-    /// What the user has presented; for a guest, the maker of the link.
+    /// The credential that the user has presented. For a guest, this is the credential that made the public link.
     pub(crate) credential: Option<Arc<RequestCredential>>,
-    /// The restriction of the credential, which lies above the rights of the account.
+    /// The restriction of the credential, which further limits the rights of the account.
     pub(crate) access: Access,
     condition: Option<Arc<Condition>>,
 }
 
 impl User {
-    /// The same user, whose changes are committed only while a condition holds.
+    /// Returns a user whose changes are committed only while a condition holds.
     #[must_use]
     pub fn with_condition(self, condition: Option<Arc<Condition>>) -> Self {
         Self { condition, ..self }
@@ -94,7 +95,7 @@ impl User {
         self.credential.as_deref().map(RequestCredential::credential)
     }
 
-    /// The same bytes, until the user's credential ends.
+    /// Wraps a byte stream so that it stops when the user's credential ends.
     pub fn guard(&self, pieces: ByteStream) -> ByteStream {
         match self.credential.as_deref() {
             Some(credential) => credential.clone().guard(pieces),

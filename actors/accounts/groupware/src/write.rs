@@ -43,7 +43,7 @@ impl User {
         let into = collection.clone();
         let own_name = name.to_owned();
         let mended = self.read(move |reader| {
-            // An event without a UID keeps the one that it was given.
+            // Read the stored version, so that an event without a UID keeps the UID that the server gave it earlier.
             let old = match reader.item(&into, &own_name) {
                 Err(GroupwareError::Forbidden(_)) => None,
                 old => old?,
@@ -54,7 +54,8 @@ impl User {
                 .and_then(|old| old.uid.clone())
                 .unwrap_or_else(derived);
             let mut object = calendar::mend(&data, &uid)?.0;
-            // Thunderbird claims the replies to an invitation that it takes from a mail, and then leaves them to the server.
+            // Thunderbird marks an invitation that it takes from a mail as if it sent the replies itself, but then expects the server
+            // to send them.
             if object
                 .value("PRODID")
                 .is_some_and(|producer| producer.starts_with("-//Mozilla"))
@@ -95,7 +96,7 @@ impl User {
             .await
     }
 
-    /// Stores objects under their names, all or none. The result is that of the first.
+    /// Stores objects under their names, all or none. The result is that of the first object.
     pub async fn put_together(
         &self,
         collection: &Collection,
@@ -244,7 +245,7 @@ impl User {
             let (target, mut item) = self.existing(collection, path, &options).await?;
             change_properties(&mut item.properties, &changes);
 
-            // Setting a link makes or confirms it.
+            // Setting the link property creates or confirms a public link, so its maker is recorded.
             let mut maker = None;
             if changes.iter().any(|(name, _)| name == FILE_LINK)
                 && let Some(link) = item.properties.get(FILE_LINK)
@@ -294,7 +295,7 @@ impl User {
         .await
     }
 
-    /// Removes all below a target, if that is a folder.
+    /// Removes everything below the target, if the target is a folder.
     pub(crate) async fn empty(&self, target: &WriteTarget) -> Result<()> {
         let Some(folder) = target.item.as_ref().filter(|item| item.children > 0) else {
             return Ok(());
@@ -324,7 +325,7 @@ fn next_removals(reader: &Reader<'_>, collection: &Collection, mut folder: Uid) 
         let leaves = children.iter().filter(|item| item.children == 0);
         let commands: Vec<_> = leaves.map(|item| removal(collection.key, item)).collect();
 
-        // If all of these are folders with content, descend into the first.
+        // If all of the children are folders with content, descend into the first.
         match children.first() {
             Some(first) if commands.is_empty() => folder = first.id,
             _ => return Ok(commands),

@@ -17,7 +17,7 @@ use crate::{
     scheduling::{Meeting, Scheduling, attendees},
 };
 
-/// How many cancellations of meetings that it never had an account remembers of one sender.
+/// The most early cancellations (of meetings that were never in the calendar) that an account remembers from one sender.
 const MAX_EARLY_CANCELLATIONS: usize = 500;
 
 /// Whether the record holds only an early cancellation, and that names another ORGANIZER than the message.
@@ -101,7 +101,8 @@ impl User {
         Ok(commands)
     }
 
-    /// Whether a message about a meeting that is in no calendar is older than what its organizer has sent since. Blocks.
+    /// Whether a message about a meeting that is in no calendar is older than the latest message that was received from its organizer.
+    /// Blocks.
     pub(super) fn is_late(
         &self,
         reader: &Reader<'_>,
@@ -117,7 +118,8 @@ impl User {
         Ok(meeting.history.is_late(message))
     }
 
-    /// The record for an early cancellation whose UID another organizer's has taken. It expires like that of a deleted meeting. Blocks.
+    /// The record for an early cancellation, when the record for its UID already belongs to another organizer. The record expires like
+    /// that of a deleted meeting. Blocks.
     fn further_cancellation(&self, reader: &Reader<'_>, message: &Component) -> Result<Meeting> {
         let organizer = itip::organizer(message).and_then(Property::address);
         // A carriage return ends a line of iCalendar, so no real UID has one.
@@ -129,8 +131,9 @@ impl User {
         Meeting::without_copy(self, reader, self.account, &name)
     }
 
-    /// Whether a cancellation that has come before its invitation counts. It proves no organizer, and makes only the invitations
-    /// with its own ORGANIZER late. A stranger's is not needed, because that invitation waits for the user anyway. Blocks.
+    /// Whether to honour a cancellation that has come before its invitation. Such a cancellation does not prove who the organizer is,
+    /// and outdates only invitations with the same ORGANIZER. A stranger's cancellation is not needed, because a stranger's invitation
+    /// waits for the user anyway. Blocks.
     fn may_cancel_early(
         &self,
         reader: &Reader<'_>,

@@ -20,11 +20,11 @@ use crate::{
 /// An answer to an invitation.
 #[derive(Clone, Debug)]
 pub struct Rsvp {
-    /// The answer.
+    /// Whether the user accepts, declines or is undecided.
     pub participation: Participation,
     /// RECURRENCE-ID, if it is for one instance.
     pub instance: Option<i64>,
-    /// For the organizer.
+    /// A comment that is sent to the organizer with the reply.
     pub comment: Option<String>,
     /// Whether the organizer is told.
     pub sending: Sending,
@@ -33,15 +33,15 @@ pub struct Rsvp {
 /// An event after an answer.
 #[non_exhaustive]
 pub struct Answered {
-    /// Its calendar.
+    /// The calendar that holds the event.
     pub collection: Collection,
-    /// The event.
+    /// The event as it is stored after the answer.
     pub item: Item,
     /// Whether a reply is in the queue. There is none for a past event, an unchanged answer, or an organizer who gets no mail.
     pub is_sent: bool,
 }
 
-/// What a user answers.
+/// The event or scheduling message that a user responds to.
 pub(super) struct Answerable {
     pub(super) stored: Option<StoredEvent>,
     /// The newest version.
@@ -121,7 +121,7 @@ impl User {
         .await
     }
 
-    /// The user's invitation to a meeting that somebody has planned in a shared calendar.
+    /// The user's own attendee copy of a meeting that somebody has planned in a shared calendar.
     fn own_copy(&self, reader: &Reader<'_>, seen: &StoredEvent) -> Result<Option<StoredEvent>> {
         if seen.collection.holder_of(&seen.item) == seen.collection.owner() {
             return Ok(None);
@@ -167,7 +167,7 @@ impl User {
         .await
     }
 
-    /// Returns the reply.
+    /// Writes the user's answer into the event, and returns the reply for the organizer.
     fn set_answer(
         &self,
         reader: &Reader<'_>,
@@ -188,7 +188,7 @@ impl User {
         }
         let calendar = &mut event.calendar;
 
-        // The program that wanted to send its replies by itself is not the one that answers now.
+        // The server sends this reply, even if another client had marked the event to send replies by itself.
         if rsvp.sending == Sending::Send {
             itip::reply_through_server(calendar);
         }
@@ -216,7 +216,7 @@ impl User {
     }
 }
 
-/// An invitation comes without alarms, and gets the user's usual one with the first answer.
+/// An invitation comes without alarms, and gets the user's default reminder with the first answer.
 fn add_default_reminder(scheduling: &Scheduling<'_>, event: &mut Component, minutes: u32) {
     let own = scheduling.attendee(event);
     if attendees(event)

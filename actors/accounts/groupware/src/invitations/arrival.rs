@@ -27,16 +27,16 @@ use crate::{
     scheduling::{MailDraft, Mailing, Scheduling},
 };
 
-/// Octets at the beginning of a mail in which the calendar part is found.
+/// How many bytes at the beginning of a mail are searched for the calendar part.
 const MAX_SEARCHED_OCTETS: usize = 16 << 20;
 
 /// A mail that is being delivered.
 pub struct DeliveredMail {
-    /// Its envelope and its data.
+    /// The mail's envelope and data.
     pub spool: SpoolView,
-    /// Whether the filters take it for spam.
+    /// Whether the filters take the mail for spam.
     pub is_junk: bool,
-    /// Where it is stored.
+    /// The mailboxes into which the mail is delivered.
     pub mailboxes: Vec<MailboxId>,
 }
 
@@ -49,15 +49,15 @@ pub struct ProvenPart {
 
 /// A change of a calendar.
 pub struct CalendarEffect {
-    /// Its commands. They are rejected as stale if the calendar was changed meanwhile.
+    /// The store commands that make the change. They are rejected as stale if the calendar was changed meanwhile.
     pub commands: Vec<Command>,
-    /// The answer of a room.
+    /// The mail with a room's automatic reply.
     pub mailing: Mailing,
-    /// What it is, for the history of the mail.
+    /// A description of the change, for the history of the mail.
     pub note: &'static str,
 }
 
-/// The result of the rules.
+/// The result of applying a scheduling message to a calendar.
 struct Entered {
     method: Method,
     message: Component,
@@ -73,7 +73,7 @@ impl User {
     /// The calendar part of a mail; `None` if it has none of its own.
     ///
     /// # Errors
-    /// Why the mail changes nothing.
+    /// Fails with the reason why the mail must not change the calendar.
     pub async fn proven_part(&self, mail: DeliveredMail) -> Result<Option<ProvenPart>> {
         let user = self.clone();
         let read = self.read(move |reader| {
@@ -94,7 +94,8 @@ impl User {
         }
     }
 
-    /// The user may accept this invitation all the same. Then another sender of it must not count as the only one.
+    /// Records the sender of an unauthenticated invitation. The user may accept that invitation anyway, and then another sender of the
+    /// same meeting must not count as its only sender.
     async fn dispute(&self, part: CalendarPart) -> Result<()> {
         let user = self.clone();
         let commands = self
@@ -106,10 +107,10 @@ impl User {
         Ok(())
     }
 
-    /// What a calendar part changes.
+    /// Works out the commands with which a calendar part changes the user's calendar.
     ///
     /// # Errors
-    /// Why it changes nothing.
+    /// Fails with the reason why the part changes nothing.
     pub async fn calendar_effect(&self, part: ProvenPart) -> Result<CalendarEffect> {
         let user = self.clone();
         let proven = part.clone();
@@ -152,7 +153,8 @@ impl User {
                 news,
             )
             .await?;
-        // Before the commit: after a kill the reply is delivered again, so nobody misses it.
+        // The answer is passed to the other attendees before the commit: after a crash the reply is delivered again, so nobody misses
+        // it.
         if entered.method.is_answer() {
             self.share_answers(entered.calendar).await;
         }
@@ -318,7 +320,7 @@ impl User {
                 .is_some_and(|login| directory.may_send_as(login, from))
     }
 
-    /// Whether a rule of the user has filed it as junk.
+    /// Whether a rule of the user has filed the mail as junk.
     fn is_in_junk(&self, reader: &Reader<'_>, mailboxes: &[MailboxId]) -> Result<bool> {
         for id in mailboxes {
             let entry = mailbox::entry(reader.view, MailboxKey::new(self.tenant, self.account, *id))?;

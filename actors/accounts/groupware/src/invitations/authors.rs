@@ -22,16 +22,18 @@ use crate::{
     scheduling::{attendees, calendar_account},
 };
 
-/// Of an attendee's copy: the address that has sent the invitation, and may send its updates. Empty if only the organizer may.
+/// Property on an attendee's copy of a meeting. It holds the address that sent the invitation and may send updates. Empty if only the
+/// organizer may.
 pub(super) const SENDER: &str = "sender";
-/// Of an attendee's copy: the address whose message the user has entered by hand.
+/// Property on an attendee's copy of a meeting. It holds the address whose message the user has entered into the calendar by hand.
 pub(super) const TRUSTED: &str = "trusted";
-/// Of an attendee's copy: the id of the shared calendar with the original. Whoever can write there may send updates.
+/// Property on an attendee's copy of a meeting. It holds the id of the shared calendar with the original. Whoever can write there may
+/// send updates.
 pub(super) const PLANNED_IN: &str = "planned-in";
 
 /// How long the sender of an invitation that was not entered is remembered.
 const REMEMBERED: Duration = Duration::from_hours(400 * 24);
-/// How many of them an account has, apart from those that dispute another.
+/// The most senders of invitations that an account remembers, not counting senders that dispute another sender of the same invitation.
 const MAX_REMEMBERED: usize = 2000;
 
 impl User {
@@ -52,7 +54,7 @@ impl User {
         };
 
         let is_reply = Method::of(message) == Method::Reply;
-        // Some programs list all attendees in a reply. Then it is the sender's own.
+        // Some programs list all attendees in a reply. The reply then counts as the sender's own answer.
         if is_reply
             && attendees(message)
                 .filter_map(address_of)
@@ -112,7 +114,7 @@ impl User {
         Ok(message)
     }
 
-    /// What a new copy records about who may update it.
+    /// The properties of a new attendee copy that record who may update it.
     pub(super) fn origin(
         &self,
         reader: &Reader<'_>,
@@ -139,7 +141,7 @@ impl User {
     fn planning_calendar(&self, reader: &Reader<'_>, message: &Component) -> Result<Option<String>> {
         let original = self.original(reader, message)?;
         let planned = original.filter(|it| it.collection.holder_of(&it.item) != it.collection.owner());
-        // Other writers cannot change a private one.
+        // Others who can write to the shared calendar cannot change a private event.
         let open = planned.filter(|it| !it.calendar.entries().any(Component::is_private));
         Ok(open.map(|it| it.collection.id().to_string()))
     }
@@ -169,7 +171,8 @@ impl User {
             .any(|collection| collection.id().to_string() == id && collection.is_writable()))
     }
 
-    /// Here an assistant has access to the calendar. Elsewhere it is in the same organisation, and not invited itself.
+    /// Whether the sender is the organizer's assistant. On this server, an assistant has access to the organizer's calendar. On other
+    /// servers, an assistant is in the organizer's organisation and is not invited.
     fn is_assistant(
         &self,
         reader: &Reader<'_>,
@@ -200,7 +203,8 @@ impl User {
             return Ok(known == sender.lookup_key());
         }
 
-        // A client has stored it. If several have sent such an invitation, it is unknown whose the user has accepted.
+        // A client has stored this copy, so it records no sender. If several addresses have sent this invitation, it is unknown which
+        // one the user has accepted.
         let prefix = self.invitation_prefix(&stored.calendar);
         Ok(self.remembered(reader, &prefix, 2)? == [digest(&sender.lookup_key())])
     }
@@ -238,7 +242,7 @@ impl User {
         Ok(vec![Command::Save(save)])
     }
 
-    /// The rest of each name with a prefix.
+    /// Lists the tracked records whose names begin with `prefix`, and returns their names without the prefix.
     pub(super) fn remembered(&self, reader: &Reader<'_>, prefix: &str, limit: usize) -> Result<Vec<String>> {
         let mut names = Vec::new();
         for row in saved_after(reader.view, &TRACKED, self.tenant, Some(prefix)).take(limit) {
@@ -284,7 +288,7 @@ fn names(person: &Property, parameter: &str, address: &EmailAddress) -> bool {
     itip::parameter_address(person, parameter) == Some(address.to_string().to_lowercase())
 }
 
-/// With whatever tag.
+/// Whether an address is among the event's attendees, ignoring any `+tag`.
 fn is_attendee(address: &EmailAddress, event: &Component) -> bool {
     let wanted = address.base().lookup_key();
     attendees(event)

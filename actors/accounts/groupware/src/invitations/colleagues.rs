@@ -16,14 +16,15 @@ use crate::{
     scheduling::{Scheduling, attendees, calendar_account},
 };
 
-/// Each answer is written to each copy, so the work grows with the square of this.
+/// The most colleagues among whom answers are shared. Each answer is written to each copy, so the work grows with the square of this
+/// number.
 const MAX_COLLEAGUES: usize = 50;
 /// Bytes of all the copies that one answer may change.
 const MAX_WRITTEN: usize = 8 << 20;
 const PARALLEL: usize = 8;
 
 impl User {
-    /// The account in the same tenant of an ORGANIZER or ATTENDEE.
+    /// The account that an ORGANIZER or ATTENDEE line names, if that account is in the user's tenant.
     pub(super) fn colleague(&self, person: &Property) -> Option<AccountId> {
         let directory = self.groupware.directory.snapshot();
         let account = calendar_account(&directory, &address_of(person)?)?;
@@ -38,7 +39,8 @@ impl User {
         }
     }
 
-    /// Passes on the answers in the organizer's copy. A repetition does no harm, and the next answer makes up for a failure.
+    /// Copies the answers from the organizer's copy to the copies of the attendees in this tenant. A repetition does no harm, and the
+    /// next answer makes up for a failure.
     pub(super) async fn share_answers(&self, original: Component) {
         let mut colleagues =
             BTreeSet::from_iter(attendees(&original).filter_map(|attendee| self.colleague(attendee)));

@@ -14,7 +14,8 @@ use crate::{
     write::check_component,
 };
 
-/// Of an attendee's copy: its ETags since a client has last written it, the newest first.
+/// Property on an attendee's copy of a meeting. It lists the ETags that the copy has had since a client last wrote it, the newest
+/// first.
 pub(crate) const SUPERSEDED: &str = "superseded";
 const MAX_SUPERSEDED: usize = 60;
 
@@ -25,7 +26,7 @@ pub fn is_superseded(item: &Item, etag: Etag) -> bool {
         .is_some_and(|etags| etags.contains(&etag.to_string()))
 }
 
-/// The property for the version after this one.
+/// Builds the [`SUPERSEDED`] property for the item's next version, by adding the item's current ETag.
 pub(super) fn superseding(item: &Item) -> (String, String) {
     let newest = item.etag.to_string();
     let older = item
@@ -38,7 +39,8 @@ pub(super) fn superseding(item: &Item) -> (String, String) {
 }
 
 impl User {
-    /// Merges an early answer into the attendee's copy, and moves that to where the client expects it. `None` if it is no such answer.
+    /// Merges an early answer into the attendee's copy, and moves the copy to where the client expects it. `None` if the write is not
+    /// an early answer.
     pub(crate) async fn put_early_answer(
         &self,
         collection: &Collection,
@@ -110,7 +112,8 @@ impl User {
         Meeting::of_copy(self, reader, key.account, &item, &mut stored)?.follow(&mut given);
         let answer =
             Scheduling::new(self, key.account).rule(|user| itip::early_answer(&stored, &given, user))?;
-        // Without a new answer, the other cases are an ordinary conflict and an ordinary copy.
+        // Merge only if the answer is new, or the client stores the copy under another name in the same calendar. Otherwise the write
+        // is an ordinary conflict or an ordinary copy.
         let is_renamed = collection.key == key && item.name != name;
         match answer {
             Some(answer) if answer.is_new || is_renamed => Ok(Some((

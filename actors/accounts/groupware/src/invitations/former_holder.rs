@@ -28,7 +28,7 @@ impl User {
         message: &Component,
         from: &EmailAddress,
     ) -> Result<Option<Self>> {
-        // The messages of colleagues already go to present addresses.
+        // Colleagues already send their messages to current addresses, so no former holder can be meant.
         if self.is_colleague(from) {
             return Ok(None);
         }

@@ -12,10 +12,10 @@ use crate::{
     scheduling::{Scheduling, calendar_account},
 };
 
-/// Busy periods in one answer, before they are merged.
+/// The most busy periods in one free-busy answer, before they are merged.
 const MAX_PERIODS: usize = 200_000;
 
-/// One answer may take as much work as so many of the most expensive events.
+/// The budget for expanding recurrences in one free-busy answer, as a multiple of the budget for a single event.
 const BUDGET_OBJECTS: usize = 8;
 
 /// The time over which any ordinary series can be expanded, in seconds: five years.
@@ -28,7 +28,7 @@ impl User {
         address: &EmailAddress,
         range: TimeRange,
     ) -> Result<Option<Vec<BusyPeriod>>> {
-        // Without this, everybody would seem to be free.
+        // Refuse a credential without access to calendars. Otherwise it would see no events, and everybody would seem to be free.
         if self.access.collections(CollectionKind::Calendar).is_none() {
             return Err(GroupwareError::Forbidden(
                 "the password or token does not open calendars",
@@ -116,8 +116,8 @@ pub(crate) fn floating_zone(calendar: &Collection) -> TimeZone {
     zone.and_then(|it| Zones::first(&it)).unwrap_or(TimeZone::UTC)
 }
 
-/// The periods of one event. One that exceeds the budget must not hide all others: it is tentative from its first start to its
-/// last end.
+/// The busy periods of one event. An event that exceeds the budget must not hide all others: it is tentative from its first start to
+/// its last end.
 fn expand(
     event: &Component,
     outline: &ItemOutline,
@@ -135,7 +135,7 @@ fn expand(
             .filter(|it| Participation::of(it) == Participation::Declined);
         BusyType::of(entry) == BusyType::Free || declined.any(|it| it.address().is_some_and(|it| owns(&it)))
     };
-    // What a room has declined must not use up the budget of its bookings.
+    // Skip events that count as free, so that invitations that a room has declined do not use up the work budget for its bookings.
     if event.entries().all(is_free) {
         return Ok(Vec::new());
     }

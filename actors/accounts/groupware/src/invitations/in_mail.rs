@@ -20,15 +20,15 @@ use crate::{GroupwareError, Properties, Reader, Result, User, retry, scheduling:
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MailStanding {
-    /// The calendar says the same.
+    /// The event in the calendar already matches the mail.
     Entered,
     /// The calendar has no such event.
     Absent,
-    /// It has news that was not entered, as when its sender was not proven.
+    /// The mail has changes that were not entered in the calendar, for example because its sender was not authenticated.
     NotEntered,
-    /// It has news, but its sender is not known to speak for the organizer or the attendee.
+    /// The mail has changes, but its sender is not known to speak for the organizer or the attendee.
     OtherSender,
-    /// The rules do not enter it, for this reason.
+    /// The scheduling rules do not allow the mail to be entered. The text is the reason.
     NotApplicable(String),
 }
 
@@ -38,14 +38,14 @@ pub enum MailStanding {
 pub struct MailReview {
     /// Whether the calendar has what the mail says.
     pub standing: MailStanding,
-    /// Why it has not. `None` also for a cancellation or an answer whose event is in no calendar.
+    /// Why the mail was not entered in the calendar. `None` also for a cancellation or an answer whose event is in no calendar.
     pub obstacle: Option<Obstacle>,
     /// Whether the mail is an invitation with the organizer and the time of the stored event, so that both have one answer.
     pub is_current: bool,
 }
 
 impl User {
-    /// The same as [`Self::review`], but returns only the standing. Kept for compatibility.
+    /// Like [`Self::review`], but returns only the standing. Kept for compatibility.
     pub fn standing(&self, reader: &Reader<'_>, part: &CalendarPart) -> Result<MailStanding> {
         Ok(self.review(reader, part)?.standing)
     }
@@ -102,7 +102,7 @@ impl User {
         Ok(())
     }
 
-    /// The event after "Update my calendar"; `None` if the calendar says the same already.
+    /// The event after "Update my calendar"; `None` if the calendar already matches the mail.
     fn confirmed(&self, reader: &Reader<'_>, part: &CalendarPart) -> Result<Option<Answerable>> {
         let part = &self.counter_as_reply(reader, part)?;
         let Some(stored) = self.stored_event(reader, &part.calendar)? else {
@@ -125,7 +125,8 @@ impl User {
         Ok(Some(event))
     }
 
-    /// The user vouches for From, but the rules of who may change an event still hold.
+    /// Applies a message whose sender is not authenticated. The user vouches for the From address, but the rules on who may change an
+    /// event still hold.
     pub(super) fn receive_unproven(
         &self,
         reader: &Reader<'_>,
@@ -139,7 +140,7 @@ impl User {
         self.receive(reader, Some(stored), &part.calendar, from)
     }
 
-    /// The event that an answer to a mail is for: the stored one, with the news of the mail.
+    /// The event that an answer to a mail is for: the stored event, with the mail's changes applied.
     pub(super) fn invitation(
         &self,
         reader: &Reader<'_>,
@@ -197,7 +198,7 @@ impl User {
         })
     }
 
-    /// Makes the user an attendee of an event that lists none of the user's addresses. Returns whether that was so.
+    /// Makes the user an attendee of an event that lists none of the user's addresses. Returns whether the user had to be added.
     pub(super) fn join_unlisted(&self, reader: &Reader<'_>, event: &mut Component) -> Result<bool> {
         let scheduling = Scheduling::new(self, self.account);
         if scheduling.attendee(event).is_some() {
@@ -216,7 +217,7 @@ fn is_current(stored: &StoredEvent, part: &CalendarPart) -> bool {
     part.method == Method::Request && itip::is_answerable(&stored.calendar, &message)
 }
 
-/// `calendar` is the event after the mail.
+/// Builds the event that the user's answer applies to. `calendar` is the event with the mail's changes applied.
 fn answerable(stored: Option<StoredEvent>, calendar: Component, part: &CalendarPart) -> Answerable {
     let message = &part.calendar;
     let single = message.main().filter(|_| message.entries().count() == 1);

@@ -12,7 +12,7 @@ use crate::{
 /// Property on an attendee's copy that an update of single instances has brought back. The answers to the rest are still missing.
 pub(super) const PARTLY_RESTORED: &str = "partly-restored";
 
-/// Whether the user has answered a meeting whose copy then went with its calendar.
+/// Whether the user has answered a meeting whose copy then was deleted together with its calendar.
 pub(super) fn has_lost_answers(meeting: &Meeting) -> bool {
     meeting.expects_copy() && meeting.history.replied_at.is_some() && !meeting.history.is_cancelled
 }
@@ -23,8 +23,9 @@ pub(super) fn is_partly_restored(stored: &StoredEvent) -> bool {
 }
 
 impl User {
-    /// Gives the unanswered entries of a copy the user's answers in the update that they were made from. Nobody else can answer for
-    /// the user, so this needs a meeting whose answers were lost, and that cannot have moved without their being reset. May block.
+    /// Restores the user's lost answers: each unanswered entry of a copy gets the user's answer from the organizer's update that the
+    /// entry was made from. Nobody else may answer for the user, so this is done only if the answers were lost, and the meeting cannot
+    /// have moved without the answers being reset. May block.
     pub(super) fn restore_answers(
         &self,
         meeting: &Meeting,

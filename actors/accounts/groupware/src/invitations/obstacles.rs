@@ -19,29 +19,30 @@ use crate::{
     scheduling::{Scheduling, attendees},
 };
 
-/// What keeps a mail out of the calendar. Of several, it is the one that the user must know before confirming.
+/// What keeps a mail out of the calendar. If several obstacles apply, this is the one that the user must know before confirming.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Obstacle {
-    /// The rules allow it if From is true. Its sender was not proven, or it was spam, was imported, or came before its event.
+    /// The scheduling rules would allow the mail if its From address is genuine. But its sender was not proven, or it was spam, was
+    /// imported, or came before its event.
     Unconfirmed,
-    /// It is a new invitation from somebody whom the user does not know.
+    /// The mail is a new invitation from somebody whom the user does not know.
     UnknownSender,
-    /// Its sender, such as a relay, is not known to speak for the organizer or the attendee.
+    /// The mail's sender, such as a relay, is not known to speak for the organizer or the attendee.
     OtherSender,
-    /// It names another organizer than the calendar has, or had before the user deleted the meeting.
+    /// The mail names another organizer than the calendar has, or had before the user deleted the meeting.
     NewOrganizer,
-    /// The calendar has a later version, or a later answer.
+    /// The calendar has a later version of the event, or a later answer, than the mail.
     NotNewer,
-    /// It does not list the user as an attendee.
+    /// The mail does not list the user as an attendee.
     NotInvited,
-    /// It cancels an instance and all later ones.
+    /// The mail cancels an instance and all later ones.
     Range,
-    /// It names the user as the organizer, whose changes are made in the calendar.
+    /// The mail names the user as the organizer, whose changes are made in the calendar.
     OwnMeeting,
-    /// The user has the meeting under another address, and one of the two is a mask.
+    /// The user has the meeting under another address, and one of the two is a masked address.
     OtherAddress,
-    /// It does not fit the event, for this reason.
+    /// The mail cannot be applied to the event. The text is the reason.
     Inapplicable(String),
 }
 
@@ -115,7 +116,7 @@ fn written_version(entry: &Component) -> (&str, Option<&str>) {
 }
 
 impl User {
-    /// `None` if the stored event says the same as the mail. Blocks.
+    /// Finds why a mail was not applied to the stored event. `None` if the event already matches the mail. Blocks.
     pub(super) fn obstacle(
         &self,
         reader: &Reader<'_>,

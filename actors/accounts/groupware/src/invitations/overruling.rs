@@ -1,7 +1,7 @@
-//! The user takes a message that the rules have not entered.
+//! The user chooses to apply a scheduling message that the server has not entered in the calendar automatically.
 //!
-//! Every attendee knows the UID of a meeting, and anybody can forge From. So a stranger gains a say in a meeting only if the user
-//! has been warned, and then only in mail that proves its sender.
+//! Every attendee knows the UID of a meeting, and anybody can forge From. So a stranger gains the right to change a meeting only if the
+//! user has been warned, and then only in mail that proves its sender.
 
 use calendar::{
     Component, Property, Zones, exclude_instance,
@@ -23,7 +23,7 @@ use crate::{
     scheduling::{Scheduling, attendees},
 };
 
-/// What a user knows who answers a mail that was not entered.
+/// Whether the user was warned before answering a mail that was not entered in the calendar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Consent {
@@ -34,7 +34,7 @@ pub enum Consent {
 }
 
 impl User {
-    /// The event after a message, whoever has sent it and whatever version it has. Blocks.
+    /// Returns the event with a message applied, regardless of the message's sender and version. Blocks.
     pub(super) fn overrule(
         &self,
         reader: &Reader<'_>,
@@ -50,13 +50,14 @@ impl User {
         let mut stored = stored.clone();
         match part.method {
             Method::Reply => admit_author(&mut stored.calendar, &message),
-            // Otherwise the user keeps the address that the copy has.
+            // Add the user as an attendee only if the stored copy does not list the user. Otherwise the user keeps the address in the
+            // copy.
             Method::Request if scheduling.attendee(&stored.calendar).is_none() => {
                 self.join_unlisted(reader, &mut message)?;
             }
             Method::Cancel => {
                 self.join_unlisted(reader, &mut stored.calendar)?;
-                // A cancellation without attendees is for all.
+                // Remove the attendees, because a cancellation without attendees applies to everybody, including the user.
                 if is_for_others(&scheduling, &message) {
                     message.entries_mut().for_each(|entry| entry.remove("ATTENDEE"));
                 }
@@ -76,7 +77,7 @@ impl User {
         let id = id.ok_or(GroupwareError::Forbidden("it names no instance"))?;
         let from = recurrence_instant(id, stored.calendar.master(), &Zones::of(&message));
 
-        // The rules must allow the cancellation of the whole series. If no instance is earlier, that is the result.
+        // The rules must allow the cancellation of the whole series. If no instance is earlier, the whole series is cancelled.
         message
             .entries_mut()
             .for_each(|entry| entry.remove("RECURRENCE-ID"));
@@ -99,7 +100,8 @@ impl User {
         Ok(shortened)
     }
 
-    /// Whether an answer is enough to take a mail: it is newer, and neither its sender nor its organizer is a stranger. Blocks.
+    /// Whether answering a mail may also enter it without a warning: the mail is newer, and neither its sender nor its organizer is a
+    /// stranger. Blocks.
     pub(super) fn needs_no_warning(
         &self,
         reader: &Reader<'_>,
@@ -134,7 +136,7 @@ fn is_part_of(stored: &StoredEvent, person: &EmailAddress) -> bool {
         || invited.any(|attendee| attendee.lookup_key() == person.lookup_key())
 }
 
-/// Gives the sender of a confirmed update or cancellation a say in its event.
+/// Gives the sender of a confirmed update or cancellation the right to change the event.
 pub(super) fn trust_sender(event: &mut Answerable, part: &CalendarPart, obstacle: &Obstacle) {
     let is_about_sender = matches!(
         obstacle,
@@ -145,7 +147,8 @@ pub(super) fn trust_sender(event: &mut Answerable, part: &CalendarPart, obstacle
     }
     let organizer = organizer_of(&event.calendar);
 
-    // A user who was fooled goes back to the real organizer's mail. That ends the say of those who were confirmed since.
+    // A user who was fooled goes back to the real organizer's mail. That revokes the update rights of the senders who were confirmed
+    // since.
     if *obstacle == Obstacle::NotNewer
         && let (Some(stored), Some(organizer)) = (&mut event.stored, &organizer)
     {
@@ -165,7 +168,8 @@ pub(super) fn trust_sender(event: &mut Answerable, part: &CalendarPart, obstacle
     }
 }
 
-/// Ends the say of those who have organized an event, have sent its invitation, or share the calendar in which it was planned.
+/// Revokes the update rights of those who have organized an event, have sent its invitation, or share the calendar in which it was
+/// planned.
 fn dismiss_former_organizers(event: &mut Answerable) {
     if let Some(stored) = &mut event.stored {
         stored.meeting.forget_organizers();

@@ -15,10 +15,10 @@ use search::decode;
 
 use super::recipient;
 
-/// Octets of an encoded part. Quoted-printable needs up to three for one.
+/// The largest encoded calendar part, in bytes. Quoted-printable needs up to three bytes for each byte of content.
 const MAX_ENCODED_OCTETS: u64 = 3 * MAX_OBJECT_SIZE as u64;
 
-/// Parts of one mail that are tried. Some programs send the same object twice.
+/// The most calendar parts of one mail that are tried. Some programs send the same object twice.
 const MAX_TRIED: usize = 3;
 
 /// Words in the summary of a message that may have a calendar part. Every delivery searches for them, so they are prepared once.
@@ -28,15 +28,15 @@ static HINTS: LazyLock<[Finder<'static>; 5]> =
 /// The calendar part of a mail.
 #[derive(Clone, Debug)]
 pub struct CalendarPart {
-    /// What it is for.
+    /// The iTIP method, such as REQUEST, REPLY or CANCEL.
     pub method: Method,
     /// The VCALENDAR.
     pub calendar: Component,
-    /// The address in From, if there is exactly one. It is not proven.
+    /// The address in From, if there is exactly one. The address is not authenticated.
     pub from: Option<EmailAddress>,
 }
 
-/// Whether the IMAP summary of a message names a part that may be a calendar. It takes about as long as copying the summary.
+/// Whether the IMAP summary of a message names a part that may be a calendar. The check takes about as long as copying the summary.
 pub fn has_calendar_part(summary: &[u8]) -> bool {
     let names = |piece: &[u8]| {
         let piece = piece.to_ascii_lowercase();
@@ -50,7 +50,8 @@ pub fn calendar_part(message: &[u8]) -> Option<CalendarPart> {
     find(message, DeliveredTo::of_header(message).as_ref())?.ok()
 }
 
-/// The first part with a METHOD, else the first. Attached messages are not searched: they are not from the sender.
+/// Finds the first calendar part with a METHOD, or else the first calendar part. Attached messages are not searched: they are not from
+/// the sender.
 pub(super) fn find(
     message: &[u8],
     delivered_to: Option<&DeliveredTo>,

@@ -16,8 +16,8 @@ use crate::{
 };
 
 impl User {
-    /// A COUNTER as the reply that is in it, so that the rules for replies decide on its sender. Other parts keep their method.
-    /// All get [regular instance ids](Self::with_regular_instance_ids). Blocks.
+    /// Converts a COUNTER (a proposal of another time) into the reply that it contains, so that the rules for replies decide on its
+    /// sender. Other parts keep their method. All get [regular instance ids](Self::with_regular_instance_ids). Blocks.
     pub(super) fn counter_as_reply(&self, reader: &Reader<'_>, part: &CalendarPart) -> Result<CalendarPart> {
         let part = self.with_regular_instance_ids(reader, part)?;
         if part.method != Method::Counter {

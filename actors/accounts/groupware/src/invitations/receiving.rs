@@ -16,11 +16,12 @@ use crate::{
     scheduling::{Scheduling, groups},
 };
 
-/// Of an attendee's copy: the invitation has not named the user, so its cancellation will not either.
+/// Property on an attendee's copy of a meeting. It records that the invitation did not list the user, so its cancellation will not
+/// either.
 pub(super) const JOINED: &str = "joined";
 
 impl User {
-    /// The event after a message, if its sender may change it.
+    /// Returns the event with a message applied, if the sender may change the event.
     pub(super) fn receive(
         &self,
         reader: &Reader<'_>,
@@ -66,7 +67,8 @@ impl User {
         Ok(calendar)
     }
 
-    /// The event after a message from an address; without one, from the person whose message it claims to be.
+    /// Returns the event with a message from an address applied. Without an address, the message is taken to be from the person that it
+    /// names.
     pub(super) fn apply(
         &self,
         stored: Option<&StoredEvent>,
@@ -82,7 +84,7 @@ impl User {
         self.apply_with(stored, message, Authority::Sender(&sender))
     }
 
-    /// The event after a message that is applied on somebody's word.
+    /// Returns the event with a message applied, on the given `authority`. Fails if the message is not for this user's copy.
     pub(super) fn apply_with(
         &self,
         stored: Option<&StoredEvent>,

@@ -1,7 +1,7 @@
-//! The address with which the user takes part in a meeting is the one that its invitation came to.
+//! The address with which the user takes part in a meeting is the address that its invitation came to.
 //!
-//! The sender writes the list of attendees. If the user answered as any own address in that list, one invitation to a mask could
-//! test a thousand guesses of its owner.
+//! The sender writes the list of attendees. If the user answered as any own address in that list, one invitation to a masked address
+//! could test a thousand guesses of its owner.
 
 use calendar::{
     Component, Property,
@@ -17,8 +17,8 @@ use crate::{GroupwareError, Reader, Result, User, scheduling::Scheduling};
 const MASK: &str = "X-ANGARIUM-MASK";
 const RECIPIENT: &str = "X-ANGARIUM-RECIPIENT";
 
-/// Notes the recipient in a message, in place of whatever its sender has written there. No calendar has a connected account's
-/// address, so such a message counts as one without a record.
+/// Notes the recipient in a message, in place of whatever its sender has written there. No calendar has a connected account's address,
+/// so such a message counts as one without a recorded recipient.
 pub(super) fn record(message: &mut Component, delivered_to: Option<&DeliveredTo>) {
     message.remove(MASK);
     message.remove(RECIPIENT);
@@ -90,7 +90,7 @@ impl User {
             entry.properties.retain(|line| !is_other_own(line));
         }
 
-        // For a mask it must make no difference whether a guess was right.
+        // For a masked address, the result must not reveal whether the sender has guessed the owner's real address.
         if was_listed || delivered_to.mask().is_some() {
             scheduling.rule(|user| itip::join(message, &recipient.lookup_key(), user));
         }

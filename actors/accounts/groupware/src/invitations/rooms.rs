@@ -18,7 +18,7 @@ use store::{
 use super::free_busy::{HORIZON, floating_zone};
 use crate::{CollectionKind, Groupware, GroupwareError, Reader, Result, User, scheduling::Scheduling};
 
-/// Rooms and resources that are listed.
+/// The most rooms and resources that are listed for a tenant.
 const MAX_LISTED: usize = 10_000;
 
 impl Groupware {
@@ -55,7 +55,7 @@ impl Groupware {
 }
 
 impl User {
-    /// Answers an invitation for this room: a series is declined if one of its instances is taken. Blocks.
+    /// Answers an invitation for this room: a series is declined if one of its instances overlaps with another booking. Blocks.
     pub(super) fn book(&self, reader: &Reader<'_>, event: &mut Component) -> Result<bool> {
         // A booking occupies the room, even if the organizer has marked the event as free time.
         for entry in event.entries_mut() {

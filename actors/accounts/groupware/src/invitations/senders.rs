@@ -8,7 +8,7 @@ use store::command::correspondents::has_written_to;
 
 use crate::{AccessLevel, CollectionKind, Reader, Result, TOP, User, scheduling::calendar_account};
 
-/// Octets of contacts that are searched for one invitation.
+/// The most bytes of contact cards that are searched for the sender of one invitation.
 const MAX_SEARCHED_OCTETS: u64 = 64 << 20;
 
 impl User {
@@ -19,7 +19,8 @@ impl User {
         calendar_account(&directory, address).is_some_and(|it| directory.tenant(it) == Some(self.tenant))
     }
 
-    /// Whether a sender may act for an organizer. Of an organizer on another server, nothing is known here. Blocks.
+    /// Whether a sender may act for an organizer. This server knows nothing about who may act for an organizer on another server.
+    /// Blocks.
     pub(super) fn may_act_for(
         &self,
         reader: &Reader<'_>,
@@ -62,7 +63,7 @@ impl User {
         Ok(!self.addresses_of_contact(reader, address)?.is_empty())
     }
 
-    /// The first of some addresses that is another of the sender's: it leads to the same account, has only a further tag, or is in
+    /// The first of the given addresses that also belongs to the sender: it leads to the same account, has only a further tag, or is in
     /// the same contact. Blocks.
     pub(super) fn other_address(
         &self,
@@ -85,7 +86,7 @@ impl User {
             }))
     }
 
-    /// All addresses of the first card in the user's address books that has this one.
+    /// All addresses of the first card in the user's address books that has this address.
     fn addresses_of_contact(&self, reader: &Reader<'_>, address: &EmailAddress) -> Result<Vec<String>> {
         let wanted = address.lookup_key();
         let mut searched = 0;
@@ -95,7 +96,7 @@ impl User {
             .filter_map(|it| it.split("xn--").next())
             .max_by_key(|it| it.len());
         let part = part.unwrap_or_default().to_ascii_lowercase();
-        // Not those of others: anybody in the tenant can share one with the user.
+        // Search only the user's own address books, because anybody in the tenant can share an address book with the user.
         for book in reader.collections_of(self.account, &[CollectionKind::Contacts])? {
             for item in reader.items(&book, TOP)? {
                 let item = item?;

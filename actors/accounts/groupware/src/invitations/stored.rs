@@ -13,7 +13,7 @@ use crate::{Collection, CollectionKind, Item, Properties, Reader, Result, User, 
 pub(super) struct StoredEvent {
     pub(super) collection: Collection,
     pub(super) item: Item,
-    /// Its content, with the present addresses of renamed accounts.
+    /// The parsed iCalendar data, with the current addresses of renamed accounts.
     pub(super) calendar: Component,
     pub(super) meeting: Meeting,
 }
@@ -21,7 +21,7 @@ pub(super) struct StoredEvent {
 /// What a new version of an event adds to the record of its meeting.
 #[derive(Default)]
 pub(super) struct MeetingNews {
-    /// The message that the version comes from. One that has changed nothing is ignored.
+    /// The message that the version comes from. A message that has changed nothing is ignored.
     pub(super) message: Option<Component>,
     /// A sender whom the user has confirmed, and who becomes a proven organizer.
     pub(super) organizer: Option<EmailAddress>,
@@ -34,7 +34,7 @@ impl StoredEvent {
         (collection, item): (Collection, Item),
     ) -> Result<Self> {
         let mut calendar = Component::parse(&reader.data(&collection, &item)?)?;
-        // Earlier releases stored instances under their midnight, and messages now name them by their start.
+        // Earlier releases stored instances with midnight as their RECURRENCE-ID, and messages now name them by their start.
         calendar::mend_instance_ids(&mut calendar, None);
         let meeting = Meeting::of_copy(user, reader, collection.holder_of(&item), &item, &mut calendar)?;
         Ok(Self {
@@ -70,14 +70,15 @@ impl User {
         Ok(self.stored_event(reader, message)?.map(|stored| stored.calendar))
     }
 
-    /// A mail whose instances are named by their starts in the user's copy, if its sender has named them by midnight.
+    /// Returns the calendar part with each RECURRENCE-ID set to the instance's start in the user's copy, if the sender has used
+    /// midnight instead.
     pub fn with_regular_instance_ids(
         &self,
         reader: &Reader<'_>,
         part: &CalendarPart,
     ) -> Result<CalendarPart> {
         let mut part = part.clone();
-        // A message that has the master was mended when it was read.
+        // A message that contains the master event had its RECURRENCE-IDs corrected when it was parsed.
         if part.calendar.master().is_none() {
             let stored = self.copy_of(reader, &part.calendar)?;
             calendar::mend_instance_ids(&mut part.calendar, stored.as_ref());
@@ -85,8 +86,8 @@ impl User {
         Ok(part)
     }
 
-    /// The user's copy of the event that a message is about. Of several, one with an organizer.
-    /// A reply may be for a meeting that the user has organized in a shared calendar.
+    /// The user's copy of the event that a message is about. If there are several copies, one with an organizer is preferred. A reply
+    /// may be for a meeting that the user has organized in a shared calendar.
     pub(super) fn stored_event(
         &self,
         reader: &Reader<'_>,
@@ -131,7 +132,7 @@ impl User {
                     Some(_) => CollectionKind::Tasks,
                     None => CollectionKind::Calendar,
                 };
-                // The sender does not choose the name.
+                // The server generates the item's name, so that the sender of the invitation cannot choose it.
                 let name = format!("{}.ics", self.groupware.node.ids.id::<message::MessageId>());
                 (self.default_collection(kind).await?, name, None)
             }

@@ -27,7 +27,8 @@ struct EventChange {
 }
 
 impl User {
-    /// What a client's change of an item causes. `new` is the valid item with its data; `None` removes it.
+    /// Works out the scheduling mail and records that a client's change of an item causes. `new` is the valid item with its data;
+    /// `None` removes it.
     pub(crate) async fn schedule(
         &self,
         target: &WriteTarget,
@@ -256,7 +257,7 @@ impl EventChange {
         }
 
         if self.sends && scheduling.organizes(new) {
-            // Otherwise a group that is still an attendee there would get a cancellation.
+            // Expand the groups in the old version too. Otherwise a group that is still an attendee there would get a cancellation.
             if let Some(old) = &mut old {
                 groups::expand(directory, self.user.tenant, old, None)?;
             }
@@ -284,10 +285,11 @@ fn followed(meeting: &Meeting, written: Option<&Component>) -> Option<Component>
     Some(event)
 }
 
-/// An object that cannot be read any more can still be replaced and removed.
+/// Parses a stored item. Returns `None` if it is not valid iCalendar, so that such an item can still be replaced and removed.
 fn readable(reader: &Reader<'_>, collection: &Collection, item: &Item) -> Result<Option<Component>> {
     let mut event = Component::parse(&reader.data(collection, item)?).ok();
-    // Earlier releases stored instances under their midnight. Mending that must not count as a change of the meeting.
+    // Earlier releases stored instances with midnight as their RECURRENCE-ID. Correcting that must not count as a change of the
+    // meeting.
     if let Some(event) = &mut event {
         calendar::mend_instance_ids(event, None);
     }

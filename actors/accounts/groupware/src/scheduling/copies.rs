@@ -1,6 +1,6 @@
 //! Finds an event by its UID, and knows whose copy it is.
 //!
-//! An event is that of its calendar's owner, unless somebody else has planned it there as its organizer.
+//! An event belongs to the owner of its calendar, unless somebody else has planned it there as its organizer.
 
 use message::AccountId;
 use store::record::collection::{AccessLevel, CollectionKind, Item};
@@ -10,8 +10,8 @@ use crate::{
     reader::{Collection, Reader},
 };
 
-/// Of an item: the id of its calendar, a space, and the id of the account that has planned it there. With the calendar in it, a
-/// copy of the item does not pass for the original.
+/// Property on an item. It holds the id of the item's calendar, a space, and the id of the account that has planned it there. The
+/// calendar's id is included so that a copy of the item does not pass for the original.
 pub(crate) const PLANNER: &str = "planner";
 
 impl Collection {

@@ -7,18 +7,20 @@ use directory::{DirectorySnapshot, Resolution};
 use message::{EmailAddress, TenantId};
 use store::record::spool::Route;
 
-/// A larger group stays one attendee. Its members still get the event, but the organizer does not see their answers in it.
+/// The most members of a group that are invited one by one. A larger group stays one attendee. Its members still get the event, but the
+/// organizer does not see their answers in it.
 const MAX_MEMBERS: usize = 200;
-/// Members of the groups in all entries of an event. More would not fit into it.
+/// The most group members that are added over all entries of an event. More would exceed the event's size limit.
 const MAX_ADDED: usize = 20_000;
-/// Bytes of a group's parameter that its members inherit.
+/// The longest parameter of a group's ATTENDEE line that its members inherit, in bytes.
 const MAX_INHERITED: usize = 32;
 
 /// The recipients of a group or an alias.
 #[derive(Default)]
 pub(crate) struct Members {
     pub(crate) accounts: Vec<String>,
-    /// Addresses elsewhere are private, so such a group stays one attendee.
+    /// Whether the group also has recipients other than the tenant's accounts. Their addresses are private, so such a group stays one
+    /// attendee.
     has_others: bool,
 }
 

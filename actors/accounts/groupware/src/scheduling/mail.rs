@@ -22,7 +22,7 @@ use crate::{
     user::User,
 };
 
-/// The protocol in the history of such a message.
+/// The protocol name that the message's history shows for scheduling mail.
 const PROTOCOL: &str = "calendar";
 
 /// A recipient, its route, and the number of recipients on other servers that it leads to.
@@ -31,11 +31,11 @@ pub(super) type Routed = (EmailAddress, Route, u32);
 /// A message that is not counted, scanned or signed yet.
 pub(crate) struct MailDraft {
     from: EmailAddress,
-    /// The delegate, if one has made the change. It gets the bounces.
+    /// The envelope sender, which gets the bounces. This is the delegate, if a delegate has made the change.
     sender: EmailAddress,
     recipients: Vec<Routed>,
     pub(super) text: Vec<u8>,
-    /// Set if the message is from a mask.
+    /// Set if the message is from a masked address.
     pub(super) masking: Option<Masking>,
     protocol: &'static str,
 }
@@ -88,7 +88,7 @@ impl MailDraft {
         })
     }
 
-    /// Counts it for the limits of its user.
+    /// Counts the message and its recipients towards the user's sending limits.
     fn count(&self, user: &User) -> std::result::Result<(), Exceeded> {
         let limits = &user.groupware.limits;
         limits.composed(user.account, user.tenant, self.recipients.len())?;
@@ -111,7 +111,7 @@ impl MailDraft {
         spooled.reverse_path = ReversePath::Address(self.sender);
         spooled.arrival.login = Some(user.account);
         spooled.arrival.protocol = self.protocol.to_owned();
-        // The parts are encoded, so only addresses have other characters.
+        // The parts are encoded, so only addresses can have non-ASCII characters.
         if !self.text.is_ascii() {
             (spooled.body, spooled.options.utf8) = (BodyKind::EightBitMime, true);
         }
@@ -126,7 +126,7 @@ impl MailDraft {
         if let Some(scanner) = node.mail_scanner()
             && let Some(mut changed) = scanner.scan(&mut spooled, &blob.sealed).await.map_err(refused)?
         {
-            // A scanner may have added the user's login.
+            // A scanner may have added the user's login name to the message, so mask the message again.
             if let Some(masking) = self.masking {
                 let masked = user.read(move |_| masking.message(&changed).map_err(GroupwareError::Forbidden));
                 changed = masked.await?;
@@ -187,7 +187,7 @@ impl Mailing {
         Ok(mailing)
     }
 
-    /// The same for the removal of an event. An attendee cannot change its text, so a reply that is refused is left out:
+    /// Like [`Self::of`], for the removal of an event. An attendee cannot change its text, so a reply that is refused is left out:
     /// otherwise the event could never be removed.
     pub(crate) async fn of_removal(user: &User, drafts: Vec<MailDraft>) -> Result<Self> {
         let is_reply = drafts.iter().all(|draft| draft.protocol == REPLY_PROTOCOL);
@@ -197,14 +197,14 @@ impl Mailing {
         }
     }
 
-    /// Changes, and then the commands that accept the messages.
+    /// Returns `changes`, followed by the commands that accept the messages into the spool.
     pub(crate) fn after(&self, mut changes: Vec<Command>) -> Vec<Command> {
         changes.extend(self.0.iter().map(|(accept, _)| Command::Accept(accept.clone())));
         changes
     }
 }
 
-/// The error for mail that is refused, as by a scanner. After a temporary one, clients keep the change and try again.
+/// The error for mail that is refused, as by a scanner. After a temporary error, clients keep the change and try again.
 fn refused(problem: Problem) -> GroupwareError {
     let why = format!("the mail about this event is refused: {}", problem.message);
     match problem.kind {

@@ -15,7 +15,7 @@ use crate::{
     user::User,
 };
 
-/// What a reply or a proposal from a mask has of its event. RFC 5546 §3.2.3
+/// The properties of an event that a reply or a proposal from a masked address keeps. RFC 5546 §3.2.3
 const REPLY_PROPERTIES: [&str; 14] = [
     "ATTENDEE",
     "COMMENT",
@@ -43,8 +43,8 @@ impl Scheduling<'_> {
         })
     }
 
-    /// Moves the owner's answer to the mask, if the meeting came to one. Calendar programs know only the real address: they add it,
-    /// or pick it among the sender's guesses. Returns the old version after the same change. Blocks.
+    /// Moves the owner's answer to the masked address, if the invitation was sent to one. Calendar programs know only the real address:
+    /// they add it, or pick it among the sender's guesses. Returns the old version after the same change. Blocks.
     pub(super) fn keep_mask(
         &self,
         view: &View,
@@ -56,7 +56,7 @@ impl Scheduling<'_> {
         };
         let mask = match (old, event.uid()) {
             (Some(old), _) => self.invited_mask(old),
-            // The program has made the event from the mail.
+            // There is no earlier version, so the client has made the event from the invitation mail.
             (None, Some(uid)) => {
                 mask_of_meeting(view, self.user.tenant, self.owner, &uid)?.map(|it| it.lookup_key())
             }
@@ -67,7 +67,8 @@ impl Scheduling<'_> {
         };
 
         if self.organizes(event) {
-            // The sender has named a guess of the owner as the organizer, who would now invite the sender.
+            // The sender has guessed the owner's real address and named it as the organizer. The owner would now invite the sender, and
+            // so confirm the guess.
             let is_guess = old.is_none() && itip::organizer(event).and_then(Property::address) != Some(mask);
             if is_guess {
                 return Err(GroupwareError::Forbidden(
@@ -101,7 +102,8 @@ impl Scheduling<'_> {
             entry.push(Property::new("ATTENDEE", format!("mailto:{mask}")));
         }
 
-        // The sender may have filled in the lines of guesses. A program answers as the main address, and only that status is taken.
+        // The sender may have set a status on ATTENDEE lines with guessed addresses. A client answers as the main address, and only
+        // that status is taken.
         let main = self.directory.address(self.owner).map(EmailAddress::lookup_key);
         let answered = others
             .iter()
@@ -113,7 +115,7 @@ impl Scheduling<'_> {
         }
     }
 
-    /// The author of a message, if that is a mask.
+    /// The author of a message, if that is a masked address.
     pub(super) fn mask_of(&self, message: &ItipMessage) -> Option<EmailAddress> {
         let from = EmailAddress::parse_utf8(&message.from).ok()?;
         self.directory.tenant_of_mask(&from).map(|_| from)
@@ -184,7 +186,7 @@ fn remove_name(entry: &mut Component, mask: &str, masking: &Masking) {
 }
 
 /// Leaves out the organizer's texts, and masks the user's own comment. The texts may have guesses of the real address: returned
-/// as they are they would have it, and masked they would show which guess is right.
+/// unchanged, the reply would contain the real address, and masked, they would show which guess is right.
 fn reduce_reply(entry: &mut Component, masking: &Masking) {
     let is_plain_title = |line: &Property| line.name() == "SUMMARY" && !line.value().contains('@');
     entry

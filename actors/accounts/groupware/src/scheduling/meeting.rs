@@ -25,16 +25,16 @@ use super::{
 };
 use crate::{Item, Reader, Result, User};
 
-/// Proven organizers of one meeting. Of more, the earliest are forgotten.
+/// The most proven organizers that are remembered for one meeting. Beyond that, the earliest are forgotten.
 const MAX_ORGANIZERS: usize = 8;
 /// Bytes of the longest mail address.
 const MAX_ADDRESS_BYTES: usize = 320;
 
-/// The record as it was read, with the changes that are to be saved.
+/// An account's record of a meeting as it was read, with the changes that are to be saved.
 #[derive(Clone)]
 pub(crate) struct Meeting {
     user: User,
-    /// The account whose copy it is. The user may be its delegate.
+    /// The account that holds this copy of the meeting. The user may be its delegate.
     holder: AccountId,
     uid: String,
     saved: Option<MeetingRecord>,
@@ -103,7 +103,8 @@ impl Meeting {
         Ok(record.and_then(|record| history_of(&record).replied_at))
     }
 
-    /// Whether the last copy was not deleted by itself. If no calendar has it, it went with its calendar, and nobody was told.
+    /// Whether the record expects a calendar to have the meeting, because the last copy was not deleted individually. If no calendar
+    /// has the meeting, it was deleted with its calendar, and nobody was told.
     pub(crate) fn expects_copy(&self) -> bool {
         self.saved.as_ref().is_some_and(|record| !record.is_deleted)
     }
@@ -142,7 +143,7 @@ impl Meeting {
         !self.organizers.is_empty() || self.history.sent.is_some()
     }
 
-    /// Ends the say of all organizers and senders who were proven so far.
+    /// Revokes the update rights of all organizers and senders who were proven so far.
     pub(crate) fn forget_organizers(&mut self) {
         self.organizers.clear();
     }
@@ -158,7 +159,7 @@ impl Meeting {
         self.organizers.push(address);
     }
 
-    /// Ends the say of the organizers and senders who were proven after this one.
+    /// Revokes the update rights of the organizers and senders who were proven after this one.
     pub(crate) fn forget_organizers_after(&mut self, organizer: &EmailAddress) {
         let address = organizer.to_string().to_lowercase();
         if let Some(index) = self.organizers.iter().position(|proven| *proven == address) {
@@ -174,7 +175,8 @@ impl Meeting {
         }
     }
 
-    /// Prepares for a new copy. Anybody can reuse a UID, so the organizers of a deleted meeting get no say in that of another.
+    /// Prepares for a new copy. Anybody can reuse a UID, so the organizers of a deleted meeting get no update rights in another
+    /// organizer's meeting.
     pub(crate) fn begin(&mut self, copy: &Component) {
         if organizer_address(copy).is_none_or(|address| !self.organizers.contains(&address)) {
             self.organizers.clear();

@@ -20,10 +20,10 @@ use store::{
 use super::calendar_account;
 use crate::{Result, User};
 
-/// Addresses in one record: those of a full meeting, each with a former one.
+/// The most addresses in one meeting's record: enough for the largest meeting, with a former address for each person.
 const MAX_PEOPLE: usize = 2 * MAX_ATTENDEES + 20;
 
-/// The bits that are set in every [`restoration_mark`]. Other ids have the top of a counter there.
+/// The bits that are set in every [`restoration_mark`]. Other ids have the high bits of a counter in this position.
 const RESTORED: u64 = 0xff << 56;
 
 /// The accounts of one tenant in one meeting. Addresses are those of [`Property::address`].
@@ -161,8 +161,8 @@ impl People {
         !others.any(|present| present.to_string().to_lowercase() == address)
     }
 
-    /// Whether an address stands for a deleted account, and leads to somebody else by now. Until it does, a message from it is the
-    /// deleted account's own, which was still on its way.
+    /// Whether an address stands for a deleted account, and leads to somebody else by now. Until somebody else has the address, a
+    /// message from it was sent by the deleted account and was still in transit.
     pub(super) fn has_next_holder(&self, address: &EmailAddress) -> bool {
         let spellings = [address.to_string().to_lowercase(), address.lookup_key()];
         spellings.iter().any(|spelling| self.is_vacated(spelling))
@@ -198,12 +198,12 @@ impl People {
             let Some(present) = self.present_address(address) else {
                 continue;
             };
-            // Whoever has seen the new address and adds the old one beside it means the next holder of that.
+            // A client that has seen the new address and adds the old one beside it means whoever holds the old address now.
             let is_replaced = self
                 .by_address
                 .get(&hash(address))
                 .is_some_and(|it| it.is_replaced);
-            // So does whoever adds the new address beside the old one, if that has a next holder.
+            // A client that adds the new address beside the old one also means two people, if somebody else holds the old address now.
             let is_added = self
                 .in_stored_copy
                 .as_ref()

@@ -20,9 +20,9 @@ const FEED: Download = Download {
 };
 const MAX_EVENTS: usize = 20_000;
 const MAX_LINES: usize = 600_000;
-/// Bytes of all events, of which each has a copy of its time zones.
+/// The most bytes that all events of a feed may take when stored. Each event has its own copy of its time zones.
 const MAX_STORED: usize = 64 << 20;
-/// Bytes at the beginning of a feed in which its own properties are read.
+/// How many bytes at the beginning of a feed are searched for the calendar's own properties.
 const MAX_HEAD: usize = 16 << 10;
 
 /// The time between checks, and the bounds of what a feed may ask for instead. RFC 7986 §5.7
@@ -39,10 +39,10 @@ pub struct FeedSource {
 }
 
 impl FeedSource {
-    /// `webcal` stands for https.
+    /// Parses the URL of a feed. The scheme `webcal` stands for `https`.
     ///
     /// # Errors
-    /// Why the text is not the URL of a feed.
+    /// Fails with the reason if the text is not the URL of a feed.
     pub fn new(text: &str, is_private: bool) -> Result<Self, &'static str> {
         const EXPECTED: &str = "expected a URL such as https://example.com/holidays.ics";
         let (scheme, rest) = text.trim().split_once("://").ok_or(EXPECTED)?;
@@ -59,13 +59,13 @@ impl FeedSource {
         Ok(Self { url, is_private })
     }
 
-    /// The whole URL.
+    /// The whole URL of the feed, which may contain a secret.
     #[must_use]
     pub fn url(&self) -> &str {
         self.url.as_str()
     }
 
-    /// The part of it that is no secret.
+    /// The host of the URL, which can be shown because it contains no secret.
     #[must_use]
     pub fn host(&self) -> &str {
         self.url.host_str().unwrap_or_default()
@@ -156,7 +156,7 @@ impl Feed {
             return Err(format!("{label}: it is not an event"));
         }
 
-        // A feed invites nobody, and rings no phone.
+        // Remove the alarms, the organizer and the attendees: the events of a feed must neither send invitations nor trigger reminders.
         for entry in object.entries_mut() {
             entry.components.retain(|child| child.name() != "VALARM");
             entry.remove("ORGANIZER");
@@ -171,7 +171,8 @@ impl Feed {
     }
 }
 
-/// Returns the properties of the calendar itself. An import mends a file that is cut off, but here that would delete events.
+/// Checks that the feed is complete, and returns the properties of the calendar itself. An import repairs a truncated file, but for a
+/// feed that would delete events.
 fn check_whole(file: &[u8]) -> Result<Component, String> {
     let upper = file.to_ascii_uppercase();
     let start = memmem::find(&upper, b"BEGIN:VCALENDAR")

@@ -1,4 +1,4 @@
-//! Makes a calendar equal to its feed, with as few changes as possible: every client fetches each again.
+//! Makes a calendar equal to its feed, with as few changes as possible: every client has to fetch each changed event again.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,9 @@ use store::command::Command;
 
 use crate::{Collection, Etag, Item, Reader, Result, TOP, User, target::removal, write::STEP};
 
-/// Many feeds set these to the time of the request.
+/// Properties that do not count as a change, because many feeds set them to the time of the request.
 const STAMPS: [&str; 3] = ["DTSTAMP", "CREATED", "LAST-MODIFIED"];
-/// Bytes of events after which a command is committed.
+/// A command is committed once its events add up to this many bytes.
 const STEP_BYTES: usize = 1 << 20;
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ impl User {
         let Differences { removals, writes } =
             self.read(move |reader| differences(reader, &own, events)).await?;
 
-        // First, because the quota may have no room for both.
+        // Removals come first, because the quota may have no room for both the old and the new events.
         for step in removals.chunks(STEP) {
             self.commit(step.to_vec()).await?;
         }
