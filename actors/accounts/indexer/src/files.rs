@@ -32,7 +32,7 @@ const EMAILS: &str = "emails";
 #[derive(Clone)]
 pub(crate) struct IndexFiles {
     root: Arc<Path>,
-    /// Has the key, if blocks are sealed.
+    /// The store, which has the encryption key if the blocks are encrypted.
     store: Store,
     pub(crate) opened: Arc<OpenedParts>,
     has_reported: Arc<AtomicBool>,
@@ -74,7 +74,8 @@ impl IndexFiles {
         list(&self.directory(owner), |name| name.parse().ok())
     }
 
-    /// `None` if the block is missing or damaged. A damaged one is deleted, so that the next update builds it again.
+    /// Reads a block of an index. `None` if the block is missing or damaged. A damaged block is deleted, so that the next update builds
+    /// it again.
     pub(crate) fn read<T>(
         &self,
         owner: Owner,
@@ -175,7 +176,7 @@ impl IndexFiles {
         unless_missing(fs::remove_file(self.directory(owner).join(block.to_string())))
     }
 
-    /// Keeps the list of emails, which each node has for its own sessions.
+    /// Deletes the blocks of an account's index, but keeps the list of emails, which each node has for its own sessions.
     pub(crate) fn remove_blocks(&self, owner: Owner) -> io::Result<()> {
         if !self.directory(owner).join(EMAILS).exists() {
             return self.remove_all(owner);

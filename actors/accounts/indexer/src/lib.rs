@@ -31,7 +31,7 @@ use self::{files::IndexFiles, nodes::IndexNodes, update::Update};
 
 /// How often new messages are added to all indexes, and deleted ones removed.
 const INTERVAL: Duration = Duration::from_secs(60 * 60);
-/// When this is first done after a start.
+/// How long after a start all indexes are first updated.
 const FIRST_ROUND: Duration = Duration::from_secs(5 * 60);
 
 /// The account that an index belongs to.
@@ -87,13 +87,14 @@ impl SearchIndex {
         self.files.search(owner, block, keys).unwrap_or_default()
     }
 
-    /// What [`Self::save_emails`] has written last. It may be old or damaged. Blocks.
+    /// Reads the list of emails that [`Self::save_emails`] has written last. It may be old or damaged. Blocks.
     #[must_use]
     pub fn saved_emails(&self, tenant: TenantId, account: AccountId) -> Option<Vec<u8>> {
         self.files.read_emails((tenant, account))
     }
 
-    /// Asks for the sorted list of an account's emails to be encoded and saved. It is not sealed, and is deleted with the index.
+    /// Asks for the sorted list of an account's emails to be encoded and saved. The list is not encrypted, and is deleted with the
+    /// index.
     pub fn save_emails(
         &self,
         tenant: TenantId,
@@ -123,7 +124,7 @@ impl SearchIndex {
 }
 
 enum Msg {
-    /// A search has met messages that are not in the index, or one is expected.
+    /// Update an account's index: a search has met messages that are not in the index, or a search is expected.
     Update(Owner),
     /// Write the file that the function encodes.
     SaveEmails(Owner, Box<dyn FnOnce() -> io::Result<Vec<u8>> + Send>),
@@ -131,9 +132,9 @@ enum Msg {
     Rebuild(Owner, Reply<io::Result<()>>),
     /// Delete the indexes of a tenant that has no accounts any more.
     Erase(TenantId, Reply<io::Result<()>>),
-    /// Sent by its timer: update all indexes.
+    /// Sent by the actor's timer: update all indexes.
     Round,
-    /// Sent by its timer: take the next step.
+    /// Sent by the actor's timer: take the next step of indexing.
     Step,
 }
 
@@ -142,11 +143,11 @@ struct Indexer;
 struct State {
     store: Store,
     files: IndexFiles,
-    /// Not the threads for reads, which deliveries wait for.
+    /// The indexer's own thread. Indexing does not use the thread pool for reads, because deliveries wait for that pool.
     thread: BlockingPool,
     work: Work,
     round: Timer,
-    /// Absent when there is no work.
+    /// The timer for the next step of indexing. `None` when there is no work.
     step: Option<Timer>,
 }
 

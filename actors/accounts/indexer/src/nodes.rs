@@ -29,15 +29,16 @@ const REMOVE: &str = "index removal";
 const SEARCH_LIMIT: Duration = Duration::from_secs(2);
 /// How long the indexer may take to finish its step and delete an index.
 const REMOVAL_LIMIT: Duration = Duration::from_secs(60);
-/// A node that has failed is not asked for this time. Otherwise a search would wait for each of its blocks.
+/// How long a node is not asked after it has failed to answer. Otherwise a search would wait for that node once for each block.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// The threads that search for other nodes. With those for reads, two busy nodes would wait for each other.
+/// The number of threads that search on behalf of other nodes. If the thread pool for reads did that, two busy nodes would wait for
+/// each other.
 const THREADS: usize = 8;
 
 #[derive(Serialize, Deserialize)]
 struct BlockQuery {
-    /// The index of another version may find other text in a message.
+    /// The index format of the node that asks. An index of another version may find different text in a message.
     version: u8,
     owner: Owner,
     block: u32,
@@ -47,7 +48,7 @@ struct BlockQuery {
 /// Which indexes to delete.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Removal {
-    /// The holder builds this index again if the account still exists.
+    /// Delete the index of one account. The node that holds the index builds it again if the account still exists.
     Account(Owner),
     Tenant(TenantId),
 }
@@ -55,7 +56,7 @@ pub(crate) enum Removal {
 /// The nodes among which the indexes are divided.
 pub(crate) struct IndexNodes {
     node: Node,
-    /// Searches run on threads that may have no runtime.
+    /// A handle to the tokio runtime, because searches run on threads that may have none.
     runtime: Handle,
     failed_at: Mutex<HashMap<NodeId, Instant>>,
 }
@@ -107,7 +108,7 @@ impl IndexNodes {
         holder(account, candidates).filter(|holder| *holder != own)
     }
 
-    /// `None` if the holder lacks the block, or does not answer. Blocks.
+    /// Searches a block on the node that holds the index. `None` if that node lacks the block, or does not answer. Blocks.
     pub(crate) fn search(
         &self,
         holder: NodeId,
@@ -152,7 +153,7 @@ impl IndexNodes {
         }
     }
 
-    /// Does not wait. If the request is lost, the next search asks again.
+    /// Asks the node that holds an account's index to update it, without waiting. If the request is lost, the next search asks again.
     pub(crate) fn request_update(&self, holder: NodeId, owner: Owner) {
         let node = self.node.clone();
         #[expect(
@@ -163,7 +164,7 @@ impl IndexNodes {
             .spawn(async move { drop(node.ask::<bool>(holder, UPDATE, &owner, SEARCH_LIMIT).await) });
     }
 
-    /// Asks all other nodes, since any of them may have been the holder. Returns how many have not answered.
+    /// Asks all other nodes to delete indexes, since any of them may have held one. Returns how many have not answered.
     pub(crate) async fn remove(&self, removal: Removal) -> Result<usize, Problem> {
         let asked = self.node.others().len();
         let answers: Vec<Result<(), Problem>> = self.node.ask_others(REMOVE, &removal, REMOVAL_LIMIT).await;

@@ -1,5 +1,6 @@
-//! The parts of sealed blocks that searches have opened. Decrypting them takes about as long as searching them, so this does for an
-//! encrypted store what the page cache does for a clear one. It is emptied every hour, and when an index is deleted.
+//! A cache of the parts of encrypted index blocks that searches have decrypted. Decrypting them takes about as long as searching them,
+//! so this does for an encrypted store what the page cache does for a clear one. It is emptied every hour, and when an index is
+//! deleted.
 
 use std::{collections::HashMap, ops::Range, sync::Arc};
 
@@ -8,7 +9,7 @@ use parking_lot::Mutex;
 use crate::{Owner, sealed::FileId};
 
 const MAX_BYTES: usize = 64 << 20;
-/// What a part needs besides its content.
+/// The memory overhead of a cached part besides its content, in bytes.
 const PART_BYTES: usize = 128;
 
 type PartKey = (FileId, Range<usize>);
@@ -51,7 +52,8 @@ impl OpenedParts {
 }
 
 impl Parts {
-    /// Displaces only other accounts: an index that does not fit would displace each of its parts before the next search.
+    /// Caches a part, and evicts only parts of other accounts. Otherwise an index that does not fit into the cache would evict each of
+    /// its own parts before the next search.
     fn keep(&mut self, owner: Owner, key: PartKey, part: &[u8]) {
         let bytes = PART_BYTES + part.len();
         while self.bytes + bytes > MAX_BYTES {

@@ -38,7 +38,7 @@ impl Operation for MailboxReindex {
 }
 
 impl SearchIndex {
-    /// Deletes indexes here and on the nodes that share the databases. Returns how many of those have not answered.
+    /// Deletes indexes here and on the nodes that share the databases. Returns how many of the other nodes have not answered.
     async fn remove(&self, removal: Removal) -> Result<usize, Problem> {
         removal.run(self.indexer.clone()).await?;
         match &self.nodes {

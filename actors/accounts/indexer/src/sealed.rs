@@ -1,4 +1,5 @@
-//! Blocks of an encrypted store. They are sealed in pages, because a search reads only parts of a block. A [`FileId`] follows them.
+//! Blocks of an encrypted store. They are encrypted in pages, because a search reads only parts of a block. A [`FileId`] follows the
+//! last page.
 
 use std::ops::Range;
 
@@ -9,7 +10,7 @@ use crate::Owner;
 const PAGE_BYTES: usize = 8 << 10;
 const SEALED_PAGE_BYTES: usize = PAGE_BYTES + Sealer::ADDED_BYTES;
 
-/// Differs whenever the content of two files does: the XOR of the authentication tags with which their pages end.
+/// Identifies the content of an encrypted file: the XOR of the authentication tags with which its pages end.
 pub(crate) type FileId = [u8; 16];
 
 pub(crate) struct SealedBlock<'s> {
@@ -31,7 +32,7 @@ impl SealedBlock<'_> {
         sealed
     }
 
-    /// A range of the clear block, from pages of `length` bytes. `None` if they are damaged, or not sealed.
+    /// Decrypts a range of a block, whose encrypted pages take `length` bytes. `None` if the pages are damaged, or not encrypted.
     pub(crate) fn read(
         &self,
         range: Range<usize>,
@@ -41,7 +42,7 @@ impl SealedBlock<'_> {
         let pages = range.start / PAGE_BYTES..range.end.div_ceil(PAGE_BYTES);
         let mut buffer = file(pages.start * SEALED_PAGE_BYTES..length.min(pages.end * SEALED_PAGE_BYTES))?;
 
-        // The clear bytes replace the pages that have been opened, which saves a second large allocation.
+        // The plaintext overwrites the pages that have been decrypted, which saves a second large allocation.
         let mut filled = 0;
         for (page, start) in pages.zip((0..).step_by(SEALED_PAGE_BYTES)) {
             let sealed = buffer.get(start..buffer.len().min(start + SEALED_PAGE_BYTES))?;

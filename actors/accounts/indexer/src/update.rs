@@ -29,14 +29,14 @@ use crate::{
     files::{IndexFiles, UNFINISHED},
 };
 
-/// After this time a step writes what it has.
+/// The time limit of one step of indexing. When it is reached, the step writes what it has indexed so far.
 const STEP: Duration = Duration::from_secs(1);
 /// Nothing is written unless the disk has room for a message of this size.
 const FREE_OCTETS: u64 = 128 << 20;
 
 pub(crate) struct Update {
     pub(crate) owner: Owner,
-    /// That of the account when its messages were listed.
+    /// The account's MODSEQ at the time when its messages were listed.
     pub(crate) modseq: ModSeq,
     /// The blocks that are left, with their messages.
     blocks: BTreeMap<u32, Vec<(Document, MailboxId, Uid)>>,
@@ -105,12 +105,13 @@ impl Update {
                 match catch_unwind(AssertUnwindSafe(|| text(store, key, uid))) {
                     Ok(Ok(Some(text))) => block.add(document, Some(&text)),
                     Ok(Ok(None)) => continue,
-                    // It stays out of the index until a later update can read it.
+                    // The message stays out of the index until a later update can read it.
                     Ok(Err(why)) if is_outage(&why).is_some() => {
                         skipped.push(document);
                         outage = (is_outage(&why) == Some(true)).then_some(why);
                     }
-                    // Searches open it, and report what is wrong.
+                    // The message is damaged, so it is indexed without text. Searches then open the message itself, and report what is
+                    // wrong.
                     Ok(Err(_)) | Err(_) => block.add(document, None),
                 }
                 is_late = started.elapsed() > STEP;
@@ -128,7 +129,8 @@ pub(crate) fn document(row: &MailboxMessage) -> Document {
     Document::new(row.document.get(), search::id_check(row.message), row.size as u32)
 }
 
-/// For an error that is no damage: whether other messages cannot be read either.
+/// Classifies a read error. `None` means that the message is damaged. For a temporary error, the value says whether other messages
+/// cannot be read either.
 fn is_outage(error: &io::Error) -> Option<bool> {
     let error = error.get_ref()?;
     if store::engine::remote::is_outage(error) {
@@ -141,7 +143,7 @@ fn is_outage(error: &io::Error) -> Option<bool> {
     }
 }
 
-/// `None` if the message was moved or expunged.
+/// Extracts the searchable text of a message. `None` if the message was moved or expunged.
 fn text(store: &Store, key: MailboxKey, uid: Uid) -> io::Result<Option<Text>> {
     let Some(content) = mailbox::content(&store.snapshot(), key, uid).map_err(io::Error::other)? else {
         return Ok(None);
