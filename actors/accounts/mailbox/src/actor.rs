@@ -39,7 +39,8 @@ const IDLE_LIMIT: Duration = Duration::from_secs(60);
 pub enum Msg {
     /// Bring the view up to date. The answer is `None` if the mailbox is gone or cannot be read.
     View(Reply<Option<Arc<StampedView>>>),
-    /// A reader was ahead of the published view, and has made this one. It is published, unless that is newer by now.
+    /// A reader was ahead of the published view, and has built this newer view. The actor publishes it, unless the published view is
+    /// newer by now.
     Offer(Arc<StampedView>),
     /// The mailbox has changed, and has watchers.
     Changed,
@@ -47,28 +48,28 @@ pub enum Msg {
     Open {
         /// The mailbox is locked until this is released or dropped.
         lease: Weak<Lease>,
-        /// Where the listing goes.
+        /// The reply that gets the list of messages, or the reason for a refusal.
         reply: Reply<Result<Arc<Maildrop>, NotOpened>>,
     },
     /// Release the lock of a session, like [`Lease::release`].
     Release {
-        /// As given to `Open`.
+        /// The lease that the session gave to `Open`.
         lease: Weak<Lease>,
     },
     /// The mailbox was deleted, like [`OpenMailboxes::deleted`]. The session that has locked it is ended.
     Deleted,
     /// Changes may have been missed, among them the deletion of the mailbox.
     Missed,
-    /// Sent by its timer: end, if the mailbox is not in use.
+    /// Sent by the actor's timer: stop, if the mailbox is not in use.
     CheckIdle,
 }
 
 /// Why a mailbox could not be opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotOpened {
-    /// Another session has locked it.
+    /// Another session has locked the mailbox.
     InUse,
-    /// It was deleted, or cannot be read.
+    /// The mailbox was deleted, or cannot be read.
     Unavailable,
 }
 
@@ -77,29 +78,29 @@ pub type FindMailbox = Arc<dyn Fn(MailboxKey) -> Address<Msg> + Send + Sync>;
 
 /// Arguments of a mailbox actor.
 pub struct Args {
-    /// The tenant.
+    /// The tenant that the mailbox belongs to.
     pub tenant: TenantId,
-    /// Its thread pool must not be that of the sessions, whose threads wait for this actor.
+    /// The node, whose thread pool must differ from that of the sessions, because their threads wait for this actor.
     pub node: Node,
     /// The name of the actor, from [`name`].
     pub name: String,
-    /// Where it publishes its view and finds its watchers.
+    /// The table of open mailboxes, where the actor publishes its view and finds its watchers.
     pub open: OpenMailboxes,
 }
 
 /// A mailbox actor.
 pub struct MailboxActor;
 
-/// Its state.
+/// The state of a mailbox actor.
 pub struct State {
     mailbox: Arc<OpenMailbox>,
     open: OpenMailboxes,
     node: Node,
-    /// What POP3 lists of the view at a MODSEQ.
+    /// The cached POP3 list of messages, with the MODSEQ of the view that it was made from.
     listing: Option<(ModSeq, Arc<Maildrop>)>,
     /// The last use of the mailbox that the previous idle check saw.
     checked_use: Option<u64>,
-    /// Whether it ends because it is idle.
+    /// Whether the actor stops because it is idle.
     is_idle: bool,
     timer: Timer,
 }
@@ -168,10 +169,10 @@ impl Actor for MailboxActor {
 
 impl State {
     async fn changed(&mut self) -> Result<(), ActorError> {
-        // Before the read, so that a later change sends another message.
+        // Clear the flag before the view is updated, so that a later change sends another message.
         self.mailbox.is_notified.store(false, SeqCst);
 
-        // In this order, so that the watchers find the view current, however many they are.
+        // Update the view before waking the watchers, so that all of them find it current.
         self.update().await?;
         self.mailbox.watchers.wake_all();
         Ok(())
@@ -259,12 +260,12 @@ impl State {
 
 impl Drop for State {
     fn drop(&mut self) {
-        // The view may be the cause of a crash, or the reason for a restart.
+        // Drop the cached view unless the actor was merely idle: the view may be the cause of a crash, or the reason for a restart.
         if !self.is_idle {
             self.open.budget.remove(self.mailbox.key.mailbox.id());
         }
 
-        // A change may wait among the messages that are lost now.
+        // A `Msg::Changed` may be among the queued messages that are lost now, so reset the flag and wake the watchers.
         self.mailbox.actor.store(None);
         self.mailbox.is_notified.store(false, SeqCst);
         self.mailbox.watchers.wake_all();

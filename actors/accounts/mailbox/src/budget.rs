@@ -1,5 +1,5 @@
-//! One memory budget, `imap.view_cache`, for the views of all mailboxes and the indexes of JMAP. What was not used for longest
-//! is dropped first.
+//! One memory budget, `imap.view_cache`, for the views of all mailboxes and the indexes of JMAP. The least recently used entry is
+//! evicted first.
 
 use std::{
     any::Any,
@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use crate::open::OpenMailbox;
 
-/// What an entry counts for when it is empty.
+/// The bytes that an empty entry counts towards the budget.
 const ENTRY_OCTETS: usize = 1024;
 
 #[derive(Default)]
@@ -43,12 +43,12 @@ impl Budget {
         self.limit.store(octets, Relaxed);
     }
 
-    /// A time of use that is later than all before.
+    /// Returns a new logical time of use, which is later than all earlier ones.
     pub(crate) fn now(&self) -> u64 {
         self.uses.fetch_add(1, Relaxed) + 1
     }
 
-    /// What is kept under an id, or else a new value.
+    /// Returns the value that is cached under an id, or else inserts a new value.
     pub(crate) fn entry<T: Any + Send + Sync>(&self, id: Id, new: impl Fn() -> Arc<T>) -> Arc<T> {
         let mut table = self.table.lock();
         let entry = table.entries.entry(id).or_insert_with(|| Entry {
@@ -60,7 +60,7 @@ impl Budget {
         Arc::clone(&entry.value).downcast().unwrap_or_else(|_| new())
     }
 
-    /// Sets the size of an entry. Above the limit, others than this and `kept` are dropped.
+    /// Sets the size of an entry in bytes. If the budget is exceeded, entries other than this one and `kept` are evicted.
     pub(crate) fn resize(&self, id: Id, octets: usize, kept: Id) {
         let mut table = self.table.lock();
         table.resize([id, kept], ENTRY_OCTETS + octets, self.limit.load(Relaxed));
@@ -74,7 +74,8 @@ impl Budget {
 }
 
 impl Table {
-    /// Above the limit, a quarter of it is freed, so that the entries are seldom sorted.
+    /// Sets the size of an entry. If the limit is exceeded, a quarter of the limit is freed, so that the entries seldom have to be
+    /// sorted.
     fn resize(&mut self, [resized, kept]: [Id; 2], octets: usize, limit: usize) {
         if let Some(entry) = self.entries.get_mut(&resized) {
             self.octets = self.octets - std::mem::replace(&mut entry.octets, octets) + octets;
@@ -99,7 +100,7 @@ impl Table {
         };
         self.octets -= entry.octets;
 
-        // Not by a message: the bound must also hold while the actor is busy or suspended.
+        // Drop the view directly, not by a message to the actor: the memory limit must also hold while the actor is busy or suspended.
         if let Some(mailbox) = entry.mailbox() {
             mailbox.view.store(None);
         }
@@ -111,7 +112,8 @@ impl Entry {
         self.value.downcast_ref()
     }
 
-    /// The readers of a mailbox note their use there, and do not lock the table.
+    /// When the entry was last used. The readers of a mailbox record their use in the mailbox itself, so that they need not lock the
+    /// table.
     fn last_use(&self) -> u64 {
         let last_read = self.mailbox().map_or(0, |mailbox| mailbox.last_use.load(Relaxed));
         self.last_use.max(last_read)

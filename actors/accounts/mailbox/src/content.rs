@@ -1,4 +1,4 @@
-//! Reads stored messages: their summaries, the search index, and their octets from any offset.
+//! Reads stored messages: their summaries, the search index, and their bytes from any offset.
 
 use std::{
     fmt::Display,
@@ -33,11 +33,11 @@ pub fn unavailable(why: impl Display) -> ImapError {
 
 /// The messages of a tenant. The caller checks who owns a mailbox.
 pub struct TenantMessages<'m> {
-    /// The store.
+    /// The store from which the messages are read.
     pub store: &'m Store,
     /// The search index.
     pub index: &'m SearchIndex,
-    /// The tenant.
+    /// The tenant whose messages are read.
     pub tenant: TenantId,
 }
 
@@ -110,7 +110,7 @@ impl MessageSource for TenantMessages<'_> {
 
 #[derive(Debug)]
 struct StoredMessage {
-    /// The header fields that its delivery has added.
+    /// The header fields that the delivery has put before the message.
     prefix: Bytes,
     /// The first chunk. All others but the last have the same size.
     first: Bytes,
@@ -146,7 +146,7 @@ impl StoredMessage {
     }
 }
 
-/// A message that was looked up together with others. Its first read opens it, so that only this one waits for the bucket.
+/// A message that was looked up together with others. Its first read opens it, so that only this message waits for object storage.
 #[derive(Debug)]
 struct LocatedMessage {
     beginning: Beginning,

@@ -31,28 +31,30 @@ pub use self::{
 };
 use crate::views::ViewCache;
 
-/// An index of so many messages is saved in a file, and again after so many changes.
+/// An index with at least this many messages is saved in a file, and is saved again after this many changes.
 const MIN_SAVED_ROWS: usize = 20_000;
 const MAX_UNSAVED_ROWS: usize = 5_000;
 
-/// Who lists so many messages gets a search index before the first search: a webmail has no copy of its own to search.
+/// An account that lists at least this many messages gets a search index before its first search, because a webmail has no local copy
+/// to search.
 const MIN_ROWS_FOR_SEARCH_INDEX: usize = 1_000;
 
-/// Locked during an update, so that many requests cause only one.
+/// The cached email index of an account. The lock is held during an update, so that concurrent requests cause only one update.
 #[derive(Default)]
 struct CachedIndex(Mutex<Option<Arc<EmailIndex>>>);
 
 /// The mailboxes and emails of an account at one moment.
 pub struct Emails {
-    /// The mailboxes.
+    /// The account's mailboxes that the user has rights to.
     pub mailboxes: UserMailboxes,
-    /// The messages of those that the user may read.
+    /// The index of the messages in the mailboxes that the user may read.
     pub index: Arc<EmailIndex>,
-    /// The store at that moment.
+    /// The snapshot of the store from which the mailboxes and the index were read.
     pub snapshot: View,
 }
 
-/// Not if that would download all mail from a bucket, or write in clear the words of mail of which only the bodies are encrypted.
+/// Whether a search index may be built before anybody searches. It may not if that would download all mail from a bucket, or would
+/// write the words of mail in plaintext although the bodies are encrypted.
 fn may_index_unasked(store: &Store, view: &View) -> bool {
     let would_reveal_nothing =
         matches!(view.is_encrypted(), Ok(false)) || matches!(view.is_sealed(), Ok(true));
@@ -106,7 +108,7 @@ impl Emails {
         let snapshot = store.snapshot();
         let mailboxes = UserMailboxes::read_with_access(&snapshot, tenant, owner, user, access)?;
         let rows_before = cached.as_ref().map_or(0, |index| index.rows.len());
-        // Taken out, so that an error or a panic leaves nothing half changed.
+        // The old index is taken out of the cache, so that an error or a panic cannot leave a half-updated index there.
         let old = cached
             .take()
             .or_else(|| EmailIndex::from_file(&files?.saved_emails(tenant, owner)?, &snapshot, &mailboxes));
@@ -196,20 +198,21 @@ impl Emails {
     }
 }
 
-/// An email.
+/// An email in the sense of JMAP: all copies of one message in the mailboxes that the user may read.
 #[derive(Clone, Debug)]
 pub struct IndexedEmail {
-    /// Its id.
+    /// The id that all copies of the email share.
     pub id: MessageId,
-    /// Its thread.
+    /// The thread that the email belongs to.
     pub thread: ThreadId,
-    /// Its octets.
+    /// The size of the message in bytes.
     pub size: u32,
-    /// When it was received.
+    /// When the email was received.
     pub received: Timestamp,
-    /// Its keywords.
+    /// The flags and keywords of all copies together.
     pub flags: Flags,
-    /// The copy that is read. Those of two deliveries to one account differ in the header fields that these have added.
+    /// The copy whose content is read. Copies from two deliveries to one account differ in the header fields that each delivery has
+    /// added.
     pub first: EmailCopy,
     /// All copies. A mailbox may have several.
     pub copies: Vec<EmailCopy>,
@@ -218,16 +221,16 @@ pub struct IndexedEmail {
 /// A message in a mailbox.
 #[derive(Clone, Debug)]
 pub struct EmailCopy {
-    /// The mailbox.
+    /// The mailbox that holds this copy.
     pub mailbox: MailboxKey,
-    /// What is listed of it.
+    /// The copy's row in the mailbox's list of messages, with its UID, size and date.
     pub row: MessageRow,
-    /// Its own flags.
+    /// The flags of this copy alone.
     pub flags: Flags,
 }
 
 impl IndexedEmail {
-    /// The mailboxes that have it.
+    /// The mailboxes that hold a copy of the email.
     #[must_use]
     pub fn mailboxes(&self) -> Vec<MailboxId> {
         let mut mailboxes: Vec<_> = self.copies.iter().map(|copy| copy.mailbox.mailbox).collect();
@@ -236,7 +239,7 @@ impl IndexedEmail {
         mailboxes
     }
 
-    /// Its content, to be read from [`TenantMessages`](crate::content::TenantMessages).
+    /// The email's content, to be read from [`TenantMessages`](crate::content::TenantMessages).
     #[must_use]
     pub fn open(&self) -> OpenMessage {
         OpenMessage::new(mailbox_ref(self.first.mailbox), &self.first.row, None)

@@ -18,7 +18,7 @@ use crate::{Lease, Msg, budget::Budget, views::StampedView, watchers::Watchers};
 
 type Index = RwLock<HashMap<MailboxKey, Weak<OpenMailbox>>>;
 
-/// The mailboxes of this node that have an actor, a view, a watcher or a lock. Copies share them.
+/// The mailboxes of this node that have an actor, a view, a watcher or a lock. Clones of this handle share the same table.
 #[derive(Clone, Default)]
 pub struct OpenMailboxes {
     index: Arc<Index>,
@@ -27,17 +27,17 @@ pub struct OpenMailboxes {
 
 pub(crate) struct OpenMailbox {
     pub(crate) key: MailboxKey,
-    /// Only the actor publishes a view. The budget may take it away.
+    /// The published view. Only the actor publishes one, but the memory budget may evict it.
     pub(crate) view: ArcSwapOption<StampedView>,
-    /// Those who wait for a change, under the id of the mailbox.
+    /// The sessions that wait for a change, under the id of the mailbox.
     pub(crate) watchers: Watchers,
     /// The last lease that the actor has granted.
     pub(crate) lease: Mutex<Weak<Lease>>,
-    /// Set while the actor has its state.
+    /// The address of the mailbox's actor, while the actor is running.
     pub(crate) actor: ArcSwapOption<Address<Msg>>,
     /// Whether a [`Msg::Changed`] waits for the actor. One is enough for any number of changes.
     pub(crate) is_notified: AtomicBool,
-    /// When it was last read, by the clock of the budget.
+    /// When the mailbox was last read, by the logical clock of the memory budget.
     pub(crate) last_use: AtomicU64,
     /// The mark for `\Recent`, which reaches the store a little later.
     pub(crate) recent: AtomicU32,
@@ -57,7 +57,7 @@ impl OpenMailboxes {
         let Some(mailbox) = self.get(key) else {
             return;
         };
-        // Not left to the actor, which may die before it gets the message.
+        // The lease is revoked here, not by the actor, which may die before it gets the message.
         mailbox.revoke_lease();
         self.budget.remove(key.mailbox.id());
         mailbox.changed();
@@ -125,8 +125,8 @@ impl OpenMailbox {
             return;
         }
 
-        // An actor that takes the message wakes the watchers, at the latest when it dies. Without one they are woken from here,
-        // and their next read starts it.
+        // An actor that takes the message wakes the watchers, at the latest when it dies. If no actor runs, the watchers are woken from
+        // here, and their next read starts one.
         if !self.cast(Msg::Changed) {
             self.is_notified.store(false, SeqCst);
             self.watchers.wake_all();

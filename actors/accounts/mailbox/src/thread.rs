@@ -1,4 +1,5 @@
-//! Finds the thread of a reply to a message whose Message-ID the store has not recorded, because an earlier version has stored it.
+//! Finds the thread of a reply to a message whose Message-ID the store has not recorded, because an earlier version has stored that
+//! message.
 
 use std::cmp::Reverse;
 
@@ -28,8 +29,8 @@ pub async fn join(node: &Node, key: MailboxKey, message: &mut NewMessage) {
     }
 }
 
-/// The thread of the recent message whose Message-ID has this hash, and is not recorded. If there is none, or the store cannot be read, it is the hash
-/// itself: threading never fails a delivery.
+/// Finds the thread of the recent message whose Message-ID has this hash, unless the store has recorded that Message-ID. If there is no
+/// such message, or the store cannot be read, the thread is the hash itself: threading never fails a delivery.
 pub async fn of_ancestor(node: &Node, tenant: TenantId, account: AccountId, hash: ThreadId) -> ThreadId {
     let found = node.try_read(move |store| find(&store.snapshot(), tenant, account, hash));
     found.await.ok().flatten().unwrap_or(hash)

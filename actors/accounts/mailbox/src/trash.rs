@@ -2,7 +2,8 @@
 
 use message::mailbox::SEPARATOR;
 
-/// In lower case. Clients that know no special uses make their own mailbox for deleted mail.
+/// The names that clients give to their trash folder, in lower case. Clients without support for SPECIAL-USE make their own mailbox for
+/// deleted mail.
 const TRASH_NAMES: [&str; 16] = [
     "trash",
     "deleted",

@@ -35,7 +35,7 @@ impl Upload {
         Self::with_id(node, tenant, node.ids.id())
     }
 
-    /// The same with an id that was never used.
+    /// Like [`Self::new`], with a given blob id that has never been used.
     #[must_use]
     pub fn with_id(node: &Node, tenant: TenantId, id: BlobId) -> Self {
         Self {
@@ -68,15 +68,15 @@ impl Upload {
     /// Reserves disk space for a message of known size.
     ///
     /// # Errors
-    /// [`BlobError::Full`]
+    /// Fails with [`BlobError::Full`] if the disk has no room for the message.
     pub fn expect(&mut self, octets: u64) -> Result<(), BlobError> {
         self.writer.expect(octets)
     }
 
-    /// Adds octets, which are stored as they are unless [`Self::with_access`] says otherwise.
+    /// Adds bytes, which are stored as they are unless [`Self::with_access`] says otherwise.
     ///
     /// # Errors
-    /// [`BlobError`]: drop the upload.
+    /// Fails with a [`BlobError`] if the bytes cannot be stored. The caller must then drop the upload.
     pub async fn push(&mut self, octets: &[u8]) -> Result<(), BlobError> {
         let mut octets = Cow::Borrowed(octets);
         if let Some(renamer) = &mut self.renamer
@@ -103,7 +103,7 @@ impl Upload {
             } else {
                 Parsed::Whole
             },
-            // A larger one is made on request.
+            // A summary above the size limit is not stored, but computed when a client asks for it.
             summary: (scanned.summary.len() <= MAX_SUMMARY_OCTETS).then(|| scanned.summary.into()),
         }
     }

@@ -45,10 +45,10 @@ const FEW_CHANGES: u64 = 256;
 /// How long a reader waits for the actor, which may be suspended.
 const ASK_LIMIT: Duration = Duration::from_secs(3);
 
-/// An actor with this many waiting messages is offered no view, because these are outside of the budget.
+/// An actor with this many queued messages is offered no view, because queued views do not count towards the memory budget.
 const MAX_OFFERS: u64 = 4;
 
-/// The way to the views of mailboxes. JMAP keeps its indexes within the same budget.
+/// The handle through which sessions get the views of mailboxes. JMAP keeps its indexes within the same budget.
 ///
 /// The default has no actors, for use without a supervision tree: it reads each view from the store.
 #[derive(Default)]
@@ -76,7 +76,7 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// The mailbox that it watches.
+    /// The mailbox that the subscription watches.
     #[must_use]
     pub const fn key(&self) -> MailboxKey {
         self.key
@@ -98,14 +98,14 @@ impl ViewCache {
         self.view_with(store, key, &mut OwnView::default())
     }
 
-    /// The same for a reader that needs it several times in one command.
+    /// Like [`Self::view`], for a reader that needs the view several times in one command.
     pub fn view_with(
         &self,
         store: &Store,
         key: MailboxKey,
         own: &mut OwnView,
     ) -> Result<Option<Arc<MailboxView>>, ReadError> {
-        // Before the snapshot, so that no known view is newer than that.
+        // Load the published view before taking the snapshot, so that no known view is newer than the snapshot.
         let open = self.open.get(key);
         let published = open.as_ref().and_then(|open| open.view.load_full());
         let earlier = own.0.as_ref().filter(|(of, _)| *of == key);
@@ -127,7 +127,7 @@ impl ViewCache {
             Some(known) if known.is_near(&state) => {
                 read_and_offer(&snapshot, key, Some(&known), state, open)?
             }
-            // Accounts share partitions, so a key with another account finds the mailbox too. It must not get a second actor.
+            // Accounts share partitions, so a key with another account finds the mailbox too. The mailbox must not get a second actor.
             _ if state.owner != key.account => StampedView::read(&snapshot, key, None, state)?,
             known => match self.ask_actor(key) {
                 Some(answer) => answer,
@@ -177,7 +177,7 @@ impl ViewCache {
         self.resize_beside(id, octets, id);
     }
 
-    /// The same, but `kept` is not dropped either: the same request uses it, and it may be larger than the budget.
+    /// Like [`Self::resize`], but `kept` is not dropped either: the same request uses it, and it may be larger than the budget.
     pub fn resize_beside(&self, id: Id, octets: usize, kept: Id) {
         self.open.budget.resize(id, octets, kept);
     }
@@ -257,7 +257,7 @@ impl StampedView {
         Ok(Arc::new(Self { state, view }))
     }
 
-    /// Whether it lacks only a few changes.
+    /// Whether this view is only a few changes behind the mailbox's current state.
     fn is_near(&self, now: &MailboxState) -> bool {
         let old = &self.state;
         let modseqs = now.highest_modseq.get().saturating_sub(old.highest_modseq.get());

@@ -1,5 +1,5 @@
-//! Wakes sessions that wait for changes. A wake-up carries no data: the session reads what has changed, so it does no harm
-//! when several become one.
+//! Wakes sessions that wait for changes. A wake-up carries no data: the session reads what has changed, so it does no harm when several
+//! wake-ups are merged into one.
 //!
 //! Each open mailbox has watchers of its own, which its actor wakes: IMAP IDLE, and requests that wait for a message. The server
 //! has one more set, which the change feed wakes, for those who wait for a whole account or for collections: JMAP push, IMAP NOTIFY
@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, sync::Arc, task::Waker};
 use message::Id;
 use parking_lot::{Mutex, MutexGuard};
 
-/// The sessions that wait, by the id of a mailbox or an account. Copies share them.
+/// The sessions that wait, by the id of a mailbox or an account. Clones of this handle share the same table.
 #[derive(Clone, Default)]
 pub struct Watchers(Arc<Mutex<WatcherTable>>);
 
@@ -29,7 +29,7 @@ impl Watchers {
             .for_each(|(_, waker)| waker.wake_by_ref());
     }
 
-    /// Wakes all of them, when changes may have been missed.
+    /// Wakes all waiting sessions, when changes may have been missed.
     pub fn wake_all(&self) {
         self.table().wakers.values().for_each(Waker::wake_by_ref);
     }

@@ -12,9 +12,9 @@ use super::{
 };
 
 impl Emails {
-    /// The commands for one [`Batch`](store::command::Batch) after which an email has these flags and is in these mailboxes; none
-    /// if that is so already. The batch is rejected as stale if a copy was moved or deleted in the meantime. Flags that others have
-    /// changed in the meantime stay.
+    /// The commands for one [`Batch`](store::command::Batch) after which an email has these flags and is in these mailboxes; none if
+    /// the email is in that state already. The batch is rejected as stale if a copy was moved or deleted in the meantime. Flags that
+    /// others have changed in the meantime stay.
     pub fn change(
         &self,
         email: &IndexedEmail,
@@ -50,7 +50,7 @@ impl Emails {
                 &mut commands,
             )?;
         }
-        // Moves come last, since they remove what the others copy. Unlike a copy, a move never counts for the quota.
+        // Moves come last, since they remove the message that the copy commands read. Unlike a copy, a move never counts for the quota.
         let moved = removed.split_off(removed.len().saturating_sub(added.len()));
         let copied = std::iter::repeat_n((&email.first, false), added.len() - moved.len());
         for ((copy, remove), id) in copied.chain(moved.into_iter().map(|it| (it, true))).zip(added) {
@@ -73,7 +73,7 @@ impl Emails {
         Ok(commands)
     }
 
-    /// Adds the commands that give these flags to a message that has those of `copy`.
+    /// Adds the commands that give these flags to a message that has the flags of `copy`.
     fn set_flags(
         &self,
         copy: &EmailCopy,

@@ -27,15 +27,15 @@ const NEVER: Moment = (u64::MAX, u32::MAX);
 pub struct EmailHistory<'e> {
     emails: &'e Emails,
     since: Moment,
-    /// In their order.
+    /// The events of all copies, in the order in which they happened.
     events: Vec<CopyEvent>,
-    /// By thread and id.
+    /// The expunged copies with the moment of their removal, sorted by thread and id.
     expunged: Vec<(CopyLife, Moment)>,
     /// When copies had `\Deleted`, by mailbox and UID, apart from the time since their last change.
     hidden: HashMap<(u16, u32), Vec<Range<Moment>>>,
     /// For each mailbox, when the oldest message that it still has was appended.
     oldest: Vec<Moment>,
-    /// The merges at the first state.
+    /// The thread merges as they were at the state from which the history starts.
     merged: Arc<MergedThreads>,
     /// All copies, also expunged ones, in the threads that merges have changed since.
     regrouped: Vec<CopyLife>,
@@ -59,15 +59,15 @@ struct CopyEvent {
 
 /// The emails or threads that have changed between two states.
 pub struct ObjectChanges<T> {
-    /// The second state.
+    /// The state up to which these changes go.
     pub state: EmailState,
-    /// Whether there are changes after it.
+    /// Whether there are further changes after `state`.
     pub has_more: bool,
-    /// Those that exist only in the second state.
+    /// The objects that exist only in the new state.
     pub created: Vec<T>,
-    /// Those that exist in both.
+    /// The changed objects that exist in both states.
     pub updated: Vec<T>,
-    /// Those that exist only in the first state.
+    /// The objects that exist only in the old state.
     pub destroyed: Vec<T>,
 }
 
@@ -102,7 +102,7 @@ impl Emails {
         if state == self.mailboxes.state() {
             return Ok(Some(history));
         }
-        // A restore raises the floor of all mailboxes.
+        // Changes from before a mailbox's `vanished_floor` are unknown. A restore raises that floor in all mailboxes.
         let mut floors = self.mailboxes.readable().map(|it| it.state.vanished_floor.get());
         if floors.any(|floor| state.at < (floor, u32::MAX))
             || self.is_ahead(state)?
@@ -130,7 +130,7 @@ impl Emails {
 }
 
 impl EmailHistory<'_> {
-    /// False if there are too many, or if one has no ids.
+    /// Reads the records of expunged and hidden messages. Returns false if there are too many, or if a record has no ids.
     fn read_records(&mut self) -> Result<bool, Problem> {
         let (emails, before) = (self.emails, ModSeq::new(self.since.0.saturating_sub(1)));
         for (number, mailbox) in (0..).zip(&emails.index.mailboxes) {
@@ -169,7 +169,7 @@ impl EmailHistory<'_> {
             self.expunged.push((copy, at(modseq)));
             self.add_event(copy.appended, copy, true);
         }
-        // A copy with `\Deleted` has disappeared before.
+        // A copy with `\Deleted` has already disappeared from JMAP, so expunging it is not a further event.
         if !is_expunged || message.deleted.is_none() {
             self.add_event(at(modseq), copy, true);
         }
@@ -254,7 +254,7 @@ impl EmailHistory<'_> {
         })
     }
 
-    /// `object` says what an event changes, and which email that is.
+    /// Collects at most `limit` changed objects. `object` maps an event to the object that it changes, and to the email concerned.
     fn changes<T: Copy + Eq + Hash>(
         &self,
         limit: usize,

@@ -7,7 +7,7 @@ use message::{
     mailbox::{Flags, Keyword, MAX_KEYWORDS, SystemFlags},
 };
 
-/// RFC 8621 §4.1.1
+/// The JMAP keywords that stand for IMAP's system flags. RFC 8621 §4.1.1
 const SYSTEM_KEYWORDS: [(&str, SystemFlags); 4] = [
     ("$answered", SystemFlags::ANSWERED),
     ("$draft", SystemFlags::DRAFT),
@@ -17,10 +17,10 @@ const SYSTEM_KEYWORDS: [(&str, SystemFlags); 4] = [
 
 /// An id that is the same in JMAP and in IMAP. RFC 8474
 pub trait ObjectId: Display + Sized {
-    /// Its first letter.
+    /// The letter with which the ids of this kind of object begin.
     const PREFIX: char;
 
-    /// Its text.
+    /// The id as clients see it, with its prefix.
     fn object_id(&self) -> String {
         format!("{}{self}", Self::PREFIX)
     }
@@ -34,7 +34,7 @@ fn parse<T: FromStr + Display>(text: &str, prefix: char) -> Option<T> {
     text.parse().ok().filter(|id: &T| id.to_string() == text)
 }
 
-/// The thread of a JMAP email never changes, so a merge gives it a new id, which ends with its new thread. RFC 8621 §3
+/// The thread of a JMAP email never changes, so a merge gives the email a new id, which ends with its new thread. RFC 8621 §3
 pub(super) fn email_id(id: MessageId, stored_thread: ThreadId, thread: ThreadId) -> String {
     if thread == stored_thread {
         id.object_id()

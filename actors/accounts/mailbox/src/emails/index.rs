@@ -1,5 +1,5 @@
-//! The messages of some mailboxes of one account in memory, about 100 octets for each: by id, by thread, and for each mailbox its
-//! emails and threads by date. Like a view of IMAP, an index is compared with the store whenever it is used.
+//! The messages of some mailboxes of one account in memory, about 100 bytes for each: by id, by thread, and for each mailbox its emails
+//! and threads by date. Like a view of IMAP, an index is compared with the store whenever it is used.
 //!
 //! All that is listed or counted of a message depends on its thread alone. So an update takes the changed threads out of the
 //! lists, changes the rows, and lists these threads again.
@@ -34,7 +34,7 @@ use super::{
 };
 use crate::views::message_row;
 
-/// If more than one row in so many changes, all threads are listed again.
+/// If more than one in this many rows changes, the lists of all threads are rebuilt instead of updated.
 const RELIST_SHARE: usize = 16;
 
 /// The messages of some mailboxes at one moment.
@@ -43,12 +43,12 @@ pub struct EmailIndex {
     pub(super) mailboxes: Vec<IndexedMailbox>,
     trash: Option<MailboxId>,
     pub(super) rows: IndexRows,
-    /// All rows, also those with `\Deleted`.
+    /// The numbers of all rows, sorted by id, including the rows with `\Deleted`.
     pub(super) by_id: Vec<u32>,
     by_thread: Vec<u32>,
     lists: DatedLists,
     pub(super) merged: Arc<MergedThreads>,
-    /// Rows that were added, changed or removed since it was saved.
+    /// The number of rows that were added, changed or removed since the index was saved.
     pub(super) unsaved: usize,
 }
 
@@ -305,14 +305,14 @@ impl EmailIndex {
         &self.mailboxes[usize::from(copy.mailbox)]
     }
 
-    /// About how much memory it takes.
+    /// The approximate memory that the index takes, in bytes.
     pub(super) fn octets(&self) -> usize {
         self.rows.len() * (size_of::<IndexRow>() + 5 * size_of::<u32>())
             + self.mailboxes.len() * (size_of::<IndexedMailbox>() + size_of::<MailboxLists>())
     }
 }
 
-/// Reading. An email is given as one of its copies.
+/// The read methods of the index. An email is represented by one of its copies.
 impl EmailIndex {
     /// The email with this id.
     #[must_use]
@@ -404,19 +404,19 @@ pub struct EmailList<'i> {
 }
 
 impl<'i> EmailList<'i> {
-    /// How many there are.
+    /// The number of emails in the list.
     #[must_use]
     pub const fn len(self) -> usize {
         self.numbers.len()
     }
 
-    /// Whether there are none.
+    /// Whether the list has no emails.
     #[must_use]
     pub const fn is_empty(self) -> bool {
         self.numbers.is_empty()
     }
 
-    /// All of them.
+    /// All emails of the list, the newest first.
     pub fn rows(self) -> impl DoubleEndedIterator<Item = &'i IndexRow> {
         self.numbers.iter().rev().map(|it| self.index.rows.get(*it))
     }

@@ -8,7 +8,7 @@ use super::order::{IndexRows, SortedBy};
 /// Rows by date, the oldest first.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct DatedLists {
-    /// One for each email.
+    /// One row number for each email.
     pub(super) emails: Vec<u32>,
     pub(super) mailboxes: Vec<MailboxLists>,
 }
@@ -32,7 +32,8 @@ impl DatedLists {
         let row = |it: &u32| rows.get(*it);
         let mut members = Vec::new();
         for thread in numbers.chunk_by(|one, other| row(one).thread == row(other).thread) {
-            // Unread emails in Trash make a thread unread only there, and the others only elsewhere. RFC 8621 §2
+            // Unread emails in Trash make a thread unread only there, and unread emails outside Trash only in the other mailboxes. RFC
+            // 8621 §2
             let (mut unread_in_trash, mut unread_elsewhere) = (false, false);
             for email in thread.chunk_by(|one, other| row(one).id == row(other).id) {
                 let copies = email.iter().filter(|it| row(it).is_visible());

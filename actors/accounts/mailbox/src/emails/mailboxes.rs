@@ -37,11 +37,11 @@ pub enum ChangeRefusal {
 /// A mailbox with the rights of a user.
 #[derive(Clone, Debug)]
 pub struct UserMailbox {
-    /// Where it is stored.
+    /// The key of the mailbox in the store.
     pub key: MailboxKey,
-    /// Its name and special use.
+    /// The mailbox's name and special use.
     pub mailbox: Mailbox,
-    /// Its counters.
+    /// The mailbox's counters, such as its next UID and highest MODSEQ.
     pub state: MailboxState,
     /// The user's rights.
     pub rights: Rights,
@@ -56,11 +56,12 @@ impl UserMailbox {
 /// The mailboxes of an account that a user has rights to.
 #[derive(Clone, Debug)]
 pub struct UserMailboxes {
-    /// By id, so the oldest is the first.
+    /// The mailboxes, sorted by id, so the oldest is the first.
     pub all: Vec<UserMailbox>,
-    /// The name of their index in the cache. It has only what its users may read; those with the same mailboxes share one.
+    /// The cache key of the email index for these mailboxes. An index has only what its users may read, so users with the same
+    /// mailboxes share one.
     pub index_name: Id,
-    /// The user with their marks, if each reader has their own `\Seen`.
+    /// The user and the user's own `\Seen` marks, if each reader has separate marks.
     pub(super) own_seen: Option<(AccountId, Arc<OwnSeen>)>,
 }
 
@@ -128,7 +129,7 @@ impl UserMailboxes {
         self.all.get(position.ok()?)
     }
 
-    /// Those whose messages the user may read.
+    /// The mailboxes whose messages the user may read.
     pub fn readable(&self) -> impl Iterator<Item = &UserMailbox> {
         self.all.iter().filter(|it| it.is_readable())
     }
@@ -140,7 +141,7 @@ impl UserMailboxes {
         all.find(|it| it.mailbox.special_use == Some(role) && !it.mailbox.name.is_inbox())
     }
 
-    /// The state of their emails and threads.
+    /// The JMAP state of the emails and threads in these mailboxes.
     #[must_use]
     pub fn state(&self) -> EmailState {
         let modseq = self.readable().map(|it| it.state.highest_modseq.get()).max();
@@ -148,7 +149,8 @@ impl UserMailboxes {
         EmailState::new((modseq.unwrap_or(0), u32::MAX), filled)
     }
 
-    /// The merges up to a state. One that has happened in a mailbox which the user may not read counts from their next state on.
+    /// The thread merges up to a state. A merge that has happened in a mailbox which the user may not read counts from the user's next
+    /// state on.
     pub(super) fn merged_threads(
         &self,
         snapshot: &View,

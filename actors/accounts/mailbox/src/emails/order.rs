@@ -5,30 +5,30 @@ use std::sync::Arc;
 use imap::view::MessageRow;
 use message::{MessageId, ThreadId};
 
-/// Rows in a chunk.
+/// The number of rows in one chunk.
 const CHUNK: usize = 512;
 
 /// A message in a mailbox.
 #[derive(Clone, Debug)]
 pub struct IndexRow {
-    /// The email that it is a copy of.
+    /// The email that this row is a copy of.
     pub id: MessageId,
-    /// Its thread.
+    /// The thread that the email belongs to now, after any merges.
     pub thread: ThreadId,
-    /// The thread in its record, which may have been merged into `thread`.
+    /// The thread in the message's stored record, which may have been merged into `thread`.
     pub(super) stored_thread: ThreadId,
-    /// What IMAP lists of it.
+    /// The copy's row in the IMAP view of its mailbox.
     pub row: MessageRow,
-    /// The MODSEQ at which it was appended.
+    /// The MODSEQ at which the copy was appended.
     pub(super) appended: u64,
-    /// The position of its mailbox in the index.
+    /// The position of the copy's mailbox in the index.
     pub(super) mailbox: u16,
     /// Whether the email has other copies. Most have none, which saves looking for them.
     pub(super) has_others: bool,
 }
 
 impl IndexRow {
-    /// The id of its email in JMAP. It changes when its thread is merged into another.
+    /// The JMAP id of the row's email. The id changes when the email's thread is merged into another.
     #[must_use]
     pub fn jmap_id(&self) -> String {
         super::ids::email_id(self.id, self.stored_thread, self.thread)
@@ -39,7 +39,7 @@ impl IndexRow {
     }
 }
 
-/// Rows by their numbers. Copies share the chunks that have not changed.
+/// Rows by their numbers. Clones of this collection share the chunks that have not changed.
 #[derive(Clone, Default)]
 pub(super) struct IndexRows {
     chunks: Vec<Arc<Vec<IndexRow>>>,
@@ -69,7 +69,7 @@ impl IndexRows {
         })
     }
 
-    /// How many there are, with the removed ones.
+    /// The number of rows, including removed ones.
     pub(super) fn len(&self) -> usize {
         let last = self.chunks.last();
         last.map_or(0, |last| (self.chunks.len() - 1) * CHUNK + last.len())
@@ -98,7 +98,7 @@ pub(super) enum SortedBy {
 }
 
 impl SortedBy {
-    /// No two rows have the same.
+    /// The sort key of a row. No two rows have the same key.
     fn key(self, rows: &IndexRows, number: u32) -> (u64, u64, u64, u32) {
         let row = rows.get(number);
         let first = match self {

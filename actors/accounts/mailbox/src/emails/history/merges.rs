@@ -75,7 +75,8 @@ impl EmailHistory<'_> {
         Ok(Some(page.with_ids(&before, &after)))
     }
 
-    /// At most `limit` ids of threads that have changed. After a merge they cannot be divided, so it is `None` if there are more.
+    /// At most `limit` ids of threads that have changed. After a merge the changes cannot be split into pages, so it is `None` if there
+    /// are more.
     #[must_use]
     pub fn thread_ids(&self, limit: usize) -> Option<ObjectChanges<String>> {
         let page = self.threads(limit);
@@ -104,7 +105,7 @@ impl EmailHistory<'_> {
         (is_whole || self.regrouped.is_empty()).then(|| page.with_ids(&before, &after))
     }
 
-    /// The ids that emails had at the first state.
+    /// The ids that emails had at the state from which the history starts.
     #[must_use]
     pub fn earlier_ids(&self, emails: impl Iterator<Item = MessageId>) -> Vec<String> {
         let changed = BTreeMap::from_iter(self.copies().map(|copy| (copy.id, copy)));
@@ -125,7 +126,7 @@ impl EmailHistory<'_> {
 }
 
 impl<T> ObjectChanges<T> {
-    /// The same page, from the ids that its objects have in each state.
+    /// Rebuilds this page of changes from the JMAP ids that its objects have in the old state and in the new one.
     fn with_ids(&self, before: &BTreeSet<String>, after: &BTreeSet<String>) -> ObjectChanges<String> {
         ObjectChanges {
             state: self.state,

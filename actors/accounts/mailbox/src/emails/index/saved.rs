@@ -13,10 +13,11 @@ use store::{read::mailbox, record::mailbox::MailboxState, view::View};
 use super::{DatedLists, EmailIndex, IndexRow, IndexedMailbox, RowChanges, UserMailboxes};
 use crate::emails::EmailState;
 
-/// Where the checksum starts, so that files of other versions count as damaged. Raise it with any change of the format.
+/// The format version, which is the initial value of the checksum, so that files of other versions count as damaged. Raise it with any
+/// change of the format.
 const VERSION: u32 = 1;
 
-/// The rows follow it, and then the checksum.
+/// The header of an index file. The rows follow it, and then the checksum.
 #[derive(Serialize, Deserialize)]
 struct Head {
     state: String,
@@ -72,7 +73,7 @@ impl EmailIndex {
         Ok(file)
     }
 
-    /// The current index of an owner from a file; `None` if that is damaged, or not of this store's past.
+    /// The current index of an owner from a file; `None` if the file is damaged, or does not describe an earlier state of this store.
     pub(in crate::emails) fn from_file(
         file: &[u8],
         snapshot: &View,
