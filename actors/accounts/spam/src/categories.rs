@@ -1,4 +1,5 @@
-//! Reads what the rule of the inbox's categories needs to know of an account: its choices in the app, and its relation to a sender.
+//! Reads the data of an account that decides the inbox category of a message: the user's choices in the app, and the user's relation to
+//! the sender.
 
 use std::collections::HashMap;
 
@@ -49,7 +50,7 @@ impl Categories {
         })
     }
 
-    /// Whether new mail is sorted.
+    /// Whether new mail is sorted into categories.
     #[must_use]
     pub const fn is_on(&self) -> bool {
         self.is_on
@@ -68,7 +69,8 @@ impl Categories {
             return Ok(Category::of(header, Relation::Corrected(*category)));
         }
 
-        // Most mail is from people even if the sender is a stranger, and needs no more reads.
+        // Most mail falls into the category People even if its sender is a stranger, and then the relation to the sender need not be
+        // read.
         let of_stranger = Category::of(header, Relation::Stranger);
         if of_stranger == Category::People {
             return Ok(of_stranger);
@@ -84,7 +86,8 @@ impl Categories {
         Ok(of_stranger)
     }
 
-    /// The address need not be proven: a forger gains only the category that any stranger's letter gets.
+    /// Whether the account knows a sender. The address need not be authenticated: a forger gains only the category that any stranger's
+    /// personal mail gets.
     fn knows(
         &self,
         view: &View,

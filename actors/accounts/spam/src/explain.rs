@@ -1,4 +1,4 @@
-//! Tells why a message is junk or not. The answer has words of the message, so it is only for those who may read that.
+//! Tells why a message is junk or not. The answer has words of the message, so it is only for those who may read the message.
 
 use message::{
     EmailAddress, MailboxId, MessageId,
@@ -33,7 +33,7 @@ use crate::{
     verdict::{in_words, is_author_proven},
 };
 
-/// The id under which a message was accepted, or that in a mailbox.
+/// Either id of a message: the id under which it was accepted into the queue, or its id in a mailbox.
 #[derive(Clone, Copy)]
 enum AnyMessageId {
     Accepted(MessageId),
@@ -58,17 +58,17 @@ impl Word for AnyMessageId {
 /// Why a message is junk or not.
 #[derive(Serialize, JsonSchema)]
 pub struct FilterExplanation {
-    /// Where it is.
+    /// The mailbox that holds the message.
     mailbox: String,
     /// What the filter says with all that it knows now.
     verdict: String,
-    /// That it is spam; null without a model.
+    /// The probability that the message is spam; null without a model.
     probability: Option<f64>,
     /// The strongest signs of spam.
     for_junk: Vec<String>,
     /// The strongest signs of good mail.
     against_junk: Vec<String>,
-    /// Of the built-in signals, where 5 mean Junk; null if it was not examined.
+    /// The total points of the built-in signals, where 5 mean Junk; null if the message was not examined.
     points: Option<f64>,
     /// The built-in signals, each with its points and its name.
     signals: Vec<String>,

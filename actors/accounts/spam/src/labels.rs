@@ -33,29 +33,30 @@ use crate::{
     verdict::{is_author_proven, score_at_delivery, was_overruled},
 };
 
-/// Messages of one action that are examined for implicit labels.
+/// The most messages of one action that are examined for implicit labels, such as "was read, so it is not spam".
 const MAX_EXAMINED: usize = 100;
-/// While a class has fewer events, no score is taken as certain.
+/// While a class (spam or good mail) has fewer training events than this, no score is taken as certain.
 const FEW_EVENTS: u32 = 20;
-/// Without a usable score, implicit labels end at so many events of a class: an account without spam must not learn for ever.
+/// Without a usable score, implicit labels stop once a class has this many training events: an account without spam must not learn for
+/// ever.
 const MAX_WITHOUT_SCORE: u32 = 200;
 
-/// Below so many good events, each newsletter that is read is learned.
+/// While a model has fewer training events for good mail than this, each newsletter that the user reads is learned.
 const MAX_FOR_ANY_NEWSLETTER: u32 = 1000;
 
 /// What has happened to messages in a mailbox.
 #[derive(Clone, Copy, Debug)]
 pub enum MailAction {
-    /// The owner has moved or copied them there from this mailbox.
+    /// The owner has moved or copied the messages here from the mailbox with this key.
     CopiedFrom(MailboxKey),
-    /// The owner has read or answered them.
+    /// The owner has read or answered the messages.
     Read,
-    /// They are about to be deleted for their age.
+    /// The messages are about to be deleted because of their age.
     Expiring,
 }
 
 impl MailAction {
-    /// What a change of flags says. Some clients mark a message as read when they delete it.
+    /// The action that a change of flags stands for, if any. Some clients mark a message as read when they delete it.
     pub fn of_flags(change: &FlagChange) -> Option<Self> {
         let (FlagChange::Add(flags) | FlagChange::Replace(flags)) = change else {
             return None;
@@ -64,7 +65,7 @@ impl MailAction {
         (is_read && !flags.system.deleted()).then_some(Self::Read)
     }
 
-    /// Whether it labels messages as spam, and whether explicitly; `None` if it is no label.
+    /// The training label that the action implies, as `(is_spam, is_explicit)`; `None` if it implies none.
     fn meaning(self, view: &View, mailbox: MailboxKey) -> Result<Option<(bool, bool)>, Problem> {
         use SpecialUse::{Drafts, Junk, Sent, Trash};
         let special_use = |key| mailbox::entry(view, key).map(|entry| entry?.mailbox.special_use);
@@ -123,7 +124,7 @@ struct Observation {
 }
 
 impl Observation {
-    /// What a move to Junk or out of it says about the senders, whatever the tier is. Blocks.
+    /// The changes of the senders' standings after a move to Junk or out of it. They apply whatever the tenant's tier is. Blocks.
     fn standings(&self, store: &Store) -> Result<Vec<Save>, Problem> {
         let view = &store.snapshot();
         let Some((is_spam, true)) = self.action.meaning(view, self.mailbox)? else {
@@ -178,7 +179,7 @@ impl Observation {
             if !is_explicit {
                 if !is_informative(&content.prefix, is_spam, &training)
                     || event(view, self.model, row.message)?.is_some()
-                    // Setting a flag must not wait for the bucket.
+                    // Skip a message whose data is in object storage, because setting a flag must not wait for a download.
                     || object(view, self.model.tenant, content.blob.id, 0)?.is_some()
                 {
                     continue;
@@ -209,10 +210,11 @@ impl Observation {
 fn is_informative(prefix: &[u8], is_spam: bool, training: &Training) -> bool {
     let signals = Report::of_fields(prefix).unwrap_or_default();
     if is_spam && signals.points() >= Points::JUNK {
-        // The model must not learn the mistakes of the signals.
+        // The built-in signals may have put this message into Junk by mistake, and the model must not learn their mistakes.
         return false;
     }
-    // A model stays young until it has learned newsletters, also those that it gets right.
+    // A model counts as too young to be trusted alone until it has learned enough good newsletters. So it also learns the newsletters
+    // that it already classifies correctly.
     if !is_spam && (was_overruled(prefix) || signals.is_newsletter && training.ham < MAX_FOR_ANY_NEWSLETTER) {
         return true;
     }

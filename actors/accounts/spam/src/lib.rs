@@ -40,7 +40,7 @@ pub use self::{
     verdict::{JudgedMessage, SharedSample, Verdict, probability_at_delivery},
 };
 
-/// Octets of a message in which its header is looked for.
+/// How many bytes at the beginning of a message are searched for its header section.
 const HEADER_OCTETS: usize = 32 << 10;
 
 /// Whether the tier of the tenant includes the filter. Blocks.
@@ -48,7 +48,7 @@ fn is_enabled(view: &View, model: ModelKey) -> Result<bool, Problem> {
     Ok(model == ModelKey::SERVER || plan(view, model.tenant)?.has(Feature::SpamFilter.word()))
 }
 
-/// The first octets of a message. Blocks.
+/// The first bytes of a message. Blocks.
 fn beginning(store: &Store, tenant: TenantId, blob: &BlobRef, limit: usize) -> Result<Vec<u8>, Problem> {
     let reader = store.blob_reader(tenant, blob);
     let mut octets = Vec::with_capacity(blob.octets.min(limit as u64) as usize);

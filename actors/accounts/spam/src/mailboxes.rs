@@ -42,25 +42,25 @@ use crate::{
     verdict::is_author_proven,
 };
 
-/// The newest messages of each kind that are looked at.
+/// How many of the newest messages of each kind are examined.
 const MAX_EXAMINED: usize = 3000;
-/// Messages of each class that are learned.
+/// The most messages of each class (spam or good mail) that are learned.
 const MAX_LEARNED: usize = 500;
-/// Of one sender, so that a busy list or a monitoring system does not become the whole model.
+/// The most messages of one sender that are learned, so that a busy list or a monitoring system does not become the whole model.
 const MAX_OF_SENDER: usize = 5;
-/// Recipients of one sent message that become known.
+/// The most recipients of one sent message that become known senders.
 const MAX_RECIPIENTS: usize = 20;
 
 type Candidate = (MailboxKey, Uid, MailboxMessage);
 
-/// What the mailboxes of an account teach.
+/// Collects training messages and known senders from the mailboxes of an account.
 struct Lesson<'a> {
     store: &'a Store,
     view: View,
     model: ModelKey,
 }
 
-/// Returns when the training is durable.
+/// Trains an account's filter from its mailboxes. Returns when the training is durable.
 ///
 /// # Errors
 /// When the store cannot be read or written.
@@ -78,7 +78,7 @@ pub async fn learn_from_mailboxes(node: &Node, model: ModelKey) -> Result<(), Pr
 }
 
 impl Lesson<'_> {
-    /// The good ones first, because spam alone must never be learned.
+    /// The messages to learn. Good mail comes first, because a model must never learn only spam.
     fn messages(&self) -> Result<Vec<Labelled>, Problem> {
         use SpecialUse::{Drafts, Junk, Sent, Trash};
         if !is_enabled(&self.view, self.model)? {
@@ -104,7 +104,7 @@ impl Lesson<'_> {
         let mut taken = 0;
 
         for (key, uid, row) in candidates {
-            // What this server has delivered into Junk may be there by its own mistake.
+            // What this server has delivered into Junk may be there by the filter's own mistake, so it is not learned.
             let Some(content) = self
                 .content(key, uid)?
                 .filter(|it| !is_spam || it.prefix.is_empty())
@@ -138,7 +138,7 @@ impl Lesson<'_> {
         Ok(labelled)
     }
 
-    /// Welcomes the recipients in Sent, except those of whom the account has shown what it thinks.
+    /// Marks the recipients of the mail in Sent as welcome senders, except those for whom the account already has a standing.
     fn standings(&self, now: Timestamp) -> Result<Vec<Save>, Problem> {
         let mut seen = HashSet::new();
         let mut saves = Vec::new();
@@ -194,7 +194,7 @@ impl Lesson<'_> {
         Ok(found)
     }
 
-    /// `None` for old mail in object storage, which is not worth fetching.
+    /// The content of a message. `None` for old mail in object storage, which is not worth fetching.
     fn content(&self, key: MailboxKey, uid: Uid) -> Result<Option<Content>, Problem> {
         let Some(content) = mailbox::content(&self.view, key, uid)? else {
             return Ok(None);

@@ -1,6 +1,6 @@
 //! Computes models from their training events, and caches them.
 //!
-//! The store has no weights. A model is a function of the set of events, so taking one back is an exact undo.
+//! The store has no weights. A model is a function of the set of events, so removing an event is an exact undo.
 
 use std::{
     cmp::Reverse,
@@ -33,11 +33,12 @@ use crate::{
 
 /// How often the model of the server follows the accounts that share their training.
 const REFRESH: Duration = Duration::from_mins(10);
-/// Of those accounts, so many are used that have learned last, and so many of their newest messages.
+/// The server's model uses at most this many of the sharing accounts: those that have learned last. The next constant limits how many
+/// of their newest messages it uses.
 const MAX_CONTRIBUTORS: usize = 300;
 const MAX_CONTRIBUTED: usize = 2 * MAX_OF_CLASS / 100;
 
-/// The models in memory. Copies share them.
+/// The models in memory. Clones of this handle share the same cache.
 #[derive(Clone, Default)]
 pub struct SpamFilter(Arc<Mutex<ModelCache>>);
 
@@ -51,7 +52,7 @@ struct ModelCache {
     accounts: HashMap<ModelKey, CachedModel>,
     /// The models that were compared with the store and have not changed since. They are used without a read.
     verified: HashSet<ModelKey>,
-    /// Counts notifications of the feed, to detect one that comes during such a comparison.
+    /// Counts notifications of the change feed, to detect one that arrives while a cached model is compared with the store.
     changes: u64,
 }
 
@@ -206,7 +207,7 @@ impl SpamFilter {
         }
         let loaded = CachedModel::of(&training, by_class(view, key, MAX_EVENTS)?);
         let (model, mut cache) = (loaded.model.clone(), self.lock());
-        // Another thread may have loaded and verified a newer one meanwhile.
+        // Another thread may have loaded and verified a newer model meanwhile.
         cache.verified.remove(&key);
         cache.accounts.insert(key, loaded);
         cache.shrink(budget);
@@ -249,7 +250,8 @@ pub(crate) const fn is_trained(training: &Training) -> bool {
     training.ham >= MIN_HAM && training.spam >= MIN_SPAM
 }
 
-/// The events of the operator, and of each contributor at most 1 % of a class.
+/// The training events for the server's model: the operator's own, and those of the sharing accounts, each of which contributes at most
+/// 1 % of a class.
 fn server_events(view: &View, contributors: impl Iterator<Item = ModelKey>) -> Result<[Events; 2], Problem> {
     let mut offers = [Vec::new(), Vec::new()];
     for key in contributors {

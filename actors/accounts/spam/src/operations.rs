@@ -57,7 +57,7 @@ pub struct FilterState {
     spam: u32,
     /// Whether the model gives verdicts. It needs 30 good and 10 junk messages, and the feature spam-filter.
     active: bool,
-    /// Whether the model of the server may use them.
+    /// Whether the model of the server may use the messages that this filter has learned.
     shared: bool,
 }
 
@@ -161,7 +161,7 @@ pub struct FilterScore {
 }
 
 impl Operation for FilterScore {
-    // A score tells which words are in the mail of the account.
+    // Only administrators may ask, because a score reveals which words are in the mail of the account.
     const SPEC: Spec = Spec::read("filter score").argument("file").administrators();
     type Answer = f64;
 
@@ -196,7 +196,7 @@ pub struct FilterSignals {
 pub struct SignalsOfFile {
     points: f64,
     junk: bool,
-    /// Each with its points and its name, the strongest first.
+    /// The signals, each with its points and its name, the strongest first.
     signals: Vec<String>,
 }
 

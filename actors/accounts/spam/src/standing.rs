@@ -1,4 +1,5 @@
-//! What an account has shown that it thinks of a sender, and whether a message answers one of its own.
+//! An account's opinion of a sender (the sender's standing), as its actions have shown it, and whether a message answers one of the
+//! account's own.
 //!
 //! Standings are tracking records with a digest of the address, so the sweeper removes them when they expire or the account is gone.
 
@@ -23,17 +24,17 @@ use store::{
 
 /// How long a standing is kept after the action that has shown it.
 const KEPT: Duration = Duration::from_hours(2 * 365 * 24);
-/// The newest messages in Sent to which replies are recognised.
+/// Replies are recognised for this many of the newest messages in Sent.
 const ANSWERABLE: u32 = 1000;
 
 /// What an account thinks of a sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It has shown nothing.
+    /// The account has done nothing that shows an opinion of the sender.
     Unknown,
-    /// It has taken their mail out of Junk, or has written to them on its previous server.
+    /// The account has taken the sender's mail out of Junk, or has written to the sender from its previous server.
     Welcome,
-    /// It has moved their mail to Junk, and none out of it since.
+    /// The account has moved the sender's mail to Junk, and has taken none out of Junk since.
     Junked,
 }
 
@@ -41,7 +42,7 @@ pub enum Standing {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Author {
     key: String,
-    /// Junking a forgery says nothing about the real sender.
+    /// Whether the address is authenticated. Moving a forged message to Junk says nothing about the real sender.
     is_proven: bool,
 }
 
@@ -66,7 +67,7 @@ impl Author {
         )
     }
 
-    /// The changes that give the author a standing. `Junked` counts first, so only `Welcome` has to remove the other.
+    /// The changes that give the author a standing. `Junked` takes precedence, so only `Welcome` has to remove the other record.
     pub(crate) fn saves(
         &self,
         owner: ModelKey,
@@ -92,7 +93,7 @@ impl Author {
 }
 
 impl Standing {
-    /// Blocks.
+    /// Reads an account's standing of the sender of a message. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -130,7 +131,7 @@ pub fn header_of(beginning: &[u8]) -> &[u8] {
         return beginning;
     }
 
-    // The last field may be cut: `ceo@bank.example` can be the beginning of another domain.
+    // The last field may be cut off, so it is dropped: `ceo@bank.example` can be the beginning of another domain.
     let last = split_header(beginning).last().unwrap_or_default();
     beginning.split_at(beginning.len() - last.len()).0
 }

@@ -15,11 +15,12 @@ use store::{
     view::View,
 };
 
-/// Events of a class that are kept. They are more than a model uses, so that undoing a move brings back those that it displaced.
+/// How many training events of a class are kept. This is more than a model uses, so that undoing a move brings back the events that the
+/// move displaced.
 pub(crate) const KEPT_OF_CLASS: usize = MAX_OF_CLASS + MAX_TRAINED;
-/// Older events are deleted when there are so many of them.
+/// Events beyond the number that is kept are deleted once this many of them have accumulated.
 const MAX_SURPLUS: usize = 100;
-/// Events of a model that are read.
+/// The most training events of a model that are read.
 pub(crate) const MAX_EVENTS: usize = 3 * KEPT_OF_CLASS;
 
 pub(crate) type Events = Vec<(MessageId, TrainingEvent)>;

@@ -18,7 +18,7 @@ use crate::{SpamFilter, beginning, report};
 
 const FIELD: &str = "X-Angarium-Filter:";
 const OVERRULED: &str = " overruled;";
-/// Tokens that the field names.
+/// How many of the strongest tokens the verdict's header field lists.
 const FIELD_CLUES: usize = 3;
 /// The largest message that is judged without the thread pool. A larger one would delay other tasks.
 const MAX_INLINE_OCTETS: usize = 16 << 10;
@@ -26,11 +26,11 @@ const MAX_INLINE_OCTETS: usize = 16 << 10;
 /// What the filter says about a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// Whether it belongs in Junk.
+    /// Whether the message belongs in Junk.
     pub is_junk: bool,
-    /// A whole header field for the prefix of the stored message, less than 512 octets of ASCII.
+    /// A whole header field for the prefix of the stored message, less than 512 bytes of ASCII.
     pub field: String,
-    /// For the trail; it has no words of the message.
+    /// The reason for the verdict, for the message's trail (its delivery log). It contains no words of the message.
     pub reason: String,
     /// Whether the deciding model has learned too few good newsletters to be trusted alone.
     pub is_young: bool,
@@ -38,19 +38,19 @@ pub struct Verdict {
     pub is_newsletter: bool,
 }
 
-/// The tokens of one message. The first verdict reads them, and those for its other recipients use them again.
+/// The tokens of one message. The first verdict reads them, and the verdicts for the message's other recipients use them again.
 #[derive(Clone, Default)]
 pub struct SharedSample(Arc<OnceLock<Sample>>);
 
 /// A message to judge.
 pub struct JudgedMessage<'a> {
-    /// Where it is stored.
+    /// The blob with the message's data.
     pub blob: &'a BlobRef,
     /// The whole message, if the change feed has just reported it: then it has reported all earlier training, too.
     pub text: Option<&'a [u8]>,
     /// Whether DMARC has passed.
     pub is_author_proven: bool,
-    /// Its tokens, if they have been read.
+    /// The message's tokens, if they have been read.
     pub sample: SharedSample,
 }
 
@@ -161,7 +161,7 @@ impl Verdict {
         })
     }
 
-    /// The field for a message that is not filed in Junk, although the model would.
+    /// The header field for a message that is not filed in Junk, although the model classifies it as spam.
     #[must_use]
     pub fn overruled_field(&self) -> String {
         self.field.replacen(" junk;", OVERRULED, 1)
@@ -176,7 +176,7 @@ pub(crate) fn in_words(score: Score, model: &str) -> String {
     format!("the {model}'s spam filter takes it for {class}: spam with a probability of {percent:.1} %")
 }
 
-/// The score in the header fields that a delivery has put before a message. Its sender cannot write there.
+/// The score in the header fields that a delivery has put before a message. The message's sender cannot write there.
 pub(crate) fn score_at_delivery(prefix: &[u8]) -> Option<Score> {
     let field = split_header(prefix).find_map(|field| field.strip_prefix(FIELD.as_bytes()))?;
     let score = str::from_utf8(field)
@@ -187,19 +187,21 @@ pub(crate) fn score_at_delivery(prefix: &[u8]) -> Option<Score> {
     score.parse().ok().map(Score)
 }
 
-/// Whether those fields say that the message was not filed in Junk, although the model would have.
+/// Whether the header fields added at delivery say that the message was not filed in Junk, although the model classified it as spam.
 pub(crate) fn was_overruled(prefix: &[u8]) -> bool {
     let field = split_header(prefix).find_map(|field| field.strip_prefix(FIELD.as_bytes()));
     field.is_some_and(|field| field.starts_with(OVERRULED.as_bytes()))
 }
 
-/// The probability of spam according to those fields, from 0 to 1; `None` if the filter has not judged the message.
+/// The probability of spam according to the header fields added at delivery, from 0 to 1; `None` if the filter has not judged the
+/// message.
 #[must_use]
 pub fn probability_at_delivery(prefix: &[u8]) -> Option<f64> {
     score_at_delivery(prefix).map(Score::probability)
 }
 
-/// Whether those fields say that DMARC has passed. Each result of ours begins a line.
+/// Whether the header fields added at delivery say that DMARC has passed. Each authentication result that this server writes begins a
+/// line.
 pub(crate) fn is_author_proven(prefix: &[u8]) -> bool {
     recorded_results(prefix).any(|(result, _)| result == "dmarc=pass")
 }
