@@ -27,7 +27,7 @@ pub(crate) const fn permanent(name: &'static str, why: &'static str) -> Spec {
     Spec::permanent(name, why).on(Server::Running)
 }
 
-/// The beginning of a text, for a list. An item may have a megabyte in one line.
+/// Cuts a text to 200 characters for a list, because an item may have a megabyte in one line.
 pub(crate) fn shortened(text: String) -> String {
     format!("{text:.200}")
 }
@@ -82,7 +82,7 @@ pub struct ChangedItem {
     id: Option<String>,
     /// Whether the change was only checked.
     dry_run: bool,
-    /// That of the item after an edit.
+    /// The item's etag after an edit.
     #[serde(skip_serializing_if = "Option::is_none")]
     etag: Option<String>,
     /// After an answer: whether a reply to the organizer is in the queue.
@@ -118,7 +118,7 @@ pub(crate) struct OpenItem {
 /// The collections of one account, as a caller sees them.
 pub(crate) struct OpenAccount {
     pub(crate) user: User,
-    /// Its own, then those that it may read of others.
+    /// The account's own collections, then those of other accounts that it may read.
     pub(crate) collections: Vec<Collection>,
 }
 
@@ -136,7 +136,8 @@ impl OpenAccount {
             .map_err(GroupwareError::problem)?
             .with_access(access::of_caller(context, &call.caller)?);
         let mut collections = user.collections().await.map_err(GroupwareError::problem)?;
-        // An administrator of this account need not be one of those who share something with it.
+        // An administrator of this account need not be an administrator of the accounts that share collections with it, so shared
+        // collections may be hidden.
         let least = match call.caller.reach {
             Reach::Account(..) | Reach::Server => AccessLevel::Read,
             Reach::Tenant(_) | Reach::Domains(..) => AccessLevel::Owner,
@@ -149,7 +150,7 @@ impl OpenAccount {
         self.user.groupware.node.clock.timestamp().as_secs() as i64
     }
 
-    /// A text that was never used as a UID or a name.
+    /// Generates a new unique text for use as a UID or an item name.
     pub(crate) fn new_name(&self) -> String {
         let id = store::record::event::derived_id(self.user.groupware.node.ids.id(), 0);
         id.to_string()
@@ -163,8 +164,8 @@ impl OpenAccount {
             .unwrap_or_default()
     }
 
-    /// The collection with this id or name. Without a word, the default one of the kind. The account's own collections hide shared
-    /// ones of the same name.
+    /// The collection with this id or name. Without an id or name, the default collection of the kind. The account's own collections
+    /// hide shared ones of the same name.
     pub(crate) fn collection(
         &self,
         word: Option<&str>,
@@ -343,7 +344,7 @@ pub(crate) const fn component_of(kind: CollectionKind) -> Option<&'static str> {
     }
 }
 
-/// Whether it can have items of a kind. A client of CalDAV can make a calendar for both events and tasks.
+/// Whether a collection can hold items of a kind. A client of CalDAV can make a calendar for both events and tasks.
 pub(crate) fn holds(collection: &Collection, kind: CollectionKind) -> bool {
     match component_of(kind) {
         Some(component) => collection.components.iter().any(|it| it == component),
@@ -373,7 +374,7 @@ pub(crate) fn has_attendees(object: &Component) -> bool {
     object.entries().any(|entry| entry.get("ATTENDEE").is_some())
 }
 
-/// The layer below checks the access again; this is for dry runs.
+/// Checks that the caller may write to a collection. The crate `groupware` checks the access again; this check is for dry runs.
 pub(crate) fn check_writing(call: &Call, collection: &Collection, sends_mail: bool) -> Result<(), Problem> {
     if collection.is_subscribed() {
         return Err(Problem::not_allowed("a subscribed calendar is read-only"));

@@ -11,8 +11,8 @@ impl OpenAccount {
         !self.user.access().mcp_scopes().is_empty()
     }
 
-    /// A calendar that only its owner can see: the default one, if that is so. In any other calendar, an assistant could pass on
-    /// what it has read.
+    /// A calendar that only its owner can see: preferably the default calendar. In any other calendar, an assistant could pass on what
+    /// it has read.
     pub(crate) async fn private_calendar(&self) -> Result<Collection, Problem> {
         let mut calendars = self.collections.clone();
         calendars.retain(|it| it.kind == CollectionKind::Calendar && it.is_writable());

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::{ItemId, OpenAccount, reading, shortened};
 
-/// Apple's programs write this leap year if the real one is unknown.
+/// The placeholder year of a birthday without a year. Apple's programs write this leap year.
 const NO_YEAR: i16 = 1604;
 
 /// The birthday of a contact.
@@ -55,7 +55,7 @@ impl Operation for ContactBirthdays {
             },
         );
 
-        // A person may be in several address books.
+        // Remove duplicates, because a person may be in several address books.
         let mut rows = rows.await?;
         rows.sort_by(|one, other| (&one.day, &one.name).cmp(&(&other.day, &other.name)));
         rows.dedup_by(|one, other| one.day == other.day && one.name == other.name);

@@ -61,7 +61,7 @@ pub(crate) fn check_colour(colour: Option<&String>) -> Result<(), Problem> {
     }
 }
 
-/// The address of a public link, at which others reach this server if they can.
+/// The URL of a public link. It has the server's public web host, if there is one.
 pub(crate) fn link_url(context: &AdminContext, token: &str) -> String {
     let origin = match web_host(&context.config()) {
         Some((host, 443)) => format!("https://{host}"),
@@ -86,7 +86,7 @@ pub struct ListedCollection {
     /// Whether new items go there, unless another is named.
     default: bool,
     colour: Option<String>,
-    /// Where everybody can read it.
+    /// The public link at which everybody can read the collection.
     link: Option<String>,
     /// Why the link does not work. Publishing again resumes it.
     link_paused: Option<String>,
@@ -94,7 +94,7 @@ pub struct ListedCollection {
     writable: bool,
     /// The URL of the feed that it mirrors.
     feed: Option<String>,
-    /// When it last agreed with that.
+    /// When the calendar last matched its feed.
     updated: Option<String>,
     /// Why the last check of the feed has failed, or what it has left out.
     problem: Option<String>,
@@ -288,7 +288,7 @@ impl NamedCollection {
         Ok((account, collection))
     }
 
-    /// The account's own files, if this is their id. [`Self::find`] does not know them.
+    /// Finds the account's own collection of files, if the request gives its id. [`Self::find`] does not find that collection.
     pub(crate) async fn find_files(
         &self,
         context: &AdminContext,
@@ -305,7 +305,7 @@ impl NamedCollection {
         Ok(files.map(|files| (user, files)))
     }
 
-    /// In a receipt. Its name is private.
+    /// Describes the collection for a receipt, without its name, which is private.
     pub(crate) fn describe(&self, collection: &Collection) -> String {
         format!("{} of {}", with_article(collection.kind), *self.address)
     }

@@ -13,7 +13,7 @@ const PALETTE: [&str; 10] = [
 /// The app shows the account's first calendar, which has no stored colour, in teal.
 const TEAL: &str = "#2f8f83";
 
-/// The colour that the user has asked for, or else the first of those that the account's calendars use least.
+/// The colour that the user has asked for, or else the first of the palette's colours that the account's calendars use least.
 pub(crate) async fn colour_of_new_calendar(
     account: &OpenAccount,
     wanted: Option<String>,

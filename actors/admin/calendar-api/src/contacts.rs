@@ -17,7 +17,7 @@ use crate::{
 };
 
 const SEARCHED: [&str; 6] = ["FN", "N", "NICKNAME", "EMAIL", "TEL", "ORG"];
-/// Addresses or numbers of a contact in a request.
+/// The most email addresses or phone numbers that a request may give for one contact.
 const MAX_VALUES: usize = 100;
 
 /// What can be changed in a contact. An empty value removes it.
@@ -51,7 +51,7 @@ struct ContactFields {
     note: Option<String>,
 }
 
-// Places in structured values. RFC 6350 §6.2.2, §6.3.1
+// The positions of the components in the structured vCard properties N and ADR. RFC 6350 §6.2.2, §6.3.1
 const FAMILY: usize = 0;
 const GIVEN: usize = 1;
 const NAME_PARTS: usize = 5;
@@ -117,7 +117,7 @@ impl ContactFields {
             .map(|day| Moment::optional(day, "birthday"))
             .transpose()?
         {
-            // Without a time, or iOS loses it.
+            // Write the birthday without a time of day, or iOS loses it.
             Some(Some(Moment::Day(day))) if card.is("VERSION", "4.0") => {
                 card.set(Property::new("BDAY", day.to_string().replace('-', "")))
             }
@@ -141,7 +141,7 @@ fn part(card: &Component, name: &str, place: usize) -> Option<String> {
         .filter(|part| !part.is_empty())
 }
 
-/// Some cards have only a full name.
+/// The given name of a contact. Some cards have only a full name, which is then used instead.
 fn given_name(card: &Component) -> Option<String> {
     let is_other = |name: &String| {
         part(card, "ORG", 0).as_ref() == Some(name) || card.all("EMAIL").any(|it| plain(it) == *name)
@@ -153,7 +153,7 @@ fn given_name(card: &Component) -> Option<String> {
     part(card, "N", GIVEN).or_else(full)
 }
 
-/// vCard 4 has numbers as URIs.
+/// The text of a property without the `tel:` prefix, because vCard 4 writes phone numbers as URIs.
 fn plain(line: &Property) -> String {
     let text = line.text();
     text.strip_prefix("tel:").map(str::to_owned).unwrap_or(text)
@@ -183,7 +183,8 @@ fn set_parts(card: &mut Component, name: &str, count: usize, changes: &[(usize, 
     }
 }
 
-/// A value that stays keeps its line. A new one takes the line of one that goes, with its type and label: it was corrected.
+/// Replaces all values of a property, such as EMAIL. A value that stays keeps its line. A new value counts as a correction of a removed
+/// one, and takes over its line with the type and label.
 fn set_values(card: &mut Component, name: &str, wanted: &[String]) {
     let known = Vec::from_iter(card.all(name).map(plain));
     let mut new = wanted
@@ -202,7 +203,7 @@ fn set_values(card: &mut Component, name: &str, wanted: &[String]) {
         .extend(new.map(|value| Property::from_text(name, value)));
 }
 
-/// FN is required, and in vCard 3 so is N.
+/// Sets the full name (FN) from the other fields. Every vCard requires FN, and vCard 3 also requires N.
 fn set_full_name(card: &mut Component) -> Result<(), Problem> {
     let name = Vec::from_iter(
         [3, GIVEN, 2, FAMILY, 4]
@@ -289,7 +290,7 @@ pub struct ContactDetails {
     fields: ContactFields,
     /// The id of its address book.
     collection: String,
-    /// Changes with the contact.
+    /// The contact's version, which changes whenever the contact does.
     etag: String,
 }
 

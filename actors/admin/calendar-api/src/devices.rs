@@ -27,7 +27,7 @@ pub struct DeviceRow {
     name: String,
     /// Its type, such as iPhone.
     kind: String,
-    /// To within an hour.
+    /// When the device was last used, to within an hour.
     last_use: Time,
     model: Option<String>,
     os: Option<String>,

@@ -1,4 +1,5 @@
-//! The links, the attachments and the formatted description of an event. Strangers write these, so only passive content passes.
+//! The links, the attachments and the formatted description of an event. Strangers write these, so only passive content is passed on to
+//! clients.
 
 use base64ct::{Base64, Encoding as _};
 use calendar::{Component, Property, Zones};
@@ -17,7 +18,8 @@ use crate::{
 };
 
 const MAX_ATTACHMENTS: usize = 100;
-/// Google writes HTML into DESCRIPTION. Plain text has angle brackets too, around addresses.
+/// Tags that show that a description is HTML, as Google writes it. A `<` alone is no sign, because plain text has angle brackets too,
+/// around addresses.
 const SIGNS_OF_HTML: [&str; 13] = [
     "<br>",
     "<br/>",
@@ -48,9 +50,9 @@ pub(crate) struct EventContent {
 #[derive(Serialize, JsonSchema)]
 struct AttachmentRow {
     name: String,
-    /// Where it is, if it is on the web.
+    /// The URL of the attachment, if it is on the web.
     url: Option<String>,
-    /// By which it is downloaded, if the event contains it.
+    /// The number by which the attachment is downloaded, if the event contains it.
     number: Option<usize>,
 }
 

@@ -1,4 +1,4 @@
-//! Applies the fields of a request to an event. Lines that no field concerns keep their octets.
+//! Applies the fields of a request to an event. Lines that no field concerns keep their exact bytes.
 
 use std::collections::HashSet;
 
@@ -138,7 +138,7 @@ impl EventEdit {
                 ("DESCRIPTION", description),
             ],
         );
-        // These would show the old values in Outlook and on Apple devices.
+        // Remove the vendor properties that repeat a changed field. They would show the old values in Outlook and on Apple devices.
         for (name, text) in [
             ("X-ALT-DESC", description),
             ("X-APPLE-STRUCTURED-LOCATION", location),
@@ -147,7 +147,7 @@ impl EventEdit {
                 entry.remove(name);
             }
         }
-        // So would this in Thunderbird.
+        // Remove the description's formatted alternative, because Thunderbird would show the old text from it.
         if description.is_some()
             && let Some(line) = entry.get_mut("DESCRIPTION")
         {
@@ -198,7 +198,7 @@ impl EventEdit {
         Ok(())
     }
 
-    /// The rule keeps its last day, unless it gets another end.
+    /// Sets the recurrence rule. The rule keeps its last day, unless the request gives another end.
     fn set_rule(
         &self,
         entry: &mut Component,
@@ -260,7 +260,7 @@ fn no_instance() -> Problem {
     Problem::not_found("the series has no such instance").in_field("instance")
 }
 
-/// `zones` have UTC for days and floating times, as the ids of instances have.
+/// Finds an instance of a series by its id. `zones` must use UTC for all-day and floating times, as the ids of instances do.
 pub(crate) fn find_instance<'c>(
     calendar: &'c Component,
     zones: &Zones,
@@ -277,7 +277,7 @@ fn place_of(calendar: &Component, entry: Option<&Component>) -> usize {
     calendar.components.iter().position(is_it).unwrap_or(usize::MAX)
 }
 
-/// Gives an instance an entry of its own if it has none, and returns its place.
+/// Gives an instance an entry of its own if it has none, and returns the entry's index.
 fn detach(calendar: &mut Component, zones: &Zones, instance: i64) -> Result<usize, Problem> {
     find_instance(calendar, zones, instance)?;
     calendar::override_instance(calendar, zones, instance).map_err(invalid)?;
@@ -309,7 +309,7 @@ pub(crate) fn end_of(entry: &Component, zones: &Zones, start: &When) -> When {
     zones.at(end.unwrap_or(earliest).max(earliest), start)
 }
 
-/// Removes what only repeats the day of the start, so that the rule follows when the start is moved.
+/// Removes the parts of a recurrence rule that only repeat the day of the start, so that the rule follows when the start is moved.
 fn forget_day(rule: &mut Rrule, day: Date) {
     let is_only = |values: &[i16], own: i8| values == [i16::from(own)];
     match rule.frequency {
@@ -367,7 +367,7 @@ fn move_exceptions(calendar: &mut Component, zones: &Zones, old: &When, old_leng
         )
     };
     let length = length_of(master, zones, &new);
-    // A period has an end of its own, and stays.
+    // Dates with `VALUE=PERIOD` have an end of their own, and are not moved.
     let is_list = |line: &mut Property| {
         ["EXDATE", "RDATE"].contains(&line.name()) && !line.has_param("VALUE", "PERIOD")
     };
@@ -393,7 +393,7 @@ fn move_exceptions(calendar: &mut Component, zones: &Zones, old: &When, old_leng
 
 /// Where an instance is after the first day of its series has moved.
 fn moved_day(day: Date, old: Date, new: Date, rule: &str) -> Date {
-    // A rule that names its days keeps them.
+    // A rule that names its days explicitly (with BYDAY or the like) keeps those days when the start moves.
     if rule.contains("BY") {
         return day;
     }
@@ -406,19 +406,20 @@ fn moved_day(day: Date, old: Date, new: Date, rule: &str) -> Date {
     later.and_then(|later| new.checked_add(later)).unwrap_or(by_days)
 }
 
-/// In seconds.
+/// The length of an event, in seconds.
 fn length_of(entry: &Component, zones: &Zones, start: &When) -> i64 {
     zones.instant(&end_of(entry, zones, start)) - zones.instant(start)
 }
 
-/// In lower case, as [`Property::address`] returns them.
+/// Parses the addresses of attendees, and returns them in lower case, as [`Property::address`] does.
 fn parse_attendees(words: &[String]) -> Result<Vec<String>, Problem> {
     let parse = |word: &String| Ok(<EmailAddress as Word>::parse(word)?.to_string().to_lowercase());
     let addresses: Result<_, String> = words.iter().filter(|word| !word.is_empty()).map(parse).collect();
     addresses.map_err(|why| Problem::usage(why).in_field("attendees"))
 }
 
-/// Those who stay keep their answers. The organizer stays, and so does an attendee without an address.
+/// Replaces the attendees of an entry. Attendees who stay keep their answers. The organizer stays, and so does an attendee without an
+/// address.
 fn set_attendees(entry: &mut Component, wanted: &[String]) {
     let organizer = entry.get("ORGANIZER").and_then(Property::address);
     let stays = |address: String| wanted.contains(&address) || Some(&address) == organizer.as_ref();

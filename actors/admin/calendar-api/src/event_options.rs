@@ -33,7 +33,7 @@ impl Visibility {
     pub(crate) fn set(self, entry: &mut Component) {
         match self {
             Self::Public => entry.set_value("CLASS", "PUBLIC"),
-            // CONFIDENTIAL stays as another program has written it.
+            // An event that is private already keeps its CLASS, which another program may have set to CONFIDENTIAL.
             Self::Private if entry.is_private() => {}
             Self::Private => entry.set_value("CLASS", "PRIVATE"),
         }

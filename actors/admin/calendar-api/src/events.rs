@@ -33,9 +33,9 @@ use crate::{
     times::{ListedPeriod, Moment, NamedZone},
 };
 
-/// Instances in one list.
+/// The most instances in one list of events.
 const MAX_INSTANCES: usize = 20_000;
-/// A list may take as much work as so many of the most expensive events.
+/// The budget for expanding recurrences in one list, as a multiple of the budget for a single event.
 const BUDGET_OBJECTS: usize = 32;
 
 /// The addresses of the owners of collections. Finding them takes long on a large server, so it is done once, when needed.
@@ -46,7 +46,7 @@ impl OwnerAddresses {
         Self(account.user.clone(), RefCell::default())
     }
 
-    /// May block.
+    /// Whether an address is a masked address of the collection's owner. May block.
     fn is_mask(&self, collection: &Collection, address: &str) -> bool {
         EmailAddress::parse_utf8(address).is_ok_and(|address| self.0.is_mask_of(collection.owner(), &address))
     }
@@ -114,10 +114,10 @@ struct EventRows<'r> {
     id: ItemId,
     collection: &'r Collection,
     owners: &'r OwnerAddresses,
-    /// Then it is no invitation for the user, even if the owner of the calendar is invited.
+    /// Whether the user has planned this event. If so, it is no invitation for the user, even if the owner of the calendar is invited.
     is_planned_by_user: bool,
     zone: &'r NamedZone,
-    /// With `zone` for days and floating times.
+    /// The event's time zones. All-day and floating times are read in `zone`.
     zones: Zones,
 }
 
@@ -153,7 +153,7 @@ impl EventRows<'_> {
         }
     }
 
-    /// It must not depend on the zone of the reader.
+    /// The id of an instance in a series. The id must not depend on the time zone of the reader.
     fn instance_id(&self, when: &When) -> Option<String> {
         let instant = match when {
             When::Zoned(..) => self.zones.instant(when),
@@ -239,12 +239,12 @@ pub struct EventDetails {
     zone: Option<String>,
     /// The rule of the series, without its last day.
     repeat: Option<String>,
-    /// The same from this instance on: its COUNT is what is left. Null if the series cannot be split here.
+    /// The rule from this instance on: its COUNT is what is left. Null if the series cannot be split here.
     repeat_following: Option<String>,
     until: Option<String>,
     /// Minutes before the start, of the first reminder.
     reminder: Option<u64>,
-    /// The same for all.
+    /// Minutes before the start, of all reminders.
     reminders: BTreeSet<u64>,
     description: Option<String>,
     /// Of a private event, those who share the calendar see only the time.
@@ -252,7 +252,7 @@ pub struct EventDetails {
     /// Whether colleagues see its time as busy or as free.
     show_as: ShowAs,
     organizer: Option<String>,
-    /// Changes with the event.
+    /// The event's version, which changes whenever the event does.
     etag: String,
     attendees: Vec<AttendeeRow>,
     /// The other time that the calendar's owner has proposed to the organizer.

@@ -18,9 +18,9 @@ use crate::{
     collections::NamedCollection,
 };
 
-/// Octets of a collection. The file is made in memory, because its time zones come first.
+/// The largest collection that can be exported, in bytes. The file is made in memory, because its time zones come first.
 const MAX_OCTETS: u64 = 128 << 20;
-/// Octets that a download sends at a time.
+/// How many bytes a download sends at a time.
 const PIECE: usize = 64 << 10;
 
 async fn content(account: &OpenAccount, collection: Collection) -> Result<Vec<u8>, Problem> {
@@ -62,7 +62,7 @@ impl Operation for CollectionDownload {
             collection.display_name(),
             extension(collection.kind)
         ));
-        // An account has one file in memory at a time, however slowly it is read.
+        // The lock limits an account to one exported file in memory at a time, however slowly the client reads it.
         let lock = context
             .lock(&format!("export of collections {}", account.user.account))
             .await?;

@@ -11,7 +11,7 @@ use crate::{
     times::stamp,
 };
 
-/// Ends a series before an instance, and returns the rest. `None` if that is the whole series.
+/// Ends a series before an instance, and returns the rest of the series. `None` if the rest would be the whole series.
 pub(crate) fn cut(
     series: &mut Component,
     instance: Option<i64>,

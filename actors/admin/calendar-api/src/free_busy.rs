@@ -12,7 +12,7 @@ use crate::{
     times::ListedPeriod,
 };
 
-/// People whose calendars one request reads.
+/// The most people whose calendars one free-busy request reads.
 const MAX_FREE_BUSY: usize = 50;
 
 /// When somebody is busy.

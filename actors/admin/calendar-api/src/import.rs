@@ -27,16 +27,16 @@ use crate::{
     collections::NamedCollection,
 };
 
-/// Bytes of a file whose import is too short to replace the caller's progress with its own.
+/// A file of up to this many bytes is imported so quickly that the import does not replace the caller's progress report with its own.
 const QUICK_FILE: usize = 64 << 10;
 
 /// A file of iCalendar, of vCard, or of contacts as CSV.
 pub struct FileToImport {
-    /// What the report calls it.
+    /// The name of the file in the report.
     pub place: String,
     /// The name of the collections for its items, which are added if need be. Without one, the default collections.
     pub collection: Option<String>,
-    /// Its content, by which it is recognised.
+    /// The content of the file, from which its format is recognised.
     pub data: Bytes,
     /// The order of day and month in CSV, if the file does not show it.
     pub dates: Option<DateOrder>,
@@ -46,7 +46,8 @@ pub struct FileToImport {
 /// audit log: that is left to the caller.
 ///
 /// # Errors
-/// When the import cannot go on, as over the quota. A file or an item that cannot be read is only in the report.
+/// When the import cannot go on, for example over the quota. A file or an item that cannot be read is no error, and is only listed in
+/// the report.
 pub async fn import_file(
     context: &AdminContext,
     call: &Call,

@@ -18,7 +18,7 @@ pub(crate) struct ProposalRow {
     start: String,
     /// Of whole days, the day after the last.
     end: String,
-    /// Whether the organizer has declined it.
+    /// Whether the organizer has declined the proposal.
     declined: bool,
 }
 
@@ -35,7 +35,7 @@ impl ProposalRow {
     }
 }
 
-/// A time without an offset is refused, because an answer names no time zone.
+/// Parses the start and end of a proposal. A time without an offset is refused, because an answer names no time zone.
 pub(crate) fn proposed_time(
     start: Option<Arg<Moment>>,
     end: Option<Arg<Moment>>,

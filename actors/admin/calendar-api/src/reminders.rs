@@ -7,7 +7,7 @@ use operation_schema::Problem;
 
 const MAX_REMINDERS: usize = 20;
 
-/// The minutes before the start, if it is such an alarm.
+/// How many minutes before the event's start an alarm triggers. `None` if the alarm is not set relative to the start in that way.
 pub(crate) fn reminder_of(alarm: &Component) -> Option<u64> {
     let trigger = alarm
         .get("TRIGGER")
@@ -50,7 +50,8 @@ pub(crate) fn parse_reminders(words: &[String]) -> Result<BTreeSet<u32>, Problem
         })
 }
 
-/// Alarms that stay keep what other programs have written into them, and so do those that are not before the start.
+/// Replaces the reminders of an event. A reminder that stays keeps what other programs have written into it. Alarms that are not set
+/// before the start are kept too.
 pub(crate) fn set_reminders(entry: &mut Component, wanted: &BTreeSet<u32>) {
     entry.components.retain(|alarm| {
         reminder_of(alarm).is_none_or(|minutes| wanted.iter().any(|it| u64::from(*it) == minutes))

@@ -28,13 +28,13 @@ use crate::{
     import::{Destination, ImportReport, ItemImporter, import_spec},
 };
 
-/// Octets of a response: a list of about 60,000 items.
+/// The largest response of the other server, in bytes: enough for a list of about 60,000 items.
 const MAX_RESPONSE: usize = 16 << 20;
 const REQUEST_TIME: Duration = Duration::from_secs(120);
 const IMPORT_TIME: Duration = Duration::from_hours(1);
 const MAX_REDIRECTS: usize = 5;
 const MAX_COLLECTIONS: usize = 200;
-/// Items that one request asks for.
+/// How many items one request asks for.
 const PAGE: usize = 100;
 
 /// The names that differ between CalDAV and CardDAV.
@@ -148,7 +148,7 @@ impl DavClient {
     async fn import(&self, url: &WebhookUrl, importer: &mut ItemImporter) -> Result<(), Problem> {
         let (mut found, mut failure) = (0, None);
         for service in &SERVICES {
-            // A server may have only one of the two.
+            // A server may offer only one of CalDAV and CardDAV, so a failure of one service does not end the import.
             let collections = self.discover(url, service).await.unwrap_or_else(|why| {
                 failure.get_or_insert(why);
                 Vec::new()
@@ -178,7 +178,7 @@ impl DavClient {
         }
     }
 
-    /// The collection at the URL, or else all in the user's home. RFC 6764 §6
+    /// Finds the collection at the URL, or else all collections in the user's home. RFC 6764 §6
     async fn discover(&self, url: &WebhookUrl, service: &DavService) -> Result<Vec<RemoteResource>, Problem> {
         let wanted = [
             (DAV, "resourcetype"),
@@ -215,7 +215,7 @@ impl DavClient {
         Ok(Vec::new())
     }
 
-    /// Into the collection of the same kind and name, which is added if there is none.
+    /// Copies a remote collection into the local collection of the same kind and name, which is added if there is none.
     async fn copy(
         &self,
         source: &RemoteResource,
@@ -303,7 +303,7 @@ impl DavClient {
             .unwrap_or_default();
         let file = |it: &RemoteResource| {
             let text = it.property(service.namespace, service.data)?.text();
-            // XML has turned the ends of lines into LF.
+            // XML parsing has turned the line ends into LF, so restore the CRLF that iCalendar and vCard need.
             let text: String = text.trim().lines().flat_map(|line| [line, "\r\n"]).collect();
             (!text.is_empty()).then(|| (it.href.clone(), text.into()))
         };
@@ -322,7 +322,7 @@ impl DavClient {
             .await
     }
 
-    /// Follows redirects, each with the checks of its address. `None` if the URL is not for DAV.
+    /// Sends a DAV request. It follows redirects, and checks the address of each. `None` if the URL is not for DAV.
     async fn request(
         &self,
         method: &str,

@@ -107,7 +107,8 @@ impl Operation for ItemRestore {
     }
 }
 
-/// The others have had a cancellation or a refusal, which the next message must supersede.
+/// Prepares a restored event. Its attendees or its organizer have had a cancellation or a refusal, which the next message must
+/// supersede.
 fn revoke_deletion(user: &User, collection: &Collection, event: &mut Component) {
     let address = itip::organizer(event).and_then(|line| EmailAddress::parse_utf8(&line.address()?).ok());
     let organizer =

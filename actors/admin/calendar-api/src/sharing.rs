@@ -23,7 +23,7 @@ fn require_mail_read(call: &Call) -> Result<(), Problem> {
 }
 
 impl NamedCollection {
-    /// For a change of who can read it.
+    /// Finds a collection that the account owns, for an operation that changes who can read it.
     async fn find_own(&self, context: &AdminContext, call: &Call) -> Result<(User, Collection), Problem> {
         let (account, collection) = self.find(context, call).await?;
         require_mail_read(call)?;

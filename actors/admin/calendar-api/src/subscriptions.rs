@@ -113,7 +113,7 @@ impl Operation for CollectionSubscribe {
     }
 }
 
-/// Commands take a collection by its name, and many feeds call themselves Calendar.
+/// Makes a calendar's name unique by adding a number. Commands find a collection by its name, and many feeds call themselves Calendar.
 fn unused_name(account: &OpenAccount, wanted: &str) -> String {
     let mut name = wanted.to_owned();
     let mut number = 1;

@@ -16,9 +16,9 @@ use crate::{
     times::{DAY, Moment, NamedZone, on_day, stamp},
 };
 
-/// How far the next instance of a task is looked for, in days: first near, because a frequent rule has many.
+/// How far the next instance of a task is looked for, in days: first in a short window, because a frequent rule has many instances.
 const SEARCHED_DAYS: [i64; 2] = [40, 3660];
-/// Of all tasks in a list, which has their descriptions.
+/// The most bytes of all tasks in one list, which includes their descriptions.
 const MAX_LISTED_OCTETS: u64 = 64 << 20;
 
 /// The ranges of PRIORITY. RFC 5545 §3.8.1.9
@@ -125,7 +125,8 @@ fn is_done(task: &Component) -> bool {
     task.is("STATUS", "COMPLETED") || task.is("STATUS", "CANCELLED") || task.get("COMPLETED").is_some()
 }
 
-/// A new day keeps the time of the old one. A start must be of the same type, and not later. RFC 5545 §3.8.2.3
+/// Sets when a task is due. A new day keeps the old time of day. The task's start must be of the same type (date or time), and not
+/// later. RFC 5545 §3.8.2.3
 fn set_due(task: &mut Component, zones: &Zones, due: Moment) {
     let like = task
         .when("DUE")
@@ -172,7 +173,7 @@ fn next_instance(calendar: &Component, zones: &Zones) -> Result<Option<Vec<Prope
         };
         let instances =
             calendar::instances(calendar, zones, range, &mut Budget::default()).map_err(invalid)?;
-        // By their original starts: an instance that was moved must not move the series.
+        // Take the open instances by their original starts, because an instance that was moved must not move the series.
         let open = instances.iter().filter(|it| !is_done(it.component));
         let starts = open.filter_map(|it| it.recurrence_id.as_ref());
         if let Some(next) = starts
@@ -207,7 +208,7 @@ pub struct TaskRow {
     description: Option<String>,
     /// The id of its task list.
     collection: String,
-    /// Changes with the task.
+    /// The task's version, which changes whenever the task does.
     etag: String,
 }
 

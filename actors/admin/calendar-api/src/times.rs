@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 pub(crate) const DAY: i64 = 86_400;
-/// The days of a list if it has no end, and at most.
+/// How many days a list of events covers if the request gives no end. The next constant is the most days that it may cover.
 const USUAL_DAYS: i64 = 31;
 const MAX_DAYS: i64 = 367;
 
@@ -34,7 +34,7 @@ impl Word for Moment {
             .split_once('-')
             .and_then(|(year, _)| year.parse::<u16>().ok());
         let moment = match word.parse::<Timestamp>() {
-            // Later arithmetic stays within the years that can be written.
+            // Refuse extreme years, so that later date arithmetic stays within the years that can be written.
             _ if year.is_none_or(|year| !(1000..9000).contains(&year)) => None,
             Ok(instant) => Some(Self::Instant(instant.as_second())),
             Err(_) if word.len() == "2027-03-01".len() => word.parse().ok().map(Self::Day),
@@ -47,13 +47,13 @@ impl Word for Moment {
 }
 
 impl Moment {
-    /// A value that may be empty.
+    /// Parses a day or a time from a request. An empty value gives `None`.
     pub(crate) fn optional(word: &str, field: &str) -> Result<Option<Self>, Problem> {
         let moment = (!word.is_empty()).then(|| Self::parse(word)).transpose();
         moment.map_err(|why| Problem::usage(why).in_field(field))
     }
 
-    /// A day stays one; a time gets the zone of `like`, which is a time.
+    /// Converts to an iCalendar value. A day stays a day, and a time gets the time zone of `like`, which must be a time.
     pub(crate) fn to_when(self, zones: &Zones, like: &When) -> When {
         match self {
             Self::Day(day) => When::Date(day),
@@ -62,7 +62,7 @@ impl Moment {
         }
     }
 
-    /// A day begins at midnight in the zone.
+    /// The instant in Unix seconds. A day begins at midnight in `zone`.
     pub(crate) fn instant(self, zone: &NamedZone) -> i64 {
         let zones = zone.zones(&Component::calendar());
         zones.instant(&self.to_when(&zones, &When::Floating(DateTime::default())))
@@ -89,7 +89,7 @@ impl NamedZone {
         zone.map_or(Self::UTC, |zone| zone.0)
     }
 
-    /// Some time in this zone.
+    /// An arbitrary time in this zone, to use as the template from which other times take their zone.
     pub(crate) fn example(&self) -> When {
         match self.0.iana_name().filter(|name| *name != "UTC") {
             Some(name) => When::Zoned(DateTime::default(), name.to_owned()),
@@ -97,18 +97,18 @@ impl NamedZone {
         }
     }
 
-    /// The zones of an object, with this one for days and floating times.
+    /// The time zones of a calendar object, with this zone for all-day and floating times.
     pub(crate) fn zones(&self, calendar: &Component) -> Zones {
         Zones::of(calendar).with_floating(self.0.clone())
     }
 
-    /// As in RFC 3339, with the offset of this zone.
+    /// Formats an instant as in RFC 3339, with the offset of this zone.
     pub(crate) fn show_instant(&self, instant: i64) -> String {
         let instant = Timestamp::from_second(instant).unwrap_or(Timestamp::MAX);
         instant.display_with_offset(self.0.to_offset(instant)).to_string()
     }
 
-    /// A day stays one. `zones` are from [`Self::zones`].
+    /// Formats a day or a time for an answer. A day is shown without a time. `zones` are from [`Self::zones`].
     pub(crate) fn show(&self, zones: &Zones, when: &When) -> String {
         match when {
             When::Date(day) => day.to_string(),
@@ -151,7 +151,7 @@ impl ListedPeriod {
     }
 }
 
-/// `like` on another day.
+/// The same time of day and zone as `like`, on another day.
 pub(crate) fn on_day(like: &When, day: Date) -> When {
     like.with_civil(day.to_datetime(like.civil().time()))
 }

@@ -25,17 +25,17 @@ use crate::{
     collections::create,
 };
 
-/// Items that are written at the same time, so that they share a sync of the disk.
+/// How many items are written at the same time, so that they share a sync of the disk.
 const BATCH: usize = 16;
-/// Items that the note about a routine repair names.
+/// The most items that the note about a routine repair lists by name.
 const MAX_NAMED: usize = 5;
-/// Characters in the name of a new collection.
+/// The longest name of a new collection, in characters.
 const MAX_NAME: usize = 200;
 
 /// Where the items of a file go.
 #[derive(Clone, Copy)]
 pub(crate) enum Destination<'a> {
-    /// What it cannot hold goes to a default collection.
+    /// This collection. Items of a kind that it cannot hold go to a default collection.
     Collection(&'a Collection),
     /// For each kind of item, the account's own collection with this name. It is added if there is none.
     Named(&'a str),
@@ -45,9 +45,9 @@ pub(crate) enum Destination<'a> {
 /// The collection of one item.
 struct Target {
     name: String,
-    /// Tells it from others of the same name.
+    /// A key that distinguishes the collection from others of the same name.
     key: String,
-    /// `None` if a dry run would have added it.
+    /// The collection. `None` in a dry run if it does not exist yet.
     collection: Option<Collection>,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct ItemImporter {
     pub(crate) report: ImportReport,
     pub(super) dates: Option<DateOrder>,
     pub(super) is_dry_run: bool,
-    /// Is told the progress.
+    /// Where the import reports its progress, if anywhere.
     pub(super) output: Option<Output>,
     /// For each routine repair in the present file: how many items needed it, and the first of them.
     routine: BTreeMap<String, (u64, Vec<String>)>,
@@ -94,7 +94,8 @@ impl ItemImporter {
         let places = Vec::from_iter(files.iter().map(|(place, _)| place.clone()));
         let dates = self.dates;
 
-        // Use tokio's blocking pool. This job waits for writes that need the account's threads, so it could deadlock there.
+        // Use tokio's blocking pool. This job waits for writes that need the account's threads, so it could deadlock on one of those
+        // threads.
         let (sender, mut receiver) = mpsc::channel(BATCH);
         let reading = blocking(move || {
             for (index, (_, file)) in files.iter().enumerate() {
@@ -213,7 +214,7 @@ impl ItemImporter {
             return Ok(Target::of(found));
         }
 
-        // The collection of files counts, too.
+        // The account's collection of files also counts towards the limit on collections.
         let key = format!("{} {name}", kind.word());
         let known = &mut self.report.known;
         if !known.planned.contains(&key) && own.len() + known.planned.len() + 1 >= MAX_COLLECTIONS {
@@ -240,7 +241,7 @@ impl ItemImporter {
         Ok(target)
     }
 
-    /// Whether the collection has the item's UID. If that item lacks something of this one, the report says so.
+    /// Whether the collection has the item's UID. If the stored item lacks a detail of the imported one, the report says so.
     async fn has_uid(&mut self, target: &Target, item: &ImportedItem) -> Result<bool, Problem> {
         if self
             .report
@@ -355,7 +356,7 @@ impl ItemImporter {
         }
     }
 
-    /// One note for each, so that thousands of them do not hide the notes about a loss.
+    /// Adds one note for each kind of routine repair, so that thousands of repairs do not hide the notes about a loss.
     fn note_routine_repairs(&mut self) {
         for (text, (count, titles)) in std::mem::take(&mut self.routine) {
             let named = titles.join(", ");
@@ -367,7 +368,8 @@ impl ItemImporter {
     }
 }
 
-/// What a write would refuse, for a dry run. `accepted` has the components of the collection, if that exists.
+/// Validates an item in a dry run as a write would. `accepted` has the components that the collection accepts, if the collection
+/// exists.
 fn check(data: &[u8], accepted: Option<Vec<String>>) -> Result<(), CalendarError> {
     let object = Component::parse(data)?;
     if object.name() == "VCARD" {

@@ -11,9 +11,9 @@ use std::{
 use calendar::{Component, Property};
 use groupware::{Collection, Reader, TOP};
 
-/// Cards of one name that are compared.
+/// The most cards with the same name that a new card is compared with.
 const MAX_NAMESAKES: usize = 100;
-/// How the UIDs begin that rows of CSV are given.
+/// The prefix of the UIDs that the import generates for rows of CSV.
 const CSV_UID: &str = "csv-";
 /// Properties that describe the card or its source, and not the person.
 const IGNORED: [&str; 13] = [
@@ -47,7 +47,7 @@ const STAMPS: [&str; 8] = [
 /// What an import remembers.
 #[derive(Default)]
 pub(super) struct KnownItems {
-    /// By the key of their address book.
+    /// The known cards of each address book, by the address book's key.
     pub(super) cards: HashMap<String, KnownCards>,
     /// The hashes of the collections and UIDs that a dry run has counted.
     pub(super) counted: HashSet<u64>,
@@ -60,7 +60,7 @@ pub(super) struct KnownItems {
 #[derive(Clone)]
 pub(super) struct CardDetails {
     name: u64,
-    /// Its mail addresses and phone numbers.
+    /// The hashes of the card's mail addresses and phone numbers.
     reachable: BTreeSet<u64>,
     others: BTreeSet<u64>,
     has_own_uid: bool,
@@ -68,7 +68,7 @@ pub(super) struct CardDetails {
 
 impl CardDetails {
     pub(super) fn of(card: &Component) -> Self {
-        // "Doe, Jo" is "Jo Doe".
+        // Compare names regardless of the order of their words, so that "Doe, Jo" matches "Jo Doe".
         let name = calendar::card_name(card).to_lowercase().replace(',', " ");
         let mut words = Vec::from_iter(name.split_whitespace());
         words.sort_unstable();
@@ -107,7 +107,7 @@ fn comparable(property: &Property) -> Vec<String> {
     }
 }
 
-/// The first line of an item whose value the stored item of its UID lacks.
+/// The first line of an imported item whose value is missing from the stored item with the same UID.
 pub(super) fn first_difference(new: &Component, stored: &Component) -> Option<String> {
     let known: HashSet<u64> = statements(stored).map(|(key, _)| key).collect();
     let (_, property) = statements(new).find(|(key, _)| !known.contains(key))?;
@@ -134,9 +134,9 @@ pub(super) fn hash(value: &impl Hash) -> u64 {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Likeness {
     New,
-    /// One has its name and an address or number of it, but not all of its details.
+    /// A known card has the same name and shares an address or a number, but lacks some details of the new card.
     Similar,
-    /// One has its name and all of its details.
+    /// A known card has the same name and all details of the new card.
     Contained,
 }
 

@@ -1,7 +1,7 @@
 //! Keeps the items of a collection as they are on another server.
 //!
-//! The name of a mirrored item is made of the hashes of the paths that its collection and it have there. So no record is needed to
-//! tell it from an item that was added here, which is never changed.
+//! The name of a mirrored item is made of the hashes of the paths of its collection and of itself on the other server. So no record is
+//! needed to tell it from an item that was added here, which is never changed.
 
 use std::collections::HashSet;
 
@@ -18,7 +18,7 @@ use super::{
 use crate::account::extension;
 
 impl ItemImporter {
-    /// Removes the items that have come from a collection which does not list them any more.
+    /// Removes the mirrored items that the other server no longer lists in their collection.
     pub(crate) async fn remove_unlisted<'h>(
         &mut self,
         collection: &Collection,
@@ -106,7 +106,7 @@ impl ItemImporter {
         Ok(())
     }
 
-    /// Returns whether the item was new or different.
+    /// Stores a mirrored item. Returns whether the item was new or different.
     async fn replace(
         &self,
         collection: &Collection,
@@ -131,7 +131,7 @@ impl ItemImporter {
     }
 }
 
-/// The other server has sent the invitations.
+/// Write options that send no invitations, because the other server has sent them already.
 fn silently() -> WriteOptions {
     WriteOptions {
         sending: Sending::Nothing,
@@ -152,7 +152,7 @@ fn item_name(collection: &Collection, source: &str, href: &str) -> String {
     )
 }
 
-/// Servers escape the same path differently from one answer to the next.
+/// Hashes a path after decoding it, because servers escape the same path differently from one answer to the next.
 fn hash(href: &str) -> String {
     let path = dav::path::segments(href).map_or_else(|_| href.to_owned(), |segments| segments.join("/"));
     blake3::hash(path.as_bytes()).to_hex().to_string()

@@ -8,13 +8,13 @@ use groupware::CollectionKind;
 use super::known::CardDetails;
 use crate::account::component_of;
 
-/// Bytes and unfolded lines of a file, which is read into memory: about 100,000 events.
+/// The limits on the bytes and on the unfolded lines of a file, which is read into memory. They allow about 100,000 events.
 pub(super) const MAX_BYTES: usize = 256 << 20;
 const MAX_LINES: usize = 2_000_000;
-/// Bytes at the beginning of a file by which it is recognised.
+/// How many bytes at the beginning of a file are used to recognise its format.
 const HEAD: usize = 64 << 10;
 
-/// Where the signature of an archive is, the signature, and what to call the file.
+/// The known archive formats, each with the offset of its magic bytes, those bytes, and its name for the user.
 const ARCHIVES: [(usize, &[u8], &str); 10] = [
     (0, b"PK\x03\x04", "a zip archive"),
     (0, b"PK\x05\x06", "a zip archive"),
@@ -39,7 +39,7 @@ pub(super) fn archive_refusal(file: &[u8]) -> Option<String> {
 
 /// An object that is ready to be stored.
 pub(super) struct ImportedItem {
-    /// What its owner would call it.
+    /// The item's title or name, by which its owner recognises it in the report.
     pub(super) title: String,
     /// `None` for a component that no kind of collection is made for.
     pub(super) kind: Option<CollectionKind>,
@@ -56,12 +56,12 @@ pub(super) enum Found {
     /// How many items follow, refused ones included.
     Count(u64),
     Item(Box<ImportedItem>),
-    /// The name of an item, unless the whole file is meant, and the reason.
+    /// Something cannot be imported: the name of the item (`None` for the whole file), and the reason.
     Refused(Option<String>, String),
     Note(String),
 }
 
-/// Passes on what a file has, until `send` returns false. Blocks.
+/// Parses a file, and passes each thing that it finds to `send`, until `send` returns false. Blocks.
 pub(super) fn read(file: &[u8], dates: Option<DateOrder>, send: &mut dyn FnMut(Found) -> bool) {
     if let Some(why) = archive_refusal(file).or_else(|| size_refusal(file)) {
         send(Found::Refused(None, why));
@@ -90,7 +90,7 @@ pub(super) fn read(file: &[u8], dates: Option<DateOrder>, send: &mut dyn FnMut(F
 }
 
 fn size_refusal(file: &[u8]) -> Option<String> {
-    // The folded lines of photos cost little.
+    // Continuation lines, such as those of embedded photos, cost little and do not count towards the limit on lines.
     let lines = file.split(|byte| *byte == b'\n');
     let is_too_large = file.len() > MAX_BYTES || lines.filter(|it| !it.starts_with(b" ")).count() > MAX_LINES;
     is_too_large.then(|| {
@@ -109,7 +109,7 @@ fn read_items(file: &[u8], is_converted: bool, send: &mut dyn FnMut(Found) -> bo
     }
 
     for mut item in file {
-        // That a row of CSV has no UID is not worth telling.
+        // Leave out the routine repairs of converted CSV: it is not worth reporting that a row has no UID.
         item.repairs.retain(|repair| !(is_converted && repair.is_routine));
         if !send(found(item)) {
             return;

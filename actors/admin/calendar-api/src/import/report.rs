@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::known::KnownItems;
 
-/// Reasons in a report, and notes.
+/// The most reasons for refusals in a report, and the most notes.
 const MAX_LINES: usize = 1_000;
 
 /// The result of an import.
@@ -19,17 +19,17 @@ pub struct ImportReport {
     /// Items that the collection has. They were left as they are.
     already_there: u64,
     refused: u64,
-    /// The first that were refused, and why.
+    /// The first items that were refused, and why.
     reasons: Vec<String>,
     /// The names of the collections that have the items.
     collections: Vec<String>,
     /// What was changed, guessed or left out.
     notes: Vec<String>,
-    /// The same collections with their numbers.
+    /// The collections that have the items, each with its counts.
     by_collection: Vec<CollectionRow>,
     #[serde(skip)]
     unlisted_notes: u64,
-    /// Kept from file to file, so that a folder of cards does not read the address book for each.
+    /// The cache of known items. It is kept from file to file, so that a folder of cards does not read the address book for each.
     #[serde(skip)]
     pub(super) known: KnownItems,
 }

@@ -7,9 +7,9 @@ use groupware::CollectionKind;
 /// A resource in a response of the other server.
 pub(super) struct RemoteResource {
     pub(super) url: WebhookUrl,
-    /// As it was written.
+    /// The resource's `href`, exactly as the server has written it.
     pub(super) href: String,
-    /// Its own status, if it has no properties.
+    /// The status of the resource as a whole, if the response has no properties for it.
     pub(super) status: Option<String>,
     properties: Vec<Xml>,
 }
@@ -72,7 +72,8 @@ impl RemoteResource {
     }
 }
 
-/// A reference as a URL. The password is never sent with less protection than before.
+/// Resolves a reference against a base URL. A change from https to http is refused, so that the password is never sent with less
+/// protection than before.
 pub(super) fn resolve(base: &WebhookUrl, reference: &str) -> Option<WebhookUrl> {
     const UNSAFE: &percent_encoding::AsciiSet = &percent_encoding::CONTROLS
         .add(b' ')
