@@ -1,4 +1,5 @@
-//! The actor of a source: runs one session after the other, and decides how long to wait between them.
+//! The actor of a source (a connected mailbox at another provider): runs one session after the other, and decides how long to wait
+//! between them.
 //!
 //! Supervised by `/tenants/<tenant>/sources` (transient), only on the leader. If the actor dies, its connection is closed, and a
 //! message that was not committed is fetched again.
@@ -22,13 +23,13 @@ use crate::{
     sources::{Owner, Sources},
 };
 
-/// The wait after a failure. It doubles with each further one, up to `fetch.interval`.
+/// The delay before the first retry after a failure. It doubles with each further failure, up to `fetch.interval`.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-/// How often a full account is checked for room. The provider is not asked for that.
+/// How often an account that is over its quota is checked for free space. The check does not contact the provider.
 const ROOM_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) enum Msg {
-    /// Sent by its timer when the actor can be reached.
+    /// Sent by the actor's timer, as soon as the actor can be reached.
     Start,
     /// The task has ended because the source is no longer wanted.
     Ended,
@@ -86,7 +87,7 @@ impl Actor for SourceActor {
     }
 }
 
-/// Fetches, and begins again whenever the settings of the source change.
+/// Fetches the mail of a source, and restarts whenever the settings of the source change.
 async fn follow(mut args: Args, path: String) {
     loop {
         let job = FetchJob {
@@ -113,7 +114,8 @@ pub(crate) struct FetchJob {
 }
 
 impl FetchJob {
-    /// Never returns. Large futures are boxed, so that they take no memory while the source is idle.
+    /// Runs one session after the other, and never returns. Large futures are boxed, so that they take no memory while the source is
+    /// idle.
     async fn run(&self) {
         let mut interruptions = Interruptions::default();
         loop {
@@ -132,7 +134,7 @@ impl FetchJob {
                     self.wait_for_room(*bytes, interval).await;
                 }
                 FetchError::Failed(_) => {
-                    // Providers close connections as a matter of course, so one failure is no trouble.
+                    // Providers close connections as a matter of course, so only a second failure in a row is reported to the user.
                     if interruptions.in_a_row > 0 {
                         self.report(&error).await;
                     }
@@ -152,7 +154,7 @@ impl FetchJob {
         session::run(self, interruptions).await
     }
 
-    /// Moves the password under `fetch.key`, which was set after the password was entered.
+    /// Encrypts the stored password again with `fetch.key`, which was set after the password was entered.
     async fn seal_again(&self) -> Result<(), Problem> {
         let config = self.context.config();
         let tenant = self.owner.tenant;
@@ -169,7 +171,8 @@ impl FetchJob {
         Ok(())
     }
 
-    /// Does not return before the refusal is counted, so that a failing store cannot cause more logins.
+    /// Records that the provider has refused the password. Does not return before the refusal is counted, so that a failing store
+    /// cannot cause more logins.
     async fn handle_refusal(&self, reply: &str) {
         loop {
             match Box::pin(refusals::record(self, reply)).await {
@@ -183,7 +186,8 @@ impl FetchJob {
         }
     }
 
-    /// Never logs in again, even while the store cannot record the refusal. The fetcher ends the actor afterwards.
+    /// Stops the source after a wrong password. It never logs in again, even while the store cannot record the refusal. The fetcher
+    /// ends the actor afterwards.
     async fn stop(&self, reply: &str) {
         while let Err(error) = Box::pin(notices::record_wrong_password(self, reply)).await {
             tracing::warn!(target: "angarium::queue", path = self.path, %error, "cannot record a wrong password");
@@ -198,7 +202,7 @@ impl FetchJob {
         }
     }
 
-    /// Waits no longer than `limit`, because smaller messages may have come.
+    /// Waits until the account's quota has room for `bytes`, but no longer than `limit`, because smaller messages may have arrived.
     async fn wait_for_room(&self, bytes: u64, limit: Duration) {
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {

@@ -11,13 +11,14 @@ use tokio::time::timeout;
 
 use crate::{FetchService, error::FetchError, pop3::Pop3Client};
 
-/// From the DNS query to the open mailbox.
+/// The timeout for a login at the provider, from the DNS query to the open mailbox.
 const LOGIN_TIME: Duration = Duration::from_secs(45);
 
 /// Names a message at a provider until the mailbox there is rebuilt.
 pub(crate) type RemoteId = [u8; 16];
 
-/// The size counts, because a broken server gives old names to new messages.
+/// Derives a message's id from its name at the provider and its size. The size is included because a broken server gives old names to
+/// new messages.
 pub(crate) fn remote_id(name: &str, bytes: u32) -> RemoteId {
     let mut id = RemoteId::default();
     let mut hasher = blake3::Hasher::new();
@@ -31,7 +32,7 @@ pub(crate) struct RemoteMessage {
     pub(crate) id: RemoteId,
     /// The UID, or the number in this POP3 session.
     pub(crate) number: u32,
-    /// What the provider says, which may be wrong.
+    /// The size in bytes as the provider reports it, which may be wrong.
     pub(crate) bytes: u32,
     pub(crate) date: Option<Timestamp>,
     pub(crate) flags: SystemFlags,
@@ -121,7 +122,7 @@ impl Connection {
         Ok(messages)
     }
 
-    /// How many messages the provider has, but has left out of the last list of all.
+    /// How many messages the provider has, but has left out of its last full listing.
     pub(crate) const fn unlisted(&self) -> usize {
         match self {
             Self::Imap(inbox) => inbox.unlisted(),
@@ -129,7 +130,7 @@ impl Connection {
         }
     }
 
-    /// Whether the provider may have older messages than those in the last list of all, without counting them.
+    /// Whether the provider may have older messages than those in the last full listing, without counting them.
     pub(crate) const fn may_hide_older(&self) -> bool {
         match self {
             Self::Imap(inbox) => inbox.may_hide_older(),
@@ -137,7 +138,7 @@ impl Connection {
         }
     }
 
-    /// Whether the last list of all is known to be complete.
+    /// Whether the last full listing of the mailbox is known to be complete.
     pub(crate) const fn has_listed_all(&self) -> bool {
         self.unlisted() == 0 && !self.may_hide_older()
     }
@@ -149,7 +150,7 @@ impl Connection {
         }
     }
 
-    /// `None` when the message is complete.
+    /// The next piece of the message that is being downloaded. `None` when the message is complete.
     pub(crate) async fn next_piece(&mut self) -> Result<Option<Vec<u8>>, ProviderError> {
         match self {
             Self::Imap(inbox) => inbox.next_piece().await,
@@ -157,7 +158,7 @@ impl Connection {
         }
     }
 
-    /// POP3 deletes only when the connection is [closed](Self::close).
+    /// Deletes messages at the provider. POP3 deletes them only when the connection is [closed](Self::close).
     pub(crate) async fn delete(&mut self, numbers: &[u32]) -> Result<(), ProviderError> {
         match self {
             Self::Imap(inbox) => inbox.delete(numbers).await,

@@ -6,7 +6,7 @@ use operation_schema::Problem;
 /// Response codes that blame the credentials. RFC 5530, RFC 3206
 const WRONG_PASSWORD: [&str; 2] = ["[authenticationfailed]", "[auth]"];
 
-/// Response codes for a refusal that will pass, and the words of servers that send no code.
+/// Response codes for a temporary refusal, and the words of servers that send no code.
 const TEMPORARY: [&str; 15] = [
     "[unavailable]",
     "[inuse]",
@@ -27,11 +27,11 @@ const TEMPORARY: [&str; 15] = [
 
 #[derive(Debug)]
 pub(crate) enum FetchError {
-    /// The provider's reply. The password is tried again a few times, and then the source stops.
+    /// The provider has refused the password, with this reply. The password is tried again a few times, and then the source stops.
     WrongPassword(String),
-    /// The smallest message that waits needs so many bytes of the quota.
+    /// The account is over its quota. The smallest waiting message needs this many bytes.
     NoRoom(u64),
-    /// A later attempt may work.
+    /// Any other failure, with its reason. A later attempt may work.
     Failed(String),
 }
 
@@ -65,7 +65,8 @@ impl From<ProviderError> for FetchError {
     }
 }
 
-/// A refusal without a known reason counts as a wrong password, because more attempts could lock the user out.
+/// Whether a refused login means a wrong password. A refusal without a known reason counts as a wrong password, because more attempts
+/// could lock the user out.
 fn blames_password(reply: &str) -> bool {
     let reply = reply.to_ascii_lowercase();
     WRONG_PASSWORD.iter().any(|code| reply.contains(code))

@@ -37,12 +37,13 @@ use crate::{
     sources::{Owner, Sources},
 };
 
-/// How often the actors are compared with the sources, in memory. That notices suspensions, restarted branches, and that an
+/// How often the actors are compared with the sources, in memory. This check notices suspensions, restarted branches, and that an
 /// organisation has turned connected accounts off or on.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after the store could not be read.
 const RETRY: Duration = Duration::from_secs(5);
-/// More restarts than the growing delays between them allow, so that no source waits for an administrator.
+/// The restart limit for the actors of sources. It allows more restarts than the growing delays between them make possible, so that no
+/// source waits for an administrator.
 const SOURCE_INTENSITY: Intensity = Intensity::new(20, Duration::from_secs(60));
 
 /// What the operations and actors of connected accounts share on one node.
@@ -66,7 +67,8 @@ impl FetchService {
     }
 }
 
-/// Releases scheduled mail and ends snoozes. Any message crashes this actor, as in earlier releases; the server sends none.
+/// The actor that starts an actor for each active source. Any message crashes this actor, as in earlier releases; the server sends
+/// none.
 pub struct Fetcher;
 
 impl Actor for Fetcher {
@@ -111,9 +113,9 @@ struct Roster {
     service: FetchService,
     directory: Directory,
     tenants: TenantBranches,
-    /// Also has the sources of suspended and deleted accounts, which may come back.
+    /// The active sources of each account. This includes the sources of suspended and deleted accounts, which may come back.
     active: HashMap<Owner, Vec<ConnectedAccount>>,
-    /// The actor of a source follows its channel, and ends when the sender is dropped.
+    /// The channel to the actor of each started source. The actor of a source follows its channel, and ends when the sender is dropped.
     /// A restored account has a new id, but its sources keep theirs.
     started: HashMap<(Owner, Id), watch::Sender<ConnectedAccount>>,
 }
@@ -126,7 +128,7 @@ impl Roster {
         }
     }
 
-    /// Returns when the store is closed.
+    /// Keeps the actors of the sources in step with the store. Returns when the store is closed.
     async fn follow(&mut self, changes: &mut Changes) -> Result<(), Problem> {
         self.read_all().await?;
 
@@ -158,7 +160,7 @@ impl Roster {
     }
 
     async fn read_all(&mut self) -> Result<(), Problem> {
-        // The feed has a gap when a shard returns, so its accounts are read then.
+        // Skip shards that are down. When a shard returns, the change feed reports a gap, and its accounts are read then.
         let all = self
             .context
             .read(|store| all_connected_accounts(&store.snapshot().skip_unavailable()))
@@ -170,7 +172,7 @@ impl Roster {
         Ok(())
     }
 
-    /// Returns whether an active source has changed.
+    /// Reads the sources of the accounts that have changed. Returns whether an active source has changed.
     async fn read_changed(&mut self, changes: &[Change]) -> Result<bool, Problem> {
         let mut has_changed = false;
         for change in changes {
@@ -182,7 +184,7 @@ impl Roster {
         Ok(has_changed)
     }
 
-    /// Returns whether that is a change.
+    /// Replaces the active sources of an account. Returns whether they differ from the previous ones.
     fn replace(&mut self, owner: Owner, mut sources: Vec<ConnectedAccount>) -> bool {
         sources.retain(|source| source.state == SourceState::Active);
         let has_changed = self.active.remove(&owner).unwrap_or_default() != sources;
@@ -200,7 +202,7 @@ impl Roster {
             if directory.address(owner.account).is_none() || directory.is_suspended(owner.account) {
                 continue;
             }
-            // While a tenant is loading, its accounts can be known before its rule is.
+            // While a tenant is loading, its accounts can be known before its self-service rule, which may turn connected accounts off.
             if !directory.is_loaded(owner.tenant)
                 || !directory.allows(owner.tenant, SelfService::ConnectedAccounts)
             {
@@ -225,7 +227,7 @@ impl Roster {
         self.started.retain(|key, _| wanted.contains(key));
     }
 
-    /// If the actor cannot start now, the next check tries again.
+    /// Starts the actor of a source. If the actor cannot start now, the next check tries again.
     fn start(&self, owner: Owner, source: watch::Receiver<ConnectedAccount>) {
         // This makes the branch and its supervisor of sources, if they do not exist.
         let branch = self.tenants.tenant(owner.tenant);

@@ -1,7 +1,7 @@
-//! What a source has fetched.
+//! The record of which messages a source (a connected mailbox at another provider) has fetched.
 //!
-//! The progress is read before any record of a message, and every commit swaps it. So a commit that rests on outdated records
-//! fails, whether the other writer is a killed predecessor, a former leader, or `fetch delete`.
+//! The progress is read before any record of a message, and every commit replaces the progress by compare and swap. So a commit that
+//! rests on outdated records fails, whether the other writer is a killed predecessor, a former leader, or `fetch delete`.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -67,7 +67,7 @@ impl<'j> Ledger<'j> {
         })
     }
 
-    /// The messages with the same content.
+    /// The records of the fetched messages that have this content digest.
     pub(crate) async fn with_digest(&self, digest: u128) -> Result<Vec<Entry>, Problem> {
         self.entries(digest_prefix(self.job.owner.account, self.job.source.id, digest))
             .await
@@ -89,8 +89,8 @@ impl<'j> Ledger<'j> {
 
     /// Compares the records with all that the provider lists, and returns those that are listed.
     ///
-    /// A name that was missing once does not count again, because the provider may have given it to another message.
-    /// Unless the list `is_complete`, no record expires: its message may be left out, and would arrive twice.
+    /// A record whose message was missing once no longer matches by its name (UID or UIDL), because the provider may have given it to
+    /// another message. Unless the list `is_complete`, no record expires: its message may be left out, and would arrive twice.
     pub(crate) async fn compare(
         &mut self,
         listed: &[RemoteMessage],
@@ -130,7 +130,8 @@ impl<'j> Ledger<'j> {
         Ok(present)
     }
 
-    /// Records what has become of accepted messages. Their trails may expire before they are due for deletion.
+    /// Records the delivery outcome of accepted messages. Their trails may expire before the messages are due for deletion at the
+    /// provider.
     async fn settle(&mut self, entries: &mut [Entry]) -> Result<(), Problem> {
         let tenant = self.job.owner.tenant;
         let mut commands = Vec::new();
@@ -211,7 +212,7 @@ impl<'j> Ledger<'j> {
         self.commit_with(commands, None).await
     }
 
-    /// The same for commands that refer to a blob.
+    /// Like [`Self::commit`], for commands that refer to a blob.
     pub(crate) async fn commit_with(
         &mut self,
         mut commands: Vec<Command>,

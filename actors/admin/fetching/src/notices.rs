@@ -16,7 +16,7 @@ use tenancy::notices::write_mail;
 
 use crate::{actor::FetchJob, error::FetchError, ledger::Ledger, sources::Sources};
 
-/// The user is told of a failure that has lasted so long.
+/// The user is told of a failure that has lasted this long.
 const REPORT_AFTER: Duration = Duration::from_hours(24);
 
 /// Stops the source, unless the user has changed it meanwhile.
@@ -49,7 +49,7 @@ pub(crate) async fn write_refusal_notice(job: &FetchJob) -> Result<Vec<Command>,
     write_notice(job, "The password of a connected account is refused", &body).await
 }
 
-/// Sets the trouble of a source. A trouble of the same kind as the present one continues that one.
+/// Records why a source gets no mail. If the recorded trouble is of the same kind, its start time is kept.
 pub(crate) fn set_trouble<'p>(
     progress: &'p mut FetchProgress,
     now: Timestamp,
@@ -84,7 +84,7 @@ pub(crate) async fn commit_trouble(
     let is_over_quota = matches!(error, FetchError::NoRoom(_));
     let trouble = set_trouble(&mut ledger.progress, clock.latest(), error.text(), is_over_quota);
 
-    // A full account has its own warnings, and no room for another.
+    // An account that is over its quota gets no notice: it has had quota warnings, and has no room for more mail.
     let mut notice = Vec::new();
     if !is_over_quota && !trouble.is_reported && clock.earliest().since(trouble.since) >= REPORT_AFTER {
         let body = format!(
@@ -99,7 +99,7 @@ pub(crate) async fn commit_trouble(
     ledger.commit(notice).await
 }
 
-/// A notice never quotes the provider, whose words would look like those of this server.
+/// Writes a notice to the user. A notice never quotes the provider, whose words would look like those of this server.
 async fn write_notice(job: &FetchJob, subject: &str, body: &str) -> Result<Vec<Command>, Problem> {
     let account = job.owner.account;
     let Some(address) = job

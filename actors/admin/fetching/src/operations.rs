@@ -25,9 +25,9 @@ pub use self::list::FetchList;
 pub(crate) use self::login::LoginAttempts;
 use crate::sources::{Owner, Sources};
 
-/// Sources of an account whose tier sets no limit.
+/// The most connected accounts that an account can have if its tier sets no limit.
 const USUAL_SOURCES: usize = 10;
-/// No tier allows more, because the sources of an account share a record.
+/// The most connected accounts that an account can have in any tier, because they are all stored in one record.
 const MAX_SOURCES: usize = 50;
 
 /// Fetch the mail of an account at another provider from now on, after testing the login
@@ -94,7 +94,7 @@ impl Operation for FetchAdd {
 }
 
 impl FetchAdd {
-    /// The record, still without its password.
+    /// Builds the record of the new connected account, still without its password.
     fn new_source(&self, context: &AdminContext) -> Result<ConnectedAccount, Problem> {
         let protocol = if self.pop3 {
             FetchProtocol::Pop3
@@ -215,7 +215,8 @@ impl FetchSet {
         Ok(new)
     }
 
-    /// Otherwise an intruder could have the stored password sent to a server of their own.
+    /// Requires the password again when the server or the login name changes. Otherwise an intruder could have the stored password sent
+    /// to a server of their own.
     fn check_password_is_given(&self, old: &ConnectedAccount, new: &ConnectedAccount) -> Result<(), Problem> {
         let has_new_login =
             has_new_outgoing_server(old, new) || new.server != old.server || new.user != old.user;
@@ -249,7 +250,8 @@ async fn require_allowed(context: &AdminContext, owner: Owner, feature: SelfServ
         .require_allowed(owner.tenant, feature)
 }
 
-/// An outgoing server gets the mail that the owner sends later, and comes with an address to send as.
+/// Requires the scopes for reading and sending mail if the source has an outgoing server. Such a server gets the mail that the owner
+/// sends later, and comes with an address to send as.
 fn check_scopes(call: &Call, source: &ConnectedAccount) -> Result<(), Problem> {
     let scopes = call.caller.scopes;
     if source.send_through.is_some() && !(scopes.has(Scope::MailRead) && scopes.has(Scope::MailSend)) {

@@ -24,7 +24,7 @@ type Result<T> = std::result::Result<T, ProviderError>;
 
 pub(crate) struct Pop3Client {
     stream: BufReader<Socket>,
-    /// Kept out of errors, which are recorded.
+    /// The password, kept so that it can be removed from error texts, which are recorded.
     password: Secret,
     deadline: Instant,
     is_at_line_start: bool,
@@ -43,7 +43,7 @@ impl Pop3Client {
             let mut plain = Self::over(socket, password);
             plain.status().await?;
             plain.command(b"STLS").await?;
-            // What was read ahead is dropped: an attacker may have sent it.
+            // Drop any plaintext that was buffered before the TLS handshake: an attacker may have injected it.
             socket = plain.stream.into_inner();
         }
 
@@ -142,7 +142,7 @@ impl Pop3Client {
         Err(ProviderError::Refused(format!("the server replied {reply:.200}")))
     }
 
-    /// The next line of a long answer, or a part of that line; `None` at the end.
+    /// The next line of a multi-line response, or a part of that line; `None` at the end.
     pub(crate) async fn next_piece(&mut self) -> Result<Option<Vec<u8>>> {
         let is_line_start = self.is_at_line_start;
         let mut piece = self.read_line().await?;

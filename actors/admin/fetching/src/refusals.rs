@@ -1,7 +1,7 @@
-//! Tries a refused password again, because providers refuse a right one now and then.
+//! Tries a refused password again, because providers refuse a correct password now and then.
 //!
-//! A password is stored only after a login with it has worked. The attempts are few and far apart, so that the provider does not
-//! lock the user out. They are counted in the store, so that a restart or another leader neither adds one nor brings one forward.
+//! A password is stored only after a login with it has worked. The attempts are few and far apart, so that the provider does not lock
+//! the user out. They are counted in the store, so that a restart or another leader neither adds an attempt nor makes one earlier.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const LATER_PAUSES: [Duration; 3] = [
     Duration::from_hours(16),
 ];
 const MAX_REFUSALS: usize = LATER_PAUSES.len() + 2;
-/// The user gets a notice at this refusal, so that a password that has really changed does not cost a day.
+/// The user gets a notice after this many refusals in a row, so that a password that has really changed does not cost a day.
 const NOTICE_AT_REFUSAL: u32 = 3;
 
 /// What follows a refusal.
@@ -101,7 +101,7 @@ pub(crate) async fn forget(job: &FetchJob, ledger: &mut Ledger<'_>) -> Result<()
     ledger.commit(vec![Command::Save(delete)]).await
 }
 
-/// The pause after so many refusals in a row; `None` if no attempt is left.
+/// The pause after this number of refusals in a row; `None` if no attempt is left.
 fn pause_after(refusals: u32, interval: Duration) -> Option<Duration> {
     match refusals.checked_sub(2) {
         None => Some(interval.min(MAX_FIRST_PAUSE)),

@@ -30,18 +30,18 @@ use crate::{
 const COMPARE_INTERVAL: Duration = Duration::from_hours(1);
 /// The least time from one round to the next, against a server that announces mail without end.
 const MIN_ROUND_TIME: Duration = Duration::from_millis(250);
-/// A connection that has waited for mail so long has worked, however it ends.
+/// A connection that has waited for new mail for this long counts as healthy, however it ends.
 const HEALTHY_TIME: Duration = Duration::from_secs(30);
-/// Room in the quota for the header fields that this server adds.
+/// The bytes of the quota that are reserved for the header fields that this server adds to a message.
 const ADDED_BYTES: u64 = 2048;
-/// In place of the digest of a message that was not read to its end.
+/// The placeholder for the digest of a message that was not read to its end.
 const NO_DIGEST: u128 = 0;
 
 /// What an actor remembers of sessions that have failed.
 #[derive(Default)]
 pub(crate) struct Interruptions {
     pub(crate) in_a_row: u32,
-    /// How often each message has ended a session. These come last, so that they cannot keep the others out.
+    /// How often each message has ended a session. Such messages are fetched last, so that they cannot block the others.
     by_message: HashMap<RemoteId, u32>,
 }
 
@@ -51,7 +51,7 @@ enum Fetched {
     Recorded,
     /// The message stays at the provider.
     LeftBehind,
-    /// The message needs so many bytes of the quota.
+    /// The account is over its quota. The message needs this many bytes.
     NoRoom(u64),
     /// Only a list of all messages can tell whether this is a second copy, or a known message under a new name.
     Ambiguous,
@@ -178,7 +178,8 @@ impl<'j> Session<'j> {
         }
 
         if self.connection.may_hide_older() {
-            // The inbox may have just so many messages. Then the first list with another number ends the trouble.
+            // The provider may be hiding older mail, or the inbox may have exactly that many messages. In that case, the first listing
+            // with another count clears the error.
             self.compare_within(self.job.context.config().fetch.interval);
             let error = FetchError::failed(
                 "the provider shows just as many messages as its limit allows, so older mail may be missing. New mail is fetched",
@@ -229,7 +230,8 @@ impl<'j> Session<'j> {
         Ok(needed_room)
     }
 
-    /// A source has one message in the queue at a time. So its mail keeps its order, and the quota is known before each message.
+    /// Waits for the delivery of the previous message, and returns the room left in the quota. A source has one message in the queue at
+    /// a time. So its mail keeps its order, and the quota is known before each message.
     async fn room_after_delivery(&mut self) -> Result<u64, FetchError> {
         if let Some(message) = self.ledger.progress.last_message {
             delivery::wait_for(self.job, message).await?;
@@ -268,7 +270,8 @@ impl<'j> Session<'j> {
         let digest = download.digest.to_number();
         let copies = self.ledger.with_digest(digest).await?;
         let has_copies = !copies.is_empty();
-        // Otherwise the copy in the account may be the one that this source has just fetched.
+        // Look for an imported copy only if this source has not delivered the same content. Otherwise the copy in the account may be
+        // the one that this source has just fetched.
         let may_be_imported = copies
             .iter()
             .all(|copy| copy.record.outcome == FetchOutcome::AlreadyHere);

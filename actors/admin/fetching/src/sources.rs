@@ -54,7 +54,7 @@ impl Sources {
         };
 
         commands.push(Command::Save(save.replacing(self.stored.as_ref())?));
-        // This tells the fetcher, which may run on another node, and the apps that show identities.
+        // A change of the outbox notifies the fetcher, which may run on another node, and the apps that show identities.
         commands.push(Command::ChangeOutbox(Box::new(ChangeOutbox {
             tenant,
             account,

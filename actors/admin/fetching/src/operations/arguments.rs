@@ -61,7 +61,7 @@ fn parse_server(text: &str, usual_port: u16) -> Option<ProviderServer> {
     })
 }
 
-/// A server as it is typed.
+/// Formats a server as the user would type it.
 pub(super) fn print_server(server: &ProviderServer) -> String {
     if server.is_starttls == STARTTLS_PORTS.contains(&server.port) {
         server.to_string()
@@ -95,7 +95,8 @@ pub(super) fn address_of_login(user: Option<&str>, server: &ProviderServer) -> R
         .map_err(|_| Problem::usage("the address at the provider is missing (`--source`)").in_field("source"))
 }
 
-/// A control character could end a command to the provider, and begin another.
+/// Checks a login name or password for its length and for control characters. A control character could end a command to the provider,
+/// and begin another.
 pub(super) fn check_credential(field: &str, value: &[u8]) -> Result<(), Problem> {
     if value.is_empty() || value.len() > MAX_CREDENTIAL_BYTES || value.iter().any(u8::is_ascii_control) {
         let text =

@@ -46,7 +46,7 @@ pub struct FetchRow {
     delete_after: Option<String>,
     /// How many messages were fetched.
     fetched: u64,
-    /// When the last of these was fetched.
+    /// When the last message was fetched.
     last_message: Option<Time>,
     /// Messages that stay at the provider because they are too large, unreadable or infected.
     left_behind: u64,

@@ -22,13 +22,13 @@ use crate::{
     sources::Owner,
 };
 
-/// Tests that an account may fail within [`WINDOW`]. Otherwise this server would guess passwords and scan ports for its users.
+/// How many login tests an account may fail within [`WINDOW`]. Otherwise users could make this server guess passwords and scan ports.
 const MAX_FAILURES: u32 = 10;
 const WINDOW: Duration = Duration::from_mins(15);
 /// How long the test of an IMAP or POP3 server may take.
 const TEST_TIME: Duration = Duration::from_secs(50);
 
-/// The tests of each account that have failed or still run on this node.
+/// The login tests of each account that have failed or still run on this node.
 #[derive(Clone, Default)]
 pub(crate) struct LoginAttempts(Arc<Mutex<HashMap<AccountId, Attempts>>>);
 
@@ -105,8 +105,8 @@ pub(super) async fn test_and_seal(
     Ok(notes.into())
 }
 
-/// Nothing proves that the address is the user's, so no mail may be sent from one for which this server vouches. Fetching is
-/// allowed: many people have a provider receive the mail for their own domain.
+/// Checks the address of a connected account. Nothing proves that the address is the user's, so no mail may be sent from an address for
+/// which this server vouches. Fetching is allowed: many people have a provider receive the mail for their own domain.
 ///
 /// A refusal can reveal the domain of another tenant. So this is part of the test, which is audited and limited in rate.
 async fn check_address(context: &AdminContext, source: &ConnectedAccount) -> Result<(), Problem> {
@@ -129,7 +129,7 @@ async fn test_mailbox(
     password: &Secret,
 ) -> Result<(), FetchError> {
     let mut connection = Connection::open(context, source, password).await?;
-    // UIDL is optional, and without it no message could be recognised.
+    // Test that the POP3 server supports UIDL. The command is optional, and without it no message could be recognised.
     if source.protocol == FetchProtocol::Pop3 {
         connection.list(Listing::All).await?;
     }

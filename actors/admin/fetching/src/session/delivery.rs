@@ -36,7 +36,8 @@ use tokio::time::sleep;
 use super::download::Download;
 use crate::{actor::FetchJob, connection::RemoteMessage, error::FetchError, sources::Owner};
 
-/// The pauses while a message is delivered grow from the first to the second. Together they take about a minute.
+/// The first and the longest pause between checks whether a message has been delivered. The pauses grow from one to the other. Together
+/// they take about a minute.
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LAST_PAUSE: Duration = Duration::from_secs(20);
 
@@ -90,7 +91,7 @@ pub(super) async fn prepare(
         .extend(findings.notes.into_iter().take(MAX_VERDICTS - 1));
     spooled.screening = Screening {
         fields: fields.into(),
-        // Mail that is not checked would be trusted as coming from inside.
+        // Mark the message as checked, because unchecked mail would be trusted as coming from inside.
         is_checked: true,
         is_sender_proven: false,
         is_author_proven: false,
@@ -169,7 +170,7 @@ fn return_path(header: &[u8]) -> Option<EmailAddress> {
     EmailAddress::parse_utf8(path.trim().trim_matches(['<', '>'])).ok()
 }
 
-/// POP3 has no dates, but the provider has written the topmost Received field.
+/// When the provider received a message, from its topmost Received field. POP3 reports no dates.
 fn date_of_receipt(header: &[u8]) -> Option<Timestamp> {
     let date = first_value(header, b"received")?.rsplit(';').next()?;
     Timestamp::parse_rfc5322(&Vec::from_iter(date.split_whitespace()).join(" "))

@@ -21,13 +21,14 @@ pub(super) struct Download {
     pub(super) id: MessageId,
     pub(super) blob: PendingBlob,
     pub(super) digest: Digest,
-    /// That of the text as it is stored here, which differs if the header had to be repaired.
+    /// The digest of the text as it is stored here, which differs if the header had to be repaired.
     pub(super) stored_digest: Digest,
-    /// As the provider has sent it.
+    /// The message's header as the provider has sent it.
     pub(super) header: Vec<u8>,
     /// Whether this account has fetched the message before, and something has carried it back to the provider.
     pub(super) has_looped: bool,
-    /// Whether this server has sent the message to a recovery address. Here archives and webhooks would get its link.
+    /// Whether this server has sent the message to a recovery address. If the message were delivered here, archives and webhooks would
+    /// get its secret link.
     pub(super) has_recovery_link: bool,
 }
 
@@ -124,7 +125,8 @@ pub(super) async fn read(
     })
 }
 
-/// Some servers keep the separator of an mbox. After the fields of this server, that line would break the header.
+/// Strips a leading mbox `From ` line, which some servers keep. After the header fields that this server adds, that line would break
+/// the header.
 fn without_separator(text: &[u8]) -> &[u8] {
     match text.strip_prefix(b"From ") {
         Some(rest) if !rest.trim_ascii_start().starts_with(b":") => {
@@ -134,7 +136,8 @@ fn without_separator(text: &[u8]) -> &[u8] {
     }
 }
 
-/// Also separates the fields of this server from those of the provider, which prove nothing here.
+/// The Received field for a fetched message. It also separates the fields of this server from those of the provider, which prove
+/// nothing here.
 fn received_field(job: &FetchJob, id: MessageId) -> String {
     format!(
         "Received: from {}\r\n\tby {} with {} {}\r\n\tid {id}; {}\r\n",
@@ -146,7 +149,8 @@ fn received_field(job: &FetchJob, id: MessageId) -> String {
     )
 }
 
-/// A comment in Received, because no server removes that field.
+/// The mark by which an account recognises mail that it has fetched before. It is a comment in Received, because no server removes that
+/// field.
 fn loop_mark(job: &FetchJob) -> String {
     format!("{FETCHED_COMMENT}{})", job.owner.account)
 }
