@@ -1,8 +1,8 @@
-//! The compressions of a single file.
+//! The compression formats of a single file, such as gzip and xz.
 
 use std::io::{self, BufReader, Read};
 
-/// KiB for the dictionary of xz, whose highest level needs 65 MiB. zstd has a limit of its own, 128 MiB.
+/// The memory limit for xz, in KiB. Its highest compression level needs 65 MiB. zstd has a limit of its own, 128 MiB.
 const MAX_XZ_MEMORY: u32 = 256 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(crate) enum Compression {
 }
 
 impl Compression {
-    /// Of a file that begins with these bytes.
+    /// Recognises the compression of a file from its first bytes.
     pub(crate) fn of(head: &[u8]) -> Option<Self> {
         match head {
             [0x1f, 0x8b, ..] => Some(Self::Gzip),

@@ -23,7 +23,7 @@ const FLAGS: [(u64, SystemFlags); 5] = [
 ];
 const KEYWORDS: [(u64, &str); 3] = [(1 << 8, "$Forwarded"), (1 << 24, "$Junk"), (1 << 25, "$NotJunk")];
 
-/// Marks a part whose body is elsewhere.
+/// The header field that marks a MIME part whose body is in a separate file.
 const DETACHED: &str = "x-apple-content-length";
 
 pub(crate) struct Emlx {
@@ -38,10 +38,10 @@ pub(crate) fn split(file: &[u8]) -> Option<(usize, &[u8])> {
     Some((str::from_utf8(line).ok()?.trim().parse().ok()?, rest))
 }
 
-/// `None` if the file is cut off.
+/// Parses an .emlx file. `None` if the file is cut off.
 pub(crate) fn parse(file: &[u8]) -> Option<Emlx> {
     let (length, rest) = split(file)?;
-    // The length is wrong when a copy has changed the line ends.
+    // The length in the first line is wrong if copying the file has changed its line ends.
     let behind = rest.get(length..);
     let end = if behind
         .is_some_and(|list| list.trim_ascii().is_empty() || list.trim_ascii().starts_with(b"<?xml"))
@@ -67,7 +67,7 @@ pub(crate) fn parse(file: &[u8]) -> Option<Emlx> {
     })
 }
 
-/// The whole part of an `<integer>` or a `<real>`.
+/// The value of a key in a property list: an `<integer>`, or the integer part of a `<real>`.
 fn number(list: &str, key: &str) -> Option<u64> {
     let (_, rest) = list.split_once(&format!("<key>{key}</key>"))?;
     let (_, value) = rest.split_once('>')?;
@@ -111,7 +111,7 @@ fn write_part(whole: &mut Vec<u8>, header: &[u8], part: &MimePart, bytes: &[u8])
         whole.extend_from_slice(b"\r\n");
     }
 
-    // A message must not be encoded. RFC 2046 §5.2.1
+    // An attached message (message/rfc822) must not be base64-encoded. RFC 2046 §5.2.1
     if matches!(part.kind, PartKind::Message(_)) {
         whole.extend_from_slice(b"\r\n");
         whole.extend_from_slice(bytes);
@@ -125,7 +125,7 @@ fn write_part(whole: &mut Vec<u8>, header: &[u8], part: &MimePart, bytes: &[u8])
     }
 }
 
-/// The number of each part. RFC 9051 §6.4.5
+/// The IMAP section number of each MIME part. RFC 9051 §6.4.5
 fn numbers(parts: &[MimePart]) -> Vec<String> {
     // For each part above the current one: its number, whether it is a multipart, and its children so far.
     let mut above: Vec<(String, bool, usize)> = Vec::new();

@@ -1,4 +1,4 @@
-//! What is found in the files of a person.
+//! The entries that an import finds in a person's files: folders, messages, and files of events or contacts.
 
 use std::io;
 
@@ -8,10 +8,10 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Bytes of a message. Exchange allows 150 MB.
+/// The largest message that is imported, in bytes. Exchange allows 150 MB.
 pub const MAX_MESSAGE: u64 = 256 << 20;
 
-/// Takes what is found.
+/// The receiver of the entries that are found in the files of an import.
 pub trait Sink {
     /// Takes the next entry.
     ///
@@ -27,16 +27,16 @@ pub trait Sink {
         self.put(Entry::Mail(mail))
     }
 
-    /// Learns how many bytes of the files on disk are read, and how many there are.
+    /// Is told how many bytes of the files on disk are read, and how many there are.
     fn progress(&mut self, done: u64, total: u64);
 }
 
-/// One thing that was found.
+/// One thing that was found in the files of an import.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Entry {
     /// A folder, which may stay empty.
     Folder(Folder),
-    /// A message.
+    /// A mail message, with its folders and flags.
     Mail(Mail),
     /// Events, tasks or contacts.
     Items(ItemFile),
@@ -47,39 +47,40 @@ pub enum Entry {
         /// The cause, and a remedy if there is one.
         why: String,
     },
-    /// Something that was changed or guessed, or a file that has no data to import. It is no failure.
+    /// Something that was changed or guessed, or a file that has no data to import. A note does not count as a failure.
     Note(String),
 }
 
-/// A folder of a source.
+/// A mail folder in the files that are imported.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Folder {
-    /// Its name there, for reports.
+    /// The folder's name in the source, for reports.
     pub name: String,
     /// The levels of the name, decoded.
     pub levels: Vec<String>,
-    /// What it is for, if the source says so or it has a usual name.
+    /// The folder's special use, such as Sent or Trash, if the source says so or the folder has a usual name.
     pub special_use: Option<SpecialUse>,
-    /// Whether mail clients show it.
+    /// Whether the folder is subscribed, so that mail clients show it.
     pub is_subscribed: bool,
 }
 
-/// A message of a source.
+/// A message in the files that are imported.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Mail {
-    /// Its folders: one, or one for each label of Gmail. Consecutive messages may have different ones.
+    /// The message's folders: one, or one for each label of Gmail. Consecutive messages may have different ones.
     pub folders: Vec<Folder>,
     /// The file and the place in it, for reports.
     pub place: String,
-    /// What tells it from all other messages of its source in every run. It must be the same in all versions of this program.
+    /// The values that distinguish the message from all other messages of its source, in every run. They must be the same in all
+    /// versions of this program.
     pub identity: Vec<Vec<u8>>,
-    /// Its flags.
+    /// The message's IMAP system flags.
     pub flags: SystemFlags,
-    /// Its keywords, which may be invalid.
+    /// The message's keywords, which may be invalid in IMAP.
     pub keywords: Vec<String>,
-    /// When it arrived, if anything tells.
+    /// When the message arrived, if the source has a date for it.
     pub arrived: Option<Timestamp>,
-    /// Its text without the fields that belong to the file, with any line ends.
+    /// The message's text, without the header fields that the file format has added. It may have any line ends.
     pub text: Vec<u8>,
 }
 
@@ -100,7 +101,7 @@ pub struct ItemFile {
     pub place: String,
     /// The name of its calendar or address book, if the source has several.
     pub collection: Option<String>,
-    /// What it has.
+    /// The format of the file: calendar, vCard or CSV.
     pub format: ItemFormat,
     /// The file as it is, in any character set.
     pub data: Vec<u8>,

@@ -24,7 +24,8 @@ const MOZILLA_FORWARDED: u64 = 0x1000;
 /// The bit of X-Mozilla-Status2 for IMAP's `\Deleted`.
 const MOZILLA_DELETED: [(u64, SystemFlags); 1] = [(0x20_0000, SystemFlags::DELETED)];
 
-/// Fields that belong to the file, not to the message. The identity of a message depends on this list.
+/// Header fields that a mail program adds for its own bookkeeping in a file, and that are not part of the message. The identity of a
+/// message depends on this list.
 const OWN_FIELDS: [&str; 9] = [
     "status",
     "x-status",
@@ -104,7 +105,7 @@ pub(crate) fn arrival(text: &[u8]) -> Option<Timestamp> {
     })
 }
 
-/// The names in lower case of the fields at the beginning of a text, up to the first line that is none.
+/// The names in lower case of the fields at the beginning of a text, up to the first line that is not a header field.
 pub(crate) fn names(text: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     let unfolded = lines(text)
         .take_while(|line| !is_empty_line(line))
@@ -129,7 +130,7 @@ pub(crate) fn is_mail_field(name: &[u8]) -> bool {
     is_transport_field(name) || USUAL.iter().any(|usual| usual.as_bytes() == name)
 }
 
-/// Whether it is a field that people do not quote when they forward a message.
+/// Whether a header field is one that people do not quote when they forward a message.
 pub(crate) fn is_transport_field(name: &[u8]) -> bool {
     let others = ["message-id", "x-mozilla-status", "x-gm-thrid", "x-gmail-labels"];
     let mut all = TRACE_FIELDS.iter().chain(&others);
@@ -141,12 +142,12 @@ pub(crate) fn is_transport_field(name: &[u8]) -> bool {
 pub(crate) struct State {
     pub(crate) flags: SystemFlags,
     pub(crate) keywords: Vec<String>,
-    /// Thunderbird has deleted or moved it, and has not compacted the folder yet.
+    /// Thunderbird has deleted or moved the message, and has not compacted the folder yet.
     pub(crate) is_expunged: bool,
 }
 
 impl State {
-    /// Reads the state, and removes its fields.
+    /// Reads the state of a message from its header, and removes the fields that held it.
     pub(crate) fn take(text: &mut Vec<u8>) -> Self {
         let joined = |name| String::from_iter(values(text, name).map(String::from_utf8_lossy));
         let bits = |value: Option<&[u8]>| {

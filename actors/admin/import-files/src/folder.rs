@@ -22,7 +22,7 @@ const TRANSLATED_USES: [SpecialUse; 4] = [
     SpecialUse::Junk,
 ];
 
-/// The column of [`TRANSLATED_NAMES`] that has a name.
+/// The column of [`TRANSLATED_NAMES`] that contains this folder name.
 fn column_of(name: &str) -> Option<usize> {
     let name = name.to_lowercase();
     TRANSLATED_NAMES.lines().find_map(|line| {
@@ -35,7 +35,7 @@ pub(crate) fn is_inbox(name: &str) -> bool {
     column_of(name) == Some(0)
 }
 
-/// Like [`at`], for files, which cannot declare what a folder is for.
+/// Like [`at`], but also recognises translated folder names. Files cannot declare the special use of a folder.
 pub(crate) fn in_any_language(levels: Vec<String>) -> Folder {
     let mut folder = at(levels);
     if let [only] = &folder.levels[..]
@@ -65,7 +65,7 @@ pub(crate) fn level_of_file(name: &str) -> String {
     imap::utf7::decode(&name).unwrap_or(name)
 }
 
-/// The same for an mbox, or a directory of them. Thunderbird has the children of a folder in NAME.sbd.
+/// Like [`level_of_file`], for an mbox, or a directory of them. Thunderbird has the children of a folder in NAME.sbd.
 pub(crate) fn level_of_mbox(name: &str) -> String {
     level_of_file(mbox_stem(name))
 }

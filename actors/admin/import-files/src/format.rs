@@ -19,7 +19,7 @@ pub(crate) enum Format {
     Message,
     Emlx,
     Items(ItemFormat),
-    /// It may have data of the person. The cause, and a remedy.
+    /// A format that may hold the person's data, but cannot be read. The text gives the cause and a remedy.
     Unreadable(&'static str),
     Unknown,
 }
@@ -29,7 +29,7 @@ const BY_IMAP: &str = "it is compressed with LZ4 or encrypted by Dovecot; import
 const MSG: &str =
     "Outlook's .msg files are not read; export a .pst file, or convert them to .eml with msgconvert";
 
-/// How files begin that are not read.
+/// The magic bytes of formats that cannot be read, each with an explanation for the user.
 const UNREADABLE: [(&[u8], &str); 10] = [
     (
         b"2 M1e C",
@@ -62,7 +62,7 @@ const UNREADABLE: [(&[u8], &str); 10] = [
 const COMPOUND_FILE: &[u8] = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1";
 
 impl Format {
-    /// The name only tells apart what begins alike.
+    /// Recognises the format of a file from its first bytes. The file name only distinguishes formats that begin alike.
     pub(crate) fn of(head: &[u8], name: &str) -> Self {
         if let Some(binary) = Self::of_binary(head, name) {
             return binary;
@@ -91,7 +91,7 @@ impl Format {
         } else if begins_with("dn:") || (begins_with("version: 1") && extension(name) == "ldif") {
             Self::Unreadable("LDIF is not read; export the address book as vCard or CSV")
         } else if matches!(&*extension(name), "mht" | "mhtml") {
-            // Browsers save a page as a message.
+            // Browsers save a web page as a MIME message (MHTML), which is not mail.
             Self::Unknown
         } else if is_message(text) || (extension(name) == "eml" && fields::names(text).next().is_some()) {
             Self::Message
@@ -130,13 +130,13 @@ impl Format {
         }
     }
 
-    /// Of a text that has something else at its beginning.
+    /// Recognises the format of a text that has something else, such as a title, before its data.
     fn after_title(text: &[u8], name: &str) -> Option<Self> {
         if has_separator(text) {
             return Some(Self::Mbox);
         }
 
-        // A manual or a program may have these lines, too.
+        // Also require a matching file extension, because a manual or a program may contain these lines too.
         let is_named_so = matches!(&*extension(name), "ics" | "ical" | "vcs" | "vcf" | "vcard");
         lines(text)
             .filter(|_| is_named_so)
@@ -168,7 +168,7 @@ pub(crate) fn has_separator(text: &[u8]) -> bool {
     })
 }
 
-/// In lower case, and empty if there is none.
+/// The extension of a file name in lower case, or an empty string if there is none.
 pub(crate) fn extension(name: &str) -> String {
     let found = name.rsplit_once('.').map(|(_, extension)| extension);
     found.unwrap_or_default().to_ascii_lowercase()

@@ -1,5 +1,5 @@
 //! The labels of a Google Takeout, with the meaning that they have over IMAP: a label is a folder, spam and trash are in no other
-//! one, and mail without a folder is in the archive.
+//! folder, and mail without a folder is in the archive.
 
 use std::collections::HashSet;
 
@@ -27,15 +27,16 @@ enum SystemLabel {
 
 use SystemLabel::{Archived, Category, Drafts, Important, Inbox, Opened, Sent, Spam, Starred, Trash, Unread};
 
-/// In the order of [`LANGUAGES`].
+/// Gmail's system labels, in the order in which each entry of [`LANGUAGES`] names them.
 const NAMED: [SystemLabel; 10] = [
     Inbox, Sent, Drafts, Spam, Trash, Archived, Starred, Important, Opened, Unread,
 ];
 
-/// Takeout names the system labels in the language of the account. `|` divides spellings.
+/// The names of Gmail's system labels in one language. Takeout names the system labels in the language of the account. `|` divides
+/// spellings.
 struct Language {
     names: [&'static str; 10],
-    /// How the names of categories begin.
+    /// The prefixes of the labels for Gmail's inbox categories.
     categories: &'static str,
 }
 
@@ -108,7 +109,7 @@ pub(crate) struct Labelled {
 /// Reads the labels of one file.
 #[derive(Default)]
 pub(crate) struct Labels {
-    /// For each language, the system labels that were seen.
+    /// For each language, how many of its system labels were seen.
     matches: [usize; LANGUAGES.len()],
     has_labels: bool,
     has_known_language: bool,
@@ -178,7 +179,7 @@ impl Labels {
         best.map(|(language, _)| language)
     }
 
-    /// What the user should know when the file is read.
+    /// The notes for the user about the labels, once the whole file has been read.
     pub(crate) fn notes(&self) -> impl Iterator<Item = &'static str> {
         let language = "none of Gmail's own labels was recognised, so they were imported like yours and all mail counts as read; \
             if they are in another language, set Gmail to English and export again";
@@ -203,7 +204,7 @@ fn folders(system: &[SystemLabel], mut names: Vec<&str>, parent: &[String]) -> V
         names = vec!["Archive"];
     }
 
-    // Who names the INBOX as the target wants no second one below it.
+    // If the user has named the INBOX as the target, do not create a second INBOX below it.
     let is_inbox = matches!(parent, [only] if only.eq_ignore_ascii_case("INBOX"));
     let parent = if is_inbox { &[] } else { parent };
 

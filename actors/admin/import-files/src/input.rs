@@ -1,18 +1,18 @@
-//! A stream that can be read ahead, and text as other systems save it.
+//! A stream with lookahead, and the conversion of text from the encodings and line ends of other systems.
 
 use std::io::{self, Read};
 
 use encoding_rs::{Decoder, Encoding, UTF_16BE, UTF_16LE};
 
 pub(crate) const BOM: &[u8] = b"\xef\xbb\xbf";
-/// Bytes at the beginning of a file by which it is recognised.
+/// How many bytes at the beginning of a file are used to recognise its format.
 pub(crate) const HEAD: usize = 64 << 10;
 
-/// A stream. After a failure it gives the bytes that came before, and only then the error.
+/// A stream with lookahead. After a read error it returns the bytes that came before, and only then the error.
 pub(crate) struct Input<'r> {
     reader: Box<dyn Read + 'r>,
     buffer: Vec<u8>,
-    /// Bytes of the buffer that are consumed.
+    /// How many bytes at the start of the buffer have been consumed.
     start: usize,
     has_ended: bool,
     failure: Option<io::Error>,
@@ -29,11 +29,11 @@ impl<'r> Input<'r> {
         }
     }
 
-    /// The next bytes; fewer only at the end.
+    /// Returns the next `count` bytes without consuming them; fewer only at the end of the stream.
     pub(crate) fn peek(&mut self, count: usize) -> &[u8] {
         let available = self.buffer.len() - self.start;
         if available < count && !self.has_ended {
-            // Moving no more than was consumed keeps the time linear.
+            // Compact the buffer only when no more bytes must be moved than were consumed. That keeps the total time linear.
             if self.start >= available {
                 self.buffer.drain(..self.start);
                 self.start = 0;
@@ -55,7 +55,7 @@ impl<'r> Input<'r> {
         self.start = self.buffer.len().min(self.start + count);
     }
 
-    /// The error that has ended the stream, which may lie ahead.
+    /// Returns the error that has ended the stream, even if the reader has not reached that point yet.
     pub(crate) fn check(&mut self) -> io::Result<()> {
         self.failure.take().map_or(Ok(()), Err)
     }
@@ -93,7 +93,7 @@ impl Read for Input<'_> {
     }
 }
 
-/// The byte order of a text in UTF-16. One without a mark begins with ASCII in all our formats.
+/// The byte order of a text in UTF-16. A text without a byte order mark is recognised too, because all our formats begin with ASCII.
 pub(crate) fn utf16(head: &[u8]) -> Option<&'static Encoding> {
     match head {
         [0xff, 0xfe, ..] | [1..=127, 0, 1..=127, 0, ..] => Some(UTF_16LE),
@@ -134,7 +134,7 @@ impl Read for FromReturns<'_> {
 
 struct FromUtf16<'r> {
     input: Input<'r>,
-    /// `None` after the end.
+    /// The UTF-16 decoder. `None` after the end of the stream.
     decoder: Option<Decoder>,
     decoded: io::Cursor<String>,
 }

@@ -1,5 +1,5 @@
-//! What the path of a member means: which program has made the tree, which folder the member is in, and whether it is only an
-//! index or a setting.
+//! What the path of a member (a file in an imported directory or archive) means: which program has made the tree, which folder the
+//! member is in, and whether it is only an index or a setting.
 
 mod names;
 
@@ -18,11 +18,11 @@ use crate::{
 pub(crate) const KEYWORDS: &str = "dovecot-keywords";
 pub(crate) const SUBSCRIPTIONS: &str = "subscriptions";
 pub(crate) const COURIER_SUBSCRIPTIONS: &str = "courierimapsubscribed";
-/// In a zip archive that Angarium has made.
+/// The name of the README file in a zip archive that Angarium has made.
 pub(crate) const README: &str = "README.txt";
-/// Small files that say something about others.
+/// The names of small metadata files that describe other files, such as lists of keywords and subscriptions.
 pub(crate) const LISTS: [&str; 4] = [KEYWORDS, SUBSCRIPTIONS, COURIER_SUBSCRIPTIONS, README];
-/// In a directory that Angarium has exported to.
+/// The name of the file that marks a directory to which Angarium has exported.
 const MARKER: &str = "angarium-export";
 
 /// The indexes and settings that mail programs keep beside the mail.
@@ -44,7 +44,7 @@ const AUXILIARY: [&str; 16] = [
     "desktop.ini",
     "profiles.ini",
 ];
-/// Endings that promise something to import.
+/// File extensions that suggest data to import.
 pub(crate) const PROMISING: [&str; 12] = [
     "mbox", "mbx", "eml", "emlx", "ics", "vcs", "vcf", "zip", "tar", "tgz", "pst", "ost",
 ];
@@ -52,7 +52,7 @@ pub(crate) const INDEXES: &str = "indexes, filters and settings";
 
 /// What a member is by its path.
 pub(crate) enum Role<'t> {
-    /// It is not read. What it is, for the summary.
+    /// The file is not read. The text says what it is, for the summary.
     Skipped(String),
     /// An address book or a calendar in Thunderbird's database.
     Database,
@@ -62,25 +62,26 @@ pub(crate) enum Role<'t> {
     Maildir(&'t str),
     /// A file of this product in a Google Takeout, whose other files need no note each.
     Takeout(&'t str),
-    /// Its content decides.
+    /// The path says nothing about the file, so its content decides what it is.
     File,
 }
 
 pub(crate) struct Layout<'t> {
     files: BTreeMap<&'t str, &'t Member>,
-    /// The directories that have cur or new.
+    /// The directories that have a subdirectory `cur` or `new`.
     pub(crate) maildirs: BTreeSet<&'t str>,
-    /// The directories that have cur.
+    /// The directories that have a subdirectory `cur`.
     whole_maildirs: HashSet<&'t str>,
     /// The directories of Thunderbird's accounts in a profile.
     pub(crate) accounts: BTreeSet<&'t str>,
     /// The directories that have a calendar, and the number of calendars.
     calendars: (HashSet<&'t str>, usize),
-    /// Levels at the beginning of all paths that name no folder: an archive of a directory is read as that directory.
+    /// How many leading levels of all paths are skipped because they name no folder: an archive of a directory is read as that
+    /// directory.
     base: usize,
     /// The name of the directory that has everything.
     root: &'t str,
-    /// Whether it is a zip archive that Angarium has made.
+    /// Whether the tree is a zip archive that Angarium has made.
     is_download: bool,
 }
 
@@ -114,7 +115,7 @@ impl<'t> Layout<'t> {
     }
 
     fn find_maildirs(&mut self, members: &'t [Member]) {
-        // Folders of other programs may be named "new", too.
+        // A directory named "new" alone does not prove a Maildir, because folders of other programs may have that name too.
         let mut others = Vec::new();
         let mut with_messages = Vec::new();
         for member in members {
@@ -153,7 +154,7 @@ impl<'t> Layout<'t> {
             common.truncate(equal.take_while(|(one, other)| *one == other).count());
         }
 
-        // Only an INBOX or a Maildir shows that more than the first level is the way to the mail, as in home/jo/mail.
+        // More than the first level is skipped, as in home/jo/mail, only if an INBOX or a Maildir shows that the mail begins there.
         let is_inbox = |path: &&str| {
             let level = path.split('/').nth(common.len());
             level.is_some_and(|level| mbox_stem(level).eq_ignore_ascii_case("INBOX"))
@@ -162,7 +163,7 @@ impl<'t> Layout<'t> {
             common.truncate(1);
         }
 
-        // These are folders, even if there is no other.
+        // Directories that end in .sbd or .mbox are mail folders, even if all paths share them, so they are not skipped.
         let is_folder = |level: &&str| level.ends_with(".sbd") || level.ends_with(".mbox");
         self.base = common.iter().position(is_folder).unwrap_or(common.len());
         if self.maildirs.contains(&*common.join("/"))
@@ -269,7 +270,7 @@ impl<'t> Layout<'t> {
         ancestors(path).any(is_profile)
     }
 
-    /// The directory of the account that has a member, in a profile of Thunderbird or in its Mail or ImapMail.
+    /// The directory of the account that contains a file, in a profile of Thunderbird or in its Mail or ImapMail.
     fn account(&self, path: &'t str) -> Option<&'t str> {
         ancestors(path)
             .filter(|directory| !directory.is_empty())
@@ -299,7 +300,7 @@ impl<'t> Layout<'t> {
             })
     }
 
-    /// The levels up to the product in a Google Takeout, and its name.
+    /// For a path in a Google Takeout: the number of levels up to the Google product's directory, and the product's name.
     fn takeout(&self, path: &'t str) -> Option<(usize, &'t str)> {
         if self.file(MARKER).is_some() || self.is_download {
             return None;
@@ -320,7 +321,7 @@ pub(crate) fn is_auxiliary(name: &str) -> bool {
     AUXILIARY.contains(&name) || name.starts_with("dovecot") || name.starts_with("courier")
 }
 
-/// Whether an empty file is an empty folder.
+/// Whether a file is named like an mbox, so that an empty file of this name is an empty folder.
 pub(crate) fn is_named_as_mbox(name: &str) -> bool {
     !is_auxiliary(name) && (!name.contains('.') || mbox_stem(name) != name)
 }

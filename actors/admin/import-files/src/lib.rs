@@ -1,4 +1,5 @@
-//! Reads the files, folders and archives that people import, and recognises each by its content. It knows no store.
+//! Reads the files, folders and archives that people import, and recognises each by its content. This crate does not depend on the
+//! store.
 //!
 //! [`read`] passes what it finds to a [`Sink`], one [`Entry`] at a time. A file, a directory and an archive are all a list of
 //! members (`tree`). The content of a member says how it is read (`format`), and its path says which folder it is in (`layout`).
@@ -44,7 +45,7 @@ pub struct Options {
 /// Reads everything below these paths. What cannot be read becomes an [`Entry::Omitted`]. Blocks.
 ///
 /// # Errors
-/// Those of the sink, and when a path does not exist or cannot be listed.
+/// Fails if the sink fails, or if a path does not exist or cannot be listed.
 pub fn read(paths: &[PathBuf], options: &Options, sink: &mut dyn Sink) -> io::Result<()> {
     let list = |path: &PathBuf| {
         Tree::on_disk(path).map_err(|why| io::Error::new(why.kind(), format!("{}: {why}", path.display())))

@@ -6,26 +6,27 @@ use std::{
     rc::Rc,
 };
 
-/// Bytes of a file of events or contacts, which is held in memory.
+/// The largest file of events or contacts, in bytes. Such a file is held in memory.
 pub(crate) const MAX_ITEM_FILE: u64 = 256 << 20;
-/// Messages of an mbox, and files of a directory: as many as an import takes.
+/// The most messages in an mbox, and the most files in a directory. This is as many as an import accepts.
 pub(crate) const MAX_MESSAGES: usize = 10_000_000;
-/// Members of an archive, with those of the archives in it.
+/// The most members of an archive, including the members of archives inside it.
 pub(crate) const MAX_MEMBERS: u64 = 1_000_000;
-/// Bytes of the paths of these members.
+/// The most bytes that the paths of an archive's members may take together.
 const MAX_PATHS: u64 = 256 << 20;
-/// Levels of a path.
+/// The most levels in the path of a file.
 pub(crate) const MAX_DEPTH: usize = 64;
-/// Archives and compressions around a file. A tgz is two.
+/// How deeply a file may be nested in archives and compressions. A .tgz counts as two layers.
 pub(crate) const MAX_NESTING: u8 = 8;
-/// Bytes that a file on disk unpacks to. A part of a Google Takeout has 50 GB, or one larger mbox.
+/// The most bytes that one file on disk may unpack to. A part of a Google Takeout has 50 GB, or one larger mbox.
 const MAX_UNPACKED: u64 = 1 << 40;
-/// Mail shrinks to a tenth at best, and the zeros of a bomb to less than a thousandth.
+/// The highest compression ratio that is accepted. Mail shrinks to a tenth at best, and the zeros of a decompression bomb to less than
+/// a thousandth.
 const MAX_RATIO: u64 = 500;
-/// Bytes that may be unpacked at any ratio.
+/// How many bytes may be unpacked before the limit on the compression ratio applies.
 const FREE_UNPACKED: u64 = 512 << 20;
 
-/// What one file on disk has cost so far.
+/// Counts how much has been read and unpacked of one file on disk, for progress and for the limits.
 #[derive(Default)]
 pub(crate) struct Meter {
     size: u64,
@@ -131,12 +132,12 @@ impl<R: Read> Read for Unpacked<R> {
     }
 }
 
-/// An error that passes through outer layers as it is.
+/// A decompression error that has been explained already, so that outer layers of archives pass it on unchanged.
 #[derive(Debug, thiserror::Error)]
 #[error("it is compressed or packed, and is damaged or cut off ({0})")]
 struct Damaged(io::Error);
 
-/// Says what the error of a decompressor means.
+/// Turns the error of a decompressor into one that tells the user that the file is damaged, unless the error explains itself.
 pub(crate) fn damaged(why: io::Error) -> io::Error {
     let is_explained = why.kind() == io::ErrorKind::QuotaExceeded
         || why.raw_os_error().is_some()
@@ -148,7 +149,7 @@ pub(crate) fn damaged(why: io::Error) -> io::Error {
     }
 }
 
-/// All bytes, unless there are more than `limit`.
+/// Reads a stream to its end. Fails if it has more than `limit` bytes.
 pub(crate) fn read_all(reader: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if reader.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {

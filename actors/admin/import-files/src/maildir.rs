@@ -20,28 +20,29 @@ const FLAGS: [(char, SystemFlags); 5] = [
     ('T', SystemFlags::DELETED),
 ];
 
-/// What precedes the flags: a colon, or what stands for it where file names cannot have one.
+/// The separators before the flags in a Maildir file name: with a colon, or with a substitute on systems where file names cannot have
+/// one.
 const INFO: [&str; 7] = [":2,", ";2,", "!2,", "\u{f022}2,", "\u{f03a}2,", "%3A2,", "_2,"];
 
-/// Seconds by which two times of one delivery may differ, as with a wrong time zone.
+/// By how many seconds two timestamps of the same delivery may differ, for example because of a wrong time zone.
 const SAME_DELIVERY: u64 = 24 * 60 * 60;
 
-/// One folder.
+/// One folder in Maildir format.
 pub(crate) struct Maildir {
     pub(crate) folder: Folder,
-    /// By their letters.
+    /// The folder's keywords, by the letter that stands for each in file names.
     keywords: HashMap<char, String>,
-    /// Thunderbird keeps the flags in the header, as in an mbox.
+    /// Whether Thunderbird has written this Maildir. Thunderbird keeps the flags in the header, as in an mbox.
     is_thunderbirds: bool,
 }
 
 impl Maildir {
-    /// `list` is the file `dovecot-keywords`.
+    /// Prepares to read a Maildir folder. `list` is the content of its file `dovecot-keywords`.
     pub(crate) fn new(folder: Folder, list: &str, is_thunderbirds: bool) -> Self {
         let numbered = list.lines().filter_map(|line| line.split_once(' '));
         let lettered =
             numbered.filter_map(|(number, keyword)| Some((('a'..='z').nth(number.parse().ok()?)?, keyword)));
-        // P is "passed".
+        // The Maildir flag P ("passed") means that the message was forwarded.
         let keywords = lettered.chain([('P', "$Forwarded")]);
         Self {
             folder,
@@ -58,7 +59,7 @@ impl Maildir {
         let letters = info.and_then(|(_, info)| info.split([',', '.']).next());
         let letters = letters.unwrap_or_default();
 
-        // procmail and Thunderbird write the separator of an mbox here, too.
+        // Remove a leading mbox `From ` line, which procmail and Thunderbird write into Maildir files too.
         if separator::begins_message(&text, true) {
             text.drain(..text.len() - separator::after_line(&text).len());
         }
@@ -105,7 +106,7 @@ pub(crate) fn flags_of_single_file(name: &str) -> SystemFlags {
     flags_of_letters(letters.unwrap_or_default(), &FLAGS)
 }
 
-/// The time of the file, unless it is that of a copy, as after `cp -r` or `scp -r`.
+/// When a message arrived: the modification time of its file, unless that is the time of a later copy, as after `cp -r` or `scp -r`.
 fn arrival(member: &Member, text: &[u8]) -> Option<Timestamp> {
     let Some(named) = time_in_name(member.name()) else {
         return member.modified.or_else(|| fields::arrival(text));
@@ -114,7 +115,8 @@ fn arrival(member: &Member, text: &[u8]) -> Option<Timestamp> {
         return Some(named);
     };
 
-    // No message arrives after its file was named. The header must agree, because a name need not be a time.
+    // No message arrives after its file was named, so a much later modification time is that of a copy. The header must confirm this,
+    // because the number in a name need not be a time.
     let is_much_later = |time: Timestamp| time.as_secs() > named.as_secs() + SAME_DELIVERY;
     if is_much_later(modified)
         && let Some(received) = fields::arrival(text)

@@ -22,20 +22,20 @@ use crate::{
     output::{Failure, Output},
 };
 
-/// Bytes before the first message that a note quotes. More may be the rest of a message.
+/// The most bytes before the first message that are taken for a title and quoted in a note. A longer text may be the rest of a message.
 const MAX_TITLE: usize = 200;
 /// Dates that programs write when they have none: the beginning of 1970 or earlier, and that of `git format-patch`.
 const PLACEHOLDERS: [u64; 2] = [0, 1_000_684_800];
 
 /// Where the messages of a file go.
 pub(crate) struct Target<'t> {
-    /// The file, for reports.
+    /// The name of the file, for reports.
     pub(crate) place: &'t str,
-    /// For messages without labels.
+    /// The folder for messages that have no Gmail labels.
     pub(crate) folder: Folder,
     /// The parent of the folders of labels.
     pub(crate) into: &'t [String],
-    /// The first part of each identity.
+    /// The first part of each message's identity, by which a repeated import recognises the message.
     pub(crate) origin: String,
 }
 
@@ -77,7 +77,7 @@ struct MboxFile<'t> {
     target: Target<'t>,
     equal: EqualMessages,
     labels: Labels,
-    /// Messages so far.
+    /// The number of messages that have been read so far.
     number: usize,
     expunged: usize,
     has_mail: bool,
@@ -133,7 +133,7 @@ impl MboxFile<'_> {
             return Ok(());
         }
 
-        // A label in a message that a mail client has filed says nothing about its present folder.
+        // A Gmail label in a message that a mail client has filed says nothing about its present folder.
         let is_own_export = piece.is_own_export();
         let is_filed = is_own_export || fields::leading_value(&piece.text, "x-mozilla-status").is_some();
         let mut state = State::take(&mut piece.text);
@@ -142,7 +142,7 @@ impl MboxFile<'_> {
             return output.omit(place, "it is empty");
         }
 
-        // Positions change when other messages are deleted, so a message is known by its text. Equal ones are numbered.
+        // Positions change when other messages are deleted, so a message is known by its text. Messages with equal texts are numbered.
         let hash = blake3::hash(&text);
         let count = self.equal.count(&hash)?;
         let identity = [
@@ -190,7 +190,7 @@ impl MboxFile<'_> {
         }
     }
 
-    /// UW-IMAP and Dovecot keep the data of a folder in such a message.
+    /// Whether a message is the pseudo-message in which UW-IMAP and Dovecot keep the internal data of a folder.
     fn is_folder_data(&self, text: &[u8]) -> bool {
         let mut subjects = fields::values(text, "subject");
         fields::values(text, "x-imap").next().is_some()

@@ -1,20 +1,20 @@
-//! The way to the sink: entries, progress, and the summary of the files that have nothing to import.
+//! Passes the results of reading to the sink: entries, progress, and the summary of the files that have nothing to import.
 
 use std::{collections::BTreeMap, fmt::Display, io, mem, rc::Rc};
 
 use crate::{Entry, GmailLabels, Mail, Sink, format::extension, limits::Meter};
 
-/// Unknown files of a path that get a note each.
+/// For each path that the user has named, how many files of unknown format get a note of their own.
 const MAX_NAMED: usize = 20;
-/// Groups in the summary of the others.
+/// The most groups in the summary of the skipped files that have no note of their own.
 const MAX_GROUPS: usize = 50;
 
 /// Why reading has stopped.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// It costs the rest of one file.
+    /// A file cannot be read. The rest of that file is skipped.
     Source(io::Error),
-    /// It ends the import.
+    /// The sink has failed, which ends the whole import.
     Sink(io::Error),
 }
 
@@ -32,16 +32,16 @@ impl From<io::Error> for Failure {
 
 pub(crate) struct Output<'s> {
     sink: &'s mut dyn Sink,
-    /// Bytes of all files on disk.
+    /// The total size of all files on disk, in bytes.
     total: u64,
-    /// Bytes of those before the current one.
+    /// The bytes of the files on disk before the current one.
     finished: u64,
-    /// Of the current one.
+    /// The meter of the current file on disk.
     pub(crate) meter: Rc<Meter>,
     /// Whether the current path has given anything but notes.
     has_result: bool,
     unknown: usize,
-    /// Files that were left out and not named, by what they are.
+    /// How many files were skipped without a note of their own, by kind of file.
     skipped: BTreeMap<String, u64>,
 }
 

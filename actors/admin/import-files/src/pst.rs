@@ -30,10 +30,10 @@ const TYPE_BITS: u32 = 0x1f;
 const FOLDER_TYPE: u32 = 0x02;
 const SUBFOLDERS_TYPE: u32 = 0x0d;
 const CONTENTS_TYPE: u32 = 0x0e;
-/// Levels of folders. Exchange allows 300.
+/// The deepest nesting of folders. Exchange allows 300 levels.
 const MAX_DEPTH: usize = 300;
 
-/// Bytes of appointments that are passed on as one file.
+/// Appointments are collected and passed on as one iCalendar file once they have this many bytes.
 const CALENDAR_STEP: usize = 16 << 20;
 
 const REPAIR: &str = "repair a copy of the file with Outlook's scanpst.exe";
@@ -148,7 +148,7 @@ impl Walk<'_> {
 
             let children = self.rows(id, SUBFOLDERS_TYPE, "folders", &folder)?;
             for child in children.into_iter().rev() {
-                // The others are saved searches.
+                // Follow only ordinary folders, each once. The other children are saved searches.
                 if child & TYPE_BITS != FOLDER_TYPE || !seen.insert(child) {
                     continue;
                 }
@@ -192,7 +192,7 @@ impl Walk<'_> {
         if let Some(first) = levels.first_mut().filter(|it| crate::folder::is_inbox(it)) {
             "INBOX".clone_into(first);
         }
-        // An exported file marks only its trash.
+        // An exported file marks only its trash, so the other special folders are recognised by their names.
         let usual = crate::folder::in_any_language(levels);
         Folder {
             name: path.join("/"),
@@ -269,7 +269,7 @@ impl Walk<'_> {
         }))
     }
 
-    /// Returns it as iCalendar, or reports why not.
+    /// Converts an appointment to iCalendar, or reports why it is not imported.
     fn appointment(&mut self, id: u32, item: &Item, folder: &Folder, place: String) -> io::Result<Vec<u8>> {
         if folder.special_use == Some(SpecialUse::Trash) {
             self.sink.put(Entry::Note(format!(
@@ -318,7 +318,8 @@ impl Walk<'_> {
         }))
     }
 
-    /// Copies of a file share their key, and give the same ids to the different items that each gets later.
+    /// The identity of an item, by which a repeated import recognises it. The item's id is not enough: copies of a PST file share their
+    /// key, and give the same ids to the different items that each gets later.
     fn identity(&self, id: u32, item: &Item) -> Vec<Vec<u8>> {
         vec![
             b"pst".to_vec(),

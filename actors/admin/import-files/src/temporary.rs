@@ -6,7 +6,7 @@ use std::{
     io::{self, Read, Seek as _, Write as _},
 };
 
-/// In TMPDIR, or else in /var/tmp, because /tmp is often memory.
+/// Creates a temporary file in TMPDIR, or else in /var/tmp, because /tmp is often memory.
 pub(crate) fn file() -> io::Result<File> {
     if env::var_os("TMPDIR").is_some() {
         return tempfile::tempfile().map_err(no_room);
@@ -28,7 +28,8 @@ pub(crate) fn append(file: &mut File, mut reader: impl Read) -> io::Result<()> {
     }
 }
 
-/// A copy for a reader that must seek, and the error that has ended it early.
+/// Copies a stream into a temporary file, for a reader that must seek. Also returns the read error that has ended the copy early, if
+/// any.
 pub(crate) fn copy(reader: impl Read) -> io::Result<(File, Option<io::Error>)> {
     let mut file = file()?;
     let failure = match append(&mut file, reader) {

@@ -16,33 +16,33 @@ use message::Timestamp;
 
 use crate::limits::{MAX_DEPTH, Meter, Packed};
 
-/// The owner of the files could have made one to the secrets of this server.
+/// Why links are skipped: the owner of the files could have made a link to the secrets of this server.
 const LINK: &str = "links and special files are not read";
 
 pub(crate) struct Tree {
-    /// The file or directory, for reports.
+    /// The path of the file or directory, for reports.
     pub(crate) place: String,
-    /// Its own name.
+    /// The name of the file or directory, without its path.
     pub(crate) name: String,
     pub(crate) shape: Shape,
-    /// In the order in which they must be read. Only those that [`is_read_out_of_order`] can be opened at any time.
+    /// The members, in the order in which they must be read. Only those that [`is_read_out_of_order`] can be opened at any time.
     pub(crate) members: Vec<Member>,
     pub(crate) opener: Opener,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shape {
-    /// The only member has the name of the file.
+    /// A single file. The tree's only member has the name of that file.
     File,
     Directory,
     Archive,
 }
 
 pub(crate) struct Member {
-    /// Its levels, with `/` between them.
+    /// The member's path in the tree, with `/` between the levels.
     pub(crate) path: String,
     pub(crate) size: u64,
-    /// `None` in zip archives, whose times have no zone and are often that of packing.
+    /// The member's modification time. `None` in zip archives, whose times have no zone and are often the time of packing.
     pub(crate) modified: Option<Timestamp>,
     pub(crate) content: Content,
 }
@@ -50,13 +50,13 @@ pub(crate) struct Member {
 /// Where the bytes of a member are.
 pub(crate) enum Content {
     Directory,
-    /// Why they are not read.
+    /// The member is not read. The text is the reason.
     Unreadable(String),
-    /// With the device and inode that were listed.
+    /// A file on disk, with the device and inode that it had when it was listed.
     Disk(PathBuf, (u64, u64)),
     /// The index in a zip archive.
     Zip(usize),
-    /// The offset in a damaged zip archive, and whether they are compressed.
+    /// The offset in a damaged zip archive, and whether the member's bytes are compressed.
     Salvaged(u64, bool),
     /// The offset in a tar archive.
     Tar(u64),
@@ -72,7 +72,7 @@ pub(crate) enum Opener {
 }
 
 impl Tree {
-    /// Bytes of all members.
+    /// The total size of all members, in bytes.
     pub(crate) fn size(&self) -> u64 {
         self.members.iter().map(|member| member.size).sum()
     }
@@ -114,7 +114,7 @@ impl Member {
         matches!(self.content, Content::Directory)
     }
 
-    /// Its own file, if it is on disk.
+    /// Opens the member's own file, if the member is on disk and not in an archive.
     pub(crate) fn file(&self) -> Option<io::Result<File>> {
         match &self.content {
             Content::Disk(path, inode) => Some(directory::open(path, *inode)),
@@ -146,7 +146,7 @@ pub(crate) fn split(path: &str) -> (&str, &str) {
     path.rsplit_once('/').unwrap_or(("", path))
 }
 
-/// The reverse.
+/// Joins a directory and a name into a path: the reverse of [`split`].
 pub(crate) fn join(directory: &str, name: &str) -> String {
     if directory.is_empty() {
         name.to_owned()
@@ -155,7 +155,8 @@ pub(crate) fn join(directory: &str, name: &str) -> String {
     }
 }
 
-/// Whether a member belongs to others, or is a message of a Maildir, which are read by age.
+/// Whether a member is read out of the archive's order: it belongs to other members, as an attachment or a list of keywords does, or it
+/// is a message of a Maildir, whose messages are read by age.
 fn is_read_out_of_order(path: &str) -> bool {
     let (directory, name) = split(path);
     matches!(split(directory).1, "cur" | "new")
@@ -167,7 +168,7 @@ fn is_read_out_of_order(path: &str) -> bool {
 fn sort(members: &mut [Member]) {
     fn key(member: &Member) -> (&str, usize, &str) {
         let (directory, name) = split(&member.path);
-        // 9.emlx precedes 10.emlx.
+        // Sort leading numbers by their value, so that 9.emlx precedes 10.emlx.
         let digits = name.bytes().take_while(u8::is_ascii_digit).count();
         match split(directory) {
             (maildir, "cur" | "new") => (maildir, digits, name),
@@ -183,7 +184,7 @@ fn too_deep() -> Content {
     ))
 }
 
-/// A member of a known size, which fails if it ends before.
+/// A reader for a member of a known size, which fails if the data ends early.
 struct Exactly<R>(io::Take<R>);
 
 impl<R: Read> Read for Exactly<R> {
@@ -196,7 +197,7 @@ impl<R: Read> Read for Exactly<R> {
     }
 }
 
-/// A name that is not UTF-8. Several bytes beyond ASCII in a row mean another script, whose character set can be guessed.
+/// Decodes a file name that is not UTF-8. Several bytes beyond ASCII in a row mean another script, whose character set can be guessed.
 fn legacy_name(name: &[u8], western: &[u8]) -> String {
     let is_other_script = name.windows(4).any(|run| run.iter().all(|byte| !byte.is_ascii()));
     let label = if is_other_script { b"utf-8" } else { western };

@@ -16,7 +16,7 @@ use crate::{
     tree::{Member, Opener, Shape, Tree, join},
 };
 
-/// Bytes of a list of keywords or subscriptions.
+/// The largest list of keywords or subscriptions that is read, in bytes.
 const MAX_LIST: u64 = 1 << 20;
 
 /// Reads a path that the user has named.
@@ -33,11 +33,11 @@ pub(crate) fn read_path(tree: Tree, into: &[String], output: &mut Output<'_>) ->
 
 /// Where a tree lies in the import.
 struct Position<'i> {
-    /// What the user has chosen.
+    /// The levels of the target mailbox that the user has chosen.
     into: &'i [String],
-    /// The same, and the folder that has the archive.
+    /// The levels of the user's target mailbox, followed by those of the folder that contains this archive.
     parent: Vec<String>,
-    /// Archives and compressions around its members.
+    /// The number of archives and compressions that enclose the tree's members.
     nesting: u8,
 }
 
@@ -47,7 +47,7 @@ struct Walk<'t> {
     shape: Shape,
     position: Position<'t>,
     layout: Layout<'t>,
-    /// By directory.
+    /// The Maildirs of the tree, by their directory.
     maildirs: HashMap<&'t str, Maildir>,
 }
 
@@ -98,7 +98,7 @@ impl<'t> Walk<'t> {
         }
     }
 
-    /// A folder of the tree. Without levels it is the tree's own.
+    /// A folder of the tree. With no levels, it is the tree's top folder.
     fn folder(&self, levels: Vec<String>) -> Folder {
         let mut all = [&self.position.parent[..], &levels].concat();
         if all.is_empty() {
@@ -205,7 +205,7 @@ impl<'t> Walk<'t> {
         Ok(list.lines().map(subscription_key).collect())
     }
 
-    /// A small file that may be missing.
+    /// Reads a small list file, such as `subscriptions`. A missing file gives an empty text.
     fn list(&self, path: &str, opener: &mut Opener, output: &mut Output<'_>) -> Result<String, Failure> {
         let Some(member) = self.layout.file(path) else {
             return Ok(String::new());

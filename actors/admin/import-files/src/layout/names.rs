@@ -17,7 +17,8 @@ impl<'t> Layout<'t> {
         levels(path).into_iter().skip(skipped.max(self.base)).collect()
     }
 
-    /// The levels in the identity of the messages of an mbox. They must not depend on what program has made the tree.
+    /// The levels of an mbox's path that go into the identity of its messages, by which a repeated import recognises them. They must
+    /// not depend on which program has made the tree.
     pub(crate) fn origin(&self, path: &str) -> Vec<String> {
         levels(path)
             .into_iter()
@@ -26,7 +27,7 @@ impl<'t> Layout<'t> {
             .collect()
     }
 
-    /// The folder of an mbox; empty if it is that of the tree itself.
+    /// The levels of the folder that an mbox file is imported into; empty for the top folder of the imported tree.
     pub(crate) fn mbox_folder(&self, path: &'t str) -> Vec<String> {
         let mut named = self.named(path);
         // Apple Mail exports NAME.mbox/mbox.
@@ -52,7 +53,7 @@ impl<'t> Layout<'t> {
         named.into_iter().map(decode).collect()
     }
 
-    /// The folder of a file with one message; empty if it is that of the tree itself.
+    /// The levels of the folder that a single-message file is imported into; empty for the top folder of the imported tree.
     pub(crate) fn message_folder(&self, path: &'t str) -> Vec<String> {
         let mut named = self.named(path);
         named.pop();
@@ -68,7 +69,7 @@ impl<'t> Layout<'t> {
         levels.map(level_of_mbox).collect()
     }
 
-    /// The name for what lies directly in the tree.
+    /// The name of the folder for messages that lie directly in the imported directory or archive.
     pub(crate) fn root_folder(&self) -> String {
         level_of_mbox(self.root)
     }
@@ -80,7 +81,7 @@ impl<'t> Layout<'t> {
             named.insert(0, self.root);
         }
 
-        // The usual directory in a home is no folder, unless it is inside of another Maildir.
+        // The usual Maildir directory in a home directory does not become a folder, unless it is inside another Maildir.
         let outermost = ancestors(directory)
             .chain([directory])
             .find(|above| self.maildirs.contains(above));
@@ -119,7 +120,7 @@ impl<'t> Layout<'t> {
         self.file("maildirfolder").is_some() || (is_synced && !is_inbox)
     }
 
-    /// OfflineIMAP names a child `A.B`, and puts it beside its parent.
+    /// Whether the dots in a directory's name separate folder levels. OfflineIMAP names a child `A.B`, and puts it beside its parent.
     fn has_dots_as_levels(&self, directory: &str, level: &str) -> bool {
         let (parent, name) = split(directory);
         let Some((first, _)) = level.split_once('.').filter(|_| level == name) else {
@@ -142,7 +143,8 @@ impl<'t> Layout<'t> {
             return Some(name.decode_utf8_lossy().into_owned());
         }
 
-        // Google has a file for each group of contacts, and a contact in several of them.
+        // Only calendars get separate collections. Google exports a file for each group of contacts, and a contact may be in several of
+        // those files.
         let (directories, count) = &self.calendars;
         if !is_calendar || *count < 2 {
             None

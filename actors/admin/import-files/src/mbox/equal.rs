@@ -4,9 +4,9 @@ use std::{collections::HashMap, fs::File, hash::BuildHasher as _, io, os::unix::
 
 use crate::{limits::MAX_MESSAGES, temporary};
 
-/// Different messages that are counted in memory, in about 2 MB.
+/// How many different messages are counted in memory, which takes about 2 MB. Further ones are counted on disk.
 const IN_MEMORY: usize = 100_000;
-/// Slots of the table on disk, which therefore never fills. The file is sparse.
+/// The number of slots of the hash table on disk: enough for the most messages of an mbox, so it never fills. The file is sparse.
 const SLOTS: u64 = (MAX_MESSAGES as u64).next_power_of_two();
 /// Bytes of a slot: a key and its count.
 const SLOT: u64 = 16;
@@ -14,7 +14,7 @@ const SLOT: u64 = 16;
 #[derive(Default)]
 pub(super) struct EqualMessages {
     first: HashMap<u64, u64>,
-    /// A hash table of the others.
+    /// The hash table on disk, for the messages that do not fit into memory.
     rest: Option<File>,
 }
 

@@ -9,9 +9,9 @@ use crate::{
     input::{BOM, lines, skip_blank_lines},
 };
 
-/// Bytes after the beginning of a line that decide whether it is a separator.
+/// How many bytes from the beginning of a line are examined to decide whether the line is an mbox separator.
 pub(crate) const LOOKAHEAD: usize = 16 << 10;
-/// Bytes of a separator.
+/// The longest separator line, in bytes.
 const MAX_LINE: usize = 1000;
 
 /// What follows "From " in the first line. Files that were joined have a byte order mark before it.
@@ -24,7 +24,7 @@ pub(crate) fn after_from(text: &[u8]) -> Option<&[u8]> {
     (has_space && !line.trim_ascii().starts_with(b":")).then_some(line.trim_ascii())
 }
 
-/// Whether a line has a date, or is Thunderbird's, which has nothing.
+/// Whether the rest of a "From " line has a date, or is empty or "-", as Thunderbird writes it.
 fn is_regular(rest: &[u8]) -> bool {
     matches!(rest, b"" | b"-") || date(rest).is_some()
 }
@@ -40,7 +40,7 @@ pub(crate) fn begins_message(text: &[u8], is_after_empty_line: bool) -> bool {
         return false;
     };
     let header = after_line(text);
-    // Some delivery agents keep an earlier separator.
+    // Skip a quoted `>From ` line: some delivery agents keep the message's earlier separator.
     let header = if header.starts_with(b">From ") {
         after_line(header)
     } else {
@@ -64,7 +64,8 @@ pub(crate) fn begins_message(text: &[u8], is_after_empty_line: bool) -> bool {
     fields::names(header).next().is_some() && needed.is_some_and(|needed| mail_fields(header) >= needed)
 }
 
-/// The usual fields that must follow a line without a date; `None` if no number is enough.
+/// How many usual header fields must follow a "From " line without a date for it to count as a separator. `None` if no number is
+/// enough.
 fn fields_needed(rest: &str, has_transport_field: bool, is_after_empty_line: bool) -> Option<usize> {
     if rest.ends_with(':') || !(is_after_empty_line || has_transport_field) {
         return None;

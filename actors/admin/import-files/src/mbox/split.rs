@@ -15,12 +15,12 @@ use crate::{
 /// A message as it stands in the file.
 #[derive(Default)]
 pub(super) struct Piece {
-    /// Empty for what precedes the first separator.
+    /// The "From " line before the message. Empty for the text that precedes the first separator.
     pub(super) separator: Vec<u8>,
-    /// Empty if it is too large.
+    /// The text of the message. Empty if the message is too large.
     pub(super) text: Vec<u8>,
     pub(super) is_too_large: bool,
-    /// Whether it has a line that other programs would take for a separator.
+    /// Whether the message has a line that other programs would take for a separator.
     pub(super) has_doubtful_line: bool,
     /// Where Content-Length says that the text ends.
     declared_end: Option<usize>,
@@ -28,13 +28,14 @@ pub(super) struct Piece {
 }
 
 impl Piece {
-    /// Whether Angarium has written it.
+    /// Whether Angarium's own export has written this message.
     pub(super) fn is_own_export(&self) -> bool {
         self.separator.starts_with(b"From MAILER-DAEMON ") && self.text.starts_with(b"Status: ")
     }
 
     fn end_header(&mut self) {
-        // These quote, and keep what the sender has declared.
+        // Ignore Content-Length in Angarium's and Google's exports. They quote "From " lines, and keep whatever length the sender has
+        // declared.
         if self.is_own_export() || fields::leading_value(&self.text, "x-gm-thrid").is_some() {
             return;
         }
@@ -45,7 +46,7 @@ impl Piece {
         self.declared_end = length.map(|length| self.text.len() + length);
     }
 
-    /// Removes what the file has added.
+    /// Removes what the mbox format has added to the message: the empty line at its end, and the quoting of "From " lines.
     fn finish(&mut self) {
         let excess = self.declared_end.and_then(|end| self.text.get(end..));
         let is_measured = excess.is_some_and(is_empty_line);
@@ -53,7 +54,7 @@ impl Piece {
             unquote(&mut self.text);
         }
 
-        // The empty line before a separator belongs to it.
+        // The empty line before a separator belongs to the separator, not to the message.
         let ends = [&b"\n\n"[..], b"\n\r\n"];
         if let Some(end) = ends.into_iter().find(|end| self.text.ends_with(end)) {
             self.text.truncate(self.text.len() + 1 - end.len());
@@ -63,7 +64,7 @@ impl Piece {
 
 pub(super) struct Splitter<'r> {
     input: Input<'r>,
-    /// Bytes of a message.
+    /// The largest message that is accepted, in bytes.
     limit: u64,
     is_first: bool,
 }
@@ -77,7 +78,7 @@ impl<'r> Splitter<'r> {
         }
     }
 
-    /// The next message. One that a failure has cut off is not returned.
+    /// The next message. A message that a read error has cut off is not returned.
     pub(super) fn next(&mut self) -> io::Result<Option<Piece>> {
         let is_first = mem::take(&mut self.is_first);
         if is_first {
@@ -112,7 +113,7 @@ impl<'r> Splitter<'r> {
                 let is_doubtful = separator::is_doubtful(ahead);
                 let is_after_gap = is_after_empty_line || (piece.text.is_empty() && !piece.is_too_large);
                 let is_separator = separator::begins_message(ahead, is_after_gap);
-                // git begins each patch so, and people paste patches into their mail.
+                // A patch from `git format-patch` begins with a line like a separator, and people paste such patches into their mail.
                 let is_pasted = is_of_git(ahead) && !is_of_git(&piece.separator);
                 if is_separator && !is_pasted && !self.is_within_length(piece) {
                     return Ok(());
@@ -128,7 +129,7 @@ impl<'r> Splitter<'r> {
             let ends_header = is_header && is_line_start && is_empty_line(line);
             is_line_start = line.ends_with(b"\n");
 
-            // The empty line before the next separator does not count.
+            // The empty line before the next separator does not count towards the size limit.
             if (piece.text.len() + line.len()) as u64 > self.limit + 2 {
                 piece.is_too_large = true;
                 piece.text = Vec::new();
@@ -147,7 +148,7 @@ impl<'r> Splitter<'r> {
         }
     }
 
-    /// Whether a right Content-Length reaches beyond this place.
+    /// Whether the message has a valid Content-Length that reaches beyond the current position.
     fn is_within_length(&mut self, piece: &Piece) -> bool {
         let remaining = piece
             .declared_end

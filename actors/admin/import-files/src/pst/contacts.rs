@@ -123,12 +123,13 @@ pub(super) fn table(rows: &[Vec<String>]) -> io::Result<Vec<u8>> {
     writer.into_inner().map_err(csv::IntoInnerError::into_error)
 }
 
-/// Outlook saves a day as its local midnight in UTC, or as 11:59 UTC. Zones from -10 to +13 hours are told apart.
+/// Converts a stored date, such as a birthday, to a day. Outlook saves a day as its local midnight in UTC, or as 11:59 UTC. Zones from
+/// -10 to +13 hours are told apart.
 fn day(seconds: i64) -> Option<String> {
     let is_midnight = seconds % 900 == 0;
     let seconds = if is_midnight { seconds + 13 * HOUR } else { seconds };
 
-    // A timestamp cannot be before 1970.
+    // A `Timestamp` cannot be before 1970, so format the date 400 years later, and correct the year afterwards.
     let later = Timestamp::from_secs((seconds + CYCLE).try_into().ok()?).rfc3339();
     let year: u16 = later.get(..4)?.parse().ok()?;
     Some(format!("{}{}", year - 400, later.get(4..10)?))

@@ -16,7 +16,7 @@ use crate::MAX_MESSAGE;
 const HEAP_SIGNATURE: u8 = 0xec;
 const PROPERTIES_SIGNATURE: u8 = 0xbc;
 const TABLE_SIGNATURE: u8 = 0x7c;
-/// Records of a tree, and rows of a table. Exchange allows a million items in a folder.
+/// The most records of a B-tree, and the most rows of a table. Exchange allows a million items in a folder.
 const MAX_RECORDS: usize = 4 << 20;
 
 // Types of properties. [MS-OXCDATA] §2.11.1
@@ -32,9 +32,9 @@ const UNICODE_LIST: u16 = 0x101f;
 
 pub(super) struct Heap {
     blocks: Vec<Vec<u8>>,
-    /// They have the values that are too large for the heap, and the parts of a message.
+    /// The node's subnodes. They hold the values that are too large for the heap, and the parts of a message.
     pub(super) children: BTreeMap<u32, Node>,
-    /// Bytes of values that may still be read. Several properties can point to the same ones.
+    /// How many bytes of values may still be read. The limit is needed because several properties can point to the same bytes.
     allowance: u64,
 }
 
@@ -68,7 +68,7 @@ impl Heap {
         Ok(properties)
     }
 
-    /// In ascending order. They are the ids of the nodes that the rows stand for.
+    /// The ids of a table's rows, in ascending order. They are the ids of the nodes that the rows stand for.
     pub(super) fn row_ids(&self) -> io::Result<Vec<u32>> {
         let index = self.allocation(u32_at(self.root(TABLE_SIGNATURE)?, 10)?)?;
         self.records(index)?
@@ -84,7 +84,7 @@ impl Heap {
         let bitmap_start = usize::from(u16_at(&table, 6)?);
         let row_size = usize::from(u16_at(&table, 8)?).max(1);
 
-        // No row lies across two blocks.
+        // A row never spans two blocks, so each block can be divided into rows by itself.
         let blocks = self.content(nodes, u32_at(&table, 14)?)?;
         let count = self.row_ids()?.len();
         let mut rows = Vec::new();
@@ -109,7 +109,7 @@ impl Heap {
         Ok(rows)
     }
 
-    /// A cell has a number, or says where the value is. Types that no conversion needs give `None`.
+    /// Reads the value of a cell. A cell has a number, or says where the value is. Types that no conversion needs give `None`.
     fn value(&mut self, nodes: &mut dyn Nodes, kind: u16, cell: &[u8]) -> io::Result<Option<Value>> {
         let mut content = || io::Result::Ok(self.content(nodes, u32_at(cell, 0)?)?.concat());
         Ok(Some(match kind {
@@ -125,7 +125,7 @@ impl Heap {
         }))
     }
 
-    /// The blocks of an allocation or a child.
+    /// The data blocks of a value, which is either an allocation in the heap or a subnode.
     fn content(&mut self, nodes: &mut dyn Nodes, id: u32) -> io::Result<Vec<Vec<u8>>> {
         let blocks = if id & TYPE_BITS == 0 {
             vec![self.allocation(id)?.to_vec()]
@@ -144,7 +144,7 @@ impl Heap {
             .ok_or_else(|| invalid("a part is missing"))
     }
 
-    /// The allocation that says what the heap has.
+    /// The heap's root allocation, which describes its content. Fails unless the heap has this signature.
     fn root(&self, signature: u8) -> io::Result<&[u8]> {
         let first = self.blocks.first().ok_or_else(|| invalid("a node is empty"))?;
         if array(first, 2)? != [HEAP_SIGNATURE, signature] {
@@ -201,7 +201,7 @@ impl Heap {
     }
 }
 
-/// A count, the offsets of the values, and the values. No conversion needs more than the first hundred.
+/// Parses a multi-valued property: a count, the offsets of the values, and the values. No conversion needs more than the first hundred.
 fn list(bytes: &[u8], value: fn(&[u8]) -> Value) -> Vec<Value> {
     let count = u32_at(bytes, 0).unwrap_or_default() as usize;
     let offsets = (1..=count.min(101)).map_while(|index| u32_at(bytes, index * 4).ok());

@@ -13,10 +13,10 @@ use crate::MAX_MESSAGE;
 
 const ATTACHMENTS_NODE: u32 = 0x671;
 const RECIPIENTS_NODE: u32 = 0x692;
-/// The methods of attachments.
+/// Values of the attachment method, which says how an attachment is stored.
 const BY_VALUE: i64 = 1;
 const EMBEDDED_MESSAGE: i64 = 5;
-/// Messages inside of each other. Exchange allows 30.
+/// How deeply attached messages may be nested. Exchange allows 30 levels.
 const MAX_NESTING: usize = 30;
 
 pub(super) fn read(nodes: &mut dyn Nodes, id: u32) -> io::Result<Item> {
@@ -68,7 +68,8 @@ impl ItemReader<'_> {
         Ok(item)
     }
 
-    /// Fills in the `properties` as soon as they are known, so that a report can name an attachment that fails later.
+    /// Reads an attachment. Fills in the `properties` as soon as they are known, so that a report can name an attachment that fails
+    /// later.
     fn attachment(&mut self, node: Node, properties: &mut Properties, depth: usize) -> io::Result<Content> {
         let mut heap = Heap::read(self.nodes, node)?;
         *properties = heap.properties(self.nodes)?;

@@ -1,4 +1,4 @@
-//! An item as a message in MIME. The same item always gives the same bytes.
+//! Converts an Outlook item to a MIME message. The same item always gives the same bytes.
 //!
 //! A file has the header that a message arrived with, but not its body, which is put together from its parts.
 
@@ -16,9 +16,9 @@ use message::{
 
 use super::names::Names;
 
-/// For the addresses of people whom the file knows only by name. RFC 2606 §2
+/// The domain for the addresses of people whom the file knows only by name. RFC 2606 §2
 pub(super) const UNKNOWN_DOMAIN: &str = "unknown.invalid";
-/// Fields of the original header that describe a body which is gone.
+/// Fields of the original header that describe the original MIME body, which the PST file does not keep.
 const BODY_FIELDS: [&[u8]; 6] = [
     b"mime-version",
     b"content-type",
@@ -27,7 +27,7 @@ const BODY_FIELDS: [&[u8]; 6] = [
     b"content-length",
     b"content-md5",
 ];
-/// Bytes of a file name or Content-ID. Encoded, they must fit into a line.
+/// The longest file name or Content-ID, in bytes. When encoded, they must fit into a header line.
 const MAX_PARAMETER_BYTES: usize = 300;
 
 // Values of `tag::FLAGS`, `tag::FLAG_STATUS` and `tag::LAST_ACTION`.
@@ -41,9 +41,9 @@ const FORWARDED: i64 = 104;
 #[derive(Default)]
 pub(super) struct Written {
     pub(super) text: Vec<u8>,
-    /// The parts that it lacks, and why.
+    /// The parts that are missing from the converted message, each with the reason.
     pub(super) omitted: Vec<(String, String)>,
-    /// Who got an address at [`UNKNOWN_DOMAIN`].
+    /// The people who were given an address at [`UNKNOWN_DOMAIN`], because the file has none for them.
     pub(super) without_address: Vec<String>,
 }
 
@@ -95,7 +95,7 @@ impl Written {
         [header.as_bytes(), b"MIME-Version: 1.0\r\n", &body].concat()
     }
 
-    /// The original fields, and those that it lacks from the properties.
+    /// Builds the header of the message: the original fields, and any missing ones from the item's properties.
     fn header(&mut self, item: &Item) -> String {
         let properties = &item.properties;
         let (mut header, names) = original_header(&properties.text(tag::HEADER).unwrap_or_default());
@@ -108,7 +108,7 @@ impl Written {
             );
         }
         for (name, kind) in [("To", 1), ("Cc", 2), ("Bcc", 3)] {
-            // Higher bits say whether a message is sent again.
+            // Only the lowest four bits are the recipient type. The higher bits say whether a message is sent again.
             let is_of_kind = |it: &&Properties| it.number(tag::RECIPIENT_TYPE).unwrap_or(1) & 0xf == kind;
             let recipients = item.recipients.iter().filter(is_of_kind).filter(|_| lacks(name));
             let tags = [tag::DISPLAY_NAME, tag::SMTP_ADDRESS, tag::ADDRESS];
@@ -140,7 +140,7 @@ impl Written {
         header
     }
 
-    /// The sender differs from the author only if somebody wrote on behalf of another.
+    /// The author of a message, for From. The sender differs from the author only if somebody wrote on behalf of another.
     fn author(&mut self, item: &Properties) -> Option<String> {
         let tags = [tag::AUTHOR_NAME, tag::AUTHOR_SMTP_ADDRESS, tag::AUTHOR_ADDRESS];
         let [name, smtp, native] = tags.map(|tag| item.text(tag));
@@ -163,7 +163,8 @@ impl Written {
         }
     }
 
-    /// `native` is an address of SMTP, or one of Exchange such as `/o=Acme/cn=Recipients/cn=jo`.
+    /// Formats a name and an address for a header field. `native` is an address of SMTP, or one of Exchange such as
+    /// `/o=Acme/cn=Recipients/cn=jo`.
     fn mailbox(&mut self, [name, smtp, native]: [Option<String>; 3]) -> Option<String> {
         let texts = [&smtp, &native, &name]
             .map(Option::as_deref)
@@ -266,7 +267,7 @@ impl Written {
     }
 }
 
-/// The fields that still hold, and their names.
+/// The fields of the original header that still apply to the converted message, and their names.
 fn original_header(text: &str) -> (String, Vec<Vec<u8>>) {
     let mut header = String::new();
     let mut names = Vec::new();
@@ -342,7 +343,7 @@ fn media_type(attachment: &Attachment) -> String {
 fn file_part(media: &str, name: &str, disposition: &str, id: &str, bytes: &[u8]) -> Vec<u8> {
     let mut header = format!("Content-Type: {media}\r\nContent-Disposition: {disposition}");
 
-    // The end of a name says what the file is.
+    // Shorten a long file name at its beginning, because the extension at its end says what the file is.
     let name = on_one_line(name);
     let start = name.ceil_char_boundary(name.len().saturating_sub(MAX_PARAMETER_BYTES));
     if !name.is_empty() {

@@ -1,4 +1,4 @@
-//! The properties that have other ids in each file. [MS-PST] §2.4.7
+//! Named properties: the properties whose ids differ from one PST file to the next. [MS-PST] §2.4.7
 
 use std::{collections::HashMap, io};
 
@@ -13,16 +13,16 @@ const NAMES_NODE: u32 = 0x61;
 const GUIDS: u16 = 2;
 const ENTRIES: u16 = 3;
 const STRINGS: u16 = 4;
-/// The number of the set PS_PUBLIC_STRINGS. Higher numbers count the GUIDs of the file.
+/// The number of the set PS_PUBLIC_STRINGS. Higher numbers are indexes into the file's list of GUIDs.
 const PUBLIC_STRINGS: usize = 2;
-/// PSETID_Address
+/// The GUID of the property set for contacts, PSETID_Address.
 const CONTACT_SET: [u8; 16] = [4, 0x20, 6, 0, 0, 0, 0, 0, 0xc0, 0, 0, 0, 0, 0, 0, 0x46];
 
 #[derive(Default)]
 pub(super) struct Names {
     /// The ids in this file of the properties of contacts, by their numbers in [MS-OXOCNTC].
     pub(super) of_contacts: HashMap<u32, u16>,
-    /// The same for appointments.
+    /// The ids in this file of the named properties of appointments, by their numbers.
     pub(super) of_appointments: HashMap<u16, u16>,
     pub(super) categories: Option<u16>,
 }

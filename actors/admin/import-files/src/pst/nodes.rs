@@ -26,9 +26,9 @@ use outlook_pst::{
 
 use crate::MAX_MESSAGE;
 
-/// Pages of 512 bytes that are kept of each index.
+/// How many pages of 512 bytes are cached for each index of the file.
 const MAX_CACHED_PAGES: usize = 4096;
-/// Jumps in the file for one block. An index has at most 8 levels, unless it leads in a circle.
+/// The most seeks in the file for reading one block. An index has at most 8 levels, unless it is damaged and has a cycle.
 const MAX_SEEKS: u32 = 64;
 
 /// Where the content of a node is.
@@ -49,7 +49,7 @@ pub(super) trait Nodes {
     fn node(&mut self, id: u32) -> io::Result<Node>;
     fn data_block(&mut self, block: u64) -> io::Result<Tree<u8>>;
     fn children_block(&mut self, block: u64) -> io::Result<Tree<(u32, Node)>>;
-    /// The bytes that were read, and those of the file.
+    /// How many bytes have been read, and the size of the file.
     fn progress(&self) -> (u64, u64);
 
     /// The content of a node, block by block.
@@ -102,7 +102,7 @@ pub(super) fn too_large() -> io::Error {
     )
 }
 
-/// The error says what the person can do.
+/// Opens a PST file. The text of an error tells the user what to do.
 pub(super) fn open(file: File) -> io::Result<Box<dyn Nodes>> {
     let mut start = [0; 12];
     let opened = file.read_exact_at(&mut start, 0).and_then(|()| match start {
@@ -122,12 +122,12 @@ pub(super) fn open(file: File) -> io::Result<Box<dyn Nodes>> {
     })
 }
 
-/// The library asserts what it reads.
+/// Turns a panic into an error, because the PST library uses assertions on the data that it reads.
 fn guarded<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| Err(invalid("a block is impossible")))
 }
 
-/// A file that ends the library's recursion before the stack does.
+/// A file that limits the number of seeks, so that the library's recursion through a damaged index ends before the stack overflows.
 struct Metered {
     file: File,
     seeks: u32,
@@ -174,7 +174,8 @@ impl<Pst: PstFile> Opened<Pst> {
     }
 }
 
-/// The same for the formats before and since Outlook 2003. Generic code would have to name private traits of the library.
+/// Generates the same code for the PST formats before and since Outlook 2003. Generic code would have to name private traits of the
+/// library.
 macro_rules! format_of_file {
     ($open:ident, $pst:ty, $node_index:ty, $block_index:ty, $key:ty) => {
         fn $open(mut file: File) -> io::Result<Box<dyn Nodes>> {

@@ -19,7 +19,8 @@ impl Tree {
         let name = path.file_name().or(root.file_name()).unwrap_or_default();
         let name = decoded(name);
 
-        // Read as a folder of messages, it would lose their flags.
+        // The user has named the `cur` or `new` of a Maildir. Read as a plain folder of messages, that directory would lose the
+        // messages' flags.
         let has_sibling = |name| root.with_file_name(name).is_dir();
         if matches!(&*name, "cur" | "new") && ["cur", "new", "tmp"].into_iter().all(has_sibling) {
             return Err(io::Error::other(
@@ -55,7 +56,8 @@ impl Tree {
     }
 }
 
-/// With replacement characters, all names of one length in an old character set would be one folder.
+/// Decodes a file name, guessing the character set if it is not UTF-8. With replacement characters, all names of one length in an old
+/// character set would be one folder.
 fn decoded(name: &OsStr) -> String {
     name.to_str().map_or_else(
         || legacy_name(name.as_encoded_bytes(), b"windows-1252"),
@@ -141,7 +143,7 @@ pub(super) fn open(path: &Path, inode: (u64, u64)) -> io::Result<File> {
         ))
     };
 
-    // Opening a named pipe would block.
+    // Check the file's type before opening it, because opening a named pipe would block.
     check(path.symlink_metadata()?)?;
     let file = File::open(path)?;
     check(file.metadata()?)?;

@@ -16,7 +16,7 @@ use crate::{
 };
 
 const SIGNATURE: &[u8] = b"PK\x03\x04";
-/// Bytes of the checksum and the sizes after the data.
+/// The largest data descriptor, in bytes: the checksum and the sizes that may follow a member's data.
 const MAX_DESCRIPTOR: u64 = 24;
 
 /// What precedes the data of a member.
@@ -24,7 +24,7 @@ struct LocalHeader {
     name: Vec<u8>,
     is_encrypted: bool,
     method: u16,
-    /// Packed and unpacked, unless they follow the data or need more than 32 bits.
+    /// The compressed and the uncompressed size, unless they follow the data or need more than 32 bits.
     sizes: Option<(u64, u64)>,
 }
 
@@ -38,7 +38,8 @@ pub(super) fn list(
     file.rewind()?;
     let mut reader = BufReader::new(file);
 
-    // The damage is reported already, and a member that it cuts off fails when it is read.
+    // Stop silently at the first unreadable header. The damage is reported already, and a member that it cuts off fails when it is
+    // read.
     let mut members = Vec::new();
     while let Ok(header) = read_header(&mut reader) {
         output.meter.count_member(&header.name)?;

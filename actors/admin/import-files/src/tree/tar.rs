@@ -19,7 +19,7 @@ use crate::{
     temporary,
 };
 
-/// Bytes between the data of two members. The library holds long names and attributes in memory.
+/// The most bytes of headers between the data of two members. The library holds long names and attributes in memory.
 const MAX_HEADERS: u64 = 4 << 20;
 const BLOCK: u64 = 512;
 const HARD_LINK: &str = "it is a hard link, and links are not read; unpack the archive and import the files";
@@ -27,7 +27,7 @@ const HARD_LINK: &str = "it is a hard link, and links are not read; unpack the a
 pub(crate) struct Archive {
     /// The second pass, which ends where the first has ended.
     stream: io::Take<Box<dyn Read>>,
-    /// Bytes of the first pass.
+    /// How many bytes the first pass has read.
     length: u64,
     copies: Option<File>,
 }
@@ -89,7 +89,7 @@ impl Archive {
     }
 }
 
-/// The first pass.
+/// The state of the first pass through a tar archive, which lists its members.
 #[derive(Default)]
 struct Listing {
     streamed: Vec<Member>,
@@ -168,7 +168,7 @@ impl Listing {
     }
 }
 
-/// Bytes of the first pass, and how far it may go.
+/// How many bytes the first pass has read, and how far it may go.
 #[derive(Default)]
 struct Position {
     read: Cell<u64>,

@@ -30,7 +30,8 @@ impl Tree {
     ) -> Result<Self, Failure> {
         let again = Packed(file.0.try_clone()?, Rc::clone(&file.1));
         let archive = match ZipArchive::new(BufReader::new(file)) {
-            // The last directory in an archive that was cut off may be that of an archive in it.
+            // Use the central directory only if it describes the whole file. In an archive that was cut off, the last directory may
+            // belong to a nested archive.
             Ok(archive) if archive.offset() == 0 => archive,
             _ => {
                 let why = "the zip archive is damaged or cut off; only the files before the damage are read";
@@ -93,7 +94,8 @@ fn list(archive: &Archive, place: &str, output: &mut Output<'_>) -> Result<Vec<M
     Ok(members)
 }
 
-/// Many programs write UTF-8 without saying so. Windows writes the code page of DOS, and sometimes `\` between levels.
+/// Decodes the path of a member. Many programs write UTF-8 without saying so. Windows writes the code page of DOS, and sometimes `\`
+/// between levels.
 pub(super) fn path(raw: &[u8]) -> String {
     let path = str::from_utf8(raw).map_or_else(|_| legacy_name(raw, b"cp850"), str::to_owned);
     if path.contains('/') || path.contains("\\2e") || path.contains("\\5c") {

@@ -37,9 +37,9 @@ struct Source<'w, 't> {
     walk: &'w Walk<'t>,
     member: &'t Member,
     place: String,
-    /// Its path without the endings of compressions.
+    /// The member's path, without the extensions of compressions such as `.gz`.
     path: &'t str,
-    /// From the outside in.
+    /// The compressions around the member's content, the outermost first.
     compressions: Vec<Compression>,
 }
 
@@ -91,7 +91,7 @@ impl<'w, 't> Source<'w, 't> {
         split(self.path).1
     }
 
-    /// Archives and compressions around it. Fails if there is no room for one more.
+    /// The number of archives and compressions around this member. Fails if one more would exceed the limit.
     fn nesting(&self) -> io::Result<u8> {
         let nesting = self.walk.position.nesting + self.compressions.len() as u8;
         if nesting >= MAX_NESTING {
@@ -112,13 +112,13 @@ impl<'w, 't> Source<'w, 't> {
         Ok(input)
     }
 
-    /// The Maildir that it is a message of.
+    /// The Maildir of which this member is a message, if any.
     fn maildir(&self, role: &Role<'t>, input: &mut Input<'_>) -> Option<&'w Maildir> {
         let Role::Maildir(directory) = role else {
             return None;
         };
 
-        // A directory of other files may be named "new" or "cur".
+        // Check the file's name too, because a directory of other files may also be named "new" or "cur".
         let time = self.name().split('.').next().filter(|time| time.len() >= 9);
         let is_named_so = time.is_some_and(|time| time.parse::<u64>().is_ok()) || self.name().contains(":2,");
         if !is_named_so && self.is_foreign_to_maildir(directory, input.peek(HEAD)) {
@@ -127,7 +127,8 @@ impl<'w, 't> Source<'w, 't> {
         self.walk.maildirs.get(directory)
     }
 
-    /// A Maildir may have damaged messages, so any text counts as one if the directory is certain to be a Maildir.
+    /// Whether a file in a Maildir's directory is something other than a message. A Maildir may have damaged messages, so any text
+    /// counts as one if the directory is certain to be a Maildir.
     fn is_foreign_to_maildir(&self, directory: &str, head: &[u8]) -> bool {
         let is_certain = self.walk.layout.is_whole_maildir(directory);
         if head.starts_with(b"From ") {
@@ -187,7 +188,7 @@ impl<'w, 't> Source<'w, 't> {
             origin.extend(self.walk.layout.origin(self.path));
         }
 
-        // Some programs begin a single message with a separator.
+        // An .eml file is a single message, even though some programs begin it with an mbox separator.
         let folder = if extension(self.name()) == "eml" {
             self.message_folder()
         } else {
@@ -214,7 +215,7 @@ impl<'w, 't> Source<'w, 't> {
 
         let mut text = read_all(input, MAX_MESSAGE)?;
         text.drain(..text.len() - skip_blank_lines(&text).len());
-        // What was saved from a mail client is wanted, also if it was deleted there.
+        // A message that the user has saved from a mail client is wanted, even if it was marked as deleted there.
         let mut state = State::take(&mut text);
         state.flags = state
             .flags
@@ -310,7 +311,7 @@ impl<'w, 't> Source<'w, 't> {
         if let Some(why) = failure {
             output.omit(&self.place, why)?;
         }
-        // The copy has counted as progress.
+        // Use a dummy meter, because making the copy has already counted as progress.
         Ok((Packed(copy, Meter::new(0)), false))
     }
 
@@ -339,7 +340,7 @@ impl<'w, 't> Source<'w, 't> {
             Tree::zip(file, &self.place, self.name(), output)?
         };
 
-        // Documents and programs are zip archives, too.
+        // Office documents and programs are zip archives too, and must not be searched for mail.
         let has = |path: &str| tree.members.iter().any(|member| member.path == path);
         if tree
             .members
@@ -359,7 +360,7 @@ impl<'w, 't> Source<'w, 't> {
         pst::read(file.0, &self.place, &self.parent(), output).map_err(Failure::Sink)
     }
 
-    /// A file that is empty, or whose beginning is in no known format.
+    /// Handles a file that is empty, or whose beginning is in no known format.
     fn read_other(
         &self,
         mut input: Input<'_>,
@@ -382,7 +383,7 @@ impl<'w, 't> Source<'w, 't> {
         }
     }
 
-    /// Whether the user will expect that it is imported.
+    /// Whether the user will expect this file to be imported.
     fn is_expected(&self) -> bool {
         self.walk.shape == Shape::File
             || self.is_mbox_by_name()
@@ -409,14 +410,15 @@ impl<'w, 't> Source<'w, 't> {
 
 fn is_wanted_from_takeout(format: Format, product: &str, name: &str) -> bool {
     match format {
-        // Other products have tables of people, too. This is in Contacts, Kontakte, Contatti and so on.
+        // Take CSV only from Google's product Contacts (Kontakte, Contatti and so on), because other products have tables of people
+        // too.
         Format::Items(ItemFormat::Csv) => product.contains("onta"),
         Format::Mbox | Format::Message | Format::Items(_) => true,
         _ => matches!(&*extension(name), "mbox" | "ics" | "vcf"),
     }
 }
 
-/// Whether a text that begins with a header is an mbox that has lost its first line. Reads no more than that takes.
+/// Whether a text that begins with a header is an mbox that has lost its first line. Reads only as far as is needed to decide.
 fn continues_as_mbox(input: &mut Input<'_>) -> bool {
     let mut count = HEAD;
     loop {
