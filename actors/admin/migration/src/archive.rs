@@ -35,7 +35,7 @@ use crate::{
     zip::{ZipWriter, escaped},
 };
 
-/// Messages of a piece of the download, and the octets after which it ends early.
+/// The most messages in one piece of the download, and the number of bytes after which a piece ends early.
 const PIECE: (usize, u64) = (64, 1 << 20);
 
 /// Download all mail of an account: a ZIP file with an mbox file for each mailbox
@@ -86,16 +86,16 @@ struct Archive {
     is_maildir: bool,
     items: ItemFiles,
     round: u8,
-    /// The files of this round.
+    /// The files that are still to be written in this round.
     waiting: VecDeque<ArchiveFile>,
-    /// Where the second round begins.
+    /// For each mailbox, the UID at which the second round, for newly arrived mail, begins.
     next_uids: HashMap<MailboxId, Uid>,
     messages: u64,
     omitted: Vec<String>,
 }
 
 struct ArchiveFile {
-    /// Of the mbox file, or of the directory with a slash at its end.
+    /// The name of the mbox file, or of the directory with a slash at its end.
     name: String,
     key: MailboxKey,
     rest: RangeInclusive<Uid>,
@@ -123,7 +123,7 @@ impl Archive {
         pieces(context, Some(self.account), self, Self::piece)
     }
 
-    /// The next octets, and itself unless they are the last.
+    /// Makes the next bytes of the ZIP file. Also returns the state, unless these bytes are the last.
     fn piece(mut self: Box<Self>, store: &Store) -> Result<(Bytes, Option<Box<Self>>), Problem> {
         let view = store.snapshot();
         if self.items.write(store, &view, &mut self.zip)? {
@@ -234,7 +234,7 @@ impl Archive {
     }
 }
 
-/// A path that every system can unpack. Different names have different paths.
+/// Turns a mailbox name into a path that every system can unpack. Different names have different paths.
 fn file_name(name: &MailboxName) -> String {
     Vec::from_iter(name.as_str().split(SEPARATOR).map(escaped)).join("/")
 }

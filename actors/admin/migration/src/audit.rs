@@ -27,10 +27,10 @@ use crate::{
     zip::ZipWriter,
 };
 
-/// Messages of a page by default, and at most.
+/// The default and the largest number of messages in a page of results.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1000;
-/// Octets of messages after which a page of a search ends, and a piece of an export. An envelope counts as 1 KiB.
+/// How many bytes of messages are read for one page of a search, and for one piece of an export. An envelope counts as 1 KiB.
 const PAGE_WORK: u64 = 256 << 20;
 const PIECE_WORK: u64 = 1 << 20;
 const ENVELOPE_WORK: u64 = 1 << 10;
@@ -75,7 +75,7 @@ struct ArchiveScan {
 }
 
 impl ArchiveQuery {
-    /// The scan, a context in which its tenant sees the entry of the audit log, and what that says.
+    /// Prepares a query. Returns the scan, a context in which the tenant sees the entry in the audit log, and the text of that entry.
     async fn begin(self, context: &AdminContext) -> Result<(ArchiveScan, AdminContext, String), Problem> {
         let tenant = self.tenant.find(context).await?;
         let conditions = [
@@ -120,8 +120,8 @@ const fn sender(entry: &ArchivedMessage) -> Option<&EmailAddress> {
 }
 
 impl ArchiveScan {
-    /// Calls `each` with the next messages that match, until it returns false or this much was read. Returns whether more may
-    /// follow. A message that cannot be read is an error: a result must be complete. Blocks.
+    /// Calls `each` with the next messages that match, until it returns false or the given number of bytes was read. Returns whether
+    /// more may follow. A message that cannot be read is an error: a result must be complete. Blocks.
     fn proceed(
         &mut self,
         store: &Store,
@@ -148,7 +148,7 @@ impl ArchiveScan {
                 let blob = blob(&view, tenant, entry.blob)?;
                 let text = match store.blob_reader(tenant, &blob).whole(blob.octets) {
                     Ok(text) => text,
-                    // Its retention has expired since the snapshot was taken.
+                    // Skip a message whose retention has expired since the snapshot was taken.
                     Err(_) if !store.snapshot().has(&ARCHIVED.named(tenant, &id))? => continue,
                     Err(why) => return Err(Problem::failed(format!("cannot read message {id}: {why}"))),
                 };

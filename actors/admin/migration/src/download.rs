@@ -15,7 +15,7 @@ use store::store::Store;
 use supervision::blocking;
 use tokio::runtime::Handle;
 
-/// Makes the next octets of a file, and returns its state unless they are the last. Blocks.
+/// Makes the next bytes of a file, and returns its state unless they are the last. Blocks.
 type NextPiece<S> = fn(S, &Store) -> Result<(Bytes, Option<S>), Problem>;
 
 /// Makes each piece when it is wanted, on the account's share of the thread pool if there is one.

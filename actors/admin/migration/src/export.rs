@@ -117,7 +117,7 @@ impl MailboxExport {
 
 /// Makes sure that a directory has nothing but this export.
 fn claim(root: &Path, content: &str) -> io::Result<()> {
-    // Other users must not read mail.
+    // The directory is private, so that other users of the machine cannot read the mail.
     DirBuilder::new().recursive(true).mode(0o700).create(root)?;
     let marker = root.join(MARKER);
     if fs::read_dir(root)?.next().is_none() {

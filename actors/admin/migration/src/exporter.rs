@@ -16,7 +16,7 @@ use store::{
 
 use crate::{inspect::PAGE, progress::AccountProgress, report::TransferReport};
 
-/// The file that says whose export a directory has. Nothing else is overwritten.
+/// The name of the file that marks a directory as the export of one account. An export overwrites no directory without it.
 pub(crate) const MARKER: &str = "angarium-export";
 
 /// Reads a mailbox for an export.
@@ -61,7 +61,7 @@ impl Exporter<'_> {
         Ok(())
     }
 
-    /// A message. If it cannot be read, that is reported. An outage of the bucket ends the export.
+    /// Reads the text of a message. An unreadable message is reported, and gives `None`. An outage of the bucket ends the export.
     pub(crate) fn text(&mut self, uid: Uid) -> io::Result<Option<Vec<u8>>> {
         match read_text(self.store, self.view, self.key, uid) {
             Ok(text) => return Ok(Some(text)),
@@ -79,7 +79,7 @@ pub(crate) enum Unreadable {
     Damaged(String),
 }
 
-/// A whole message.
+/// Reads the whole text of a message into memory.
 pub(crate) fn read_text(
     store: &Store,
     view: &View,

@@ -262,7 +262,7 @@ struct Items {
 }
 
 impl Items {
-    /// A file that fails keeps no other out.
+    /// Imports a file of events or contacts. A file that fails does not stop the import of the others.
     async fn add(&mut self, file: ItemFile, report: &mut TransferReport) {
         let place = file.place.clone();
         let file = FileToImport {

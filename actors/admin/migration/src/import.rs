@@ -1,7 +1,8 @@
 //! What all imports share: the `importer` adds messages to the mailboxes of `folders`, unless they are `stored` already.
 //!
 //! The last 64 bits of the id of an imported message are a hash of its place in the source. So the write that adds a message also
-//! records that it was imported, and a repeated import need not fetch it. What has come by another way is known by its `digest`.
+//! records that it was imported, and a repeated import need not fetch it. A message that has reached the account in another way is
+//! recognised by its `digest`.
 
 pub(crate) mod digest;
 pub(crate) mod existing;
@@ -30,9 +31,9 @@ use tokio::runtime::Handle;
 pub(crate) use self::{digest::Digester, folders::Target, importer::Importer};
 use crate::report::TransferReport;
 
-/// Messages of an account. Each takes memory during an import.
+/// The most messages that an account may have for an import, because each takes memory while the import runs.
 pub(crate) const MAX_MESSAGES: usize = 10_000_000;
-/// Folders of a source.
+/// The most folders that an import's source may have.
 pub(crate) const MAX_FOLDERS: usize = 10_000;
 
 /// A hash of the place of a message in its source.
@@ -57,7 +58,7 @@ impl LabelsAs {
     }
 }
 
-/// Excludes other imports and exports of an account. Two would not know of each other's messages.
+/// Excludes other imports and exports of an account. Two imports at once would not know of each other's messages.
 pub(crate) async fn lock_account(context: &AdminContext, account: AccountId) -> Result<NamedLock, Problem> {
     let lock = context.try_lock(&format!("transfer {account}")).await?;
     lock.ok_or_else(|| Problem::failed("an import or export of this account is running already"))
@@ -80,7 +81,7 @@ pub(crate) async fn run(
     change.make(context, async { Ok(blocking(work).await?.0) }).await
 }
 
-/// The same for an import with a further result. A dry run reads the source, and reports what would be done.
+/// Like [`run`], for an import that returns a result of its own. A dry run reads the source, and reports what would be done.
 pub(crate) async fn run_or_plan<T: Send + 'static>(
     context: &AdminContext,
     call: &Call,
@@ -114,7 +115,7 @@ where
     F: AsyncFnOnce(&mut Importer) -> Result<T, Problem> + Send,
 {
     let FoundAccount { tenant, id, .. } = find(context, address).await?;
-    // Before the audit log is written: then the last batch of an interrupted import is committed, too.
+    // Take the lock before the audit log is written: by then the last batch of an interrupted import is committed, too.
     let lock = lock_account(context, id).await?;
     let node = context.node.clone();
     let output = call.output.clone();
@@ -154,7 +155,7 @@ where
     })
 }
 
-/// A message with CRLF for its line ends.
+/// Converts the line ends of a message to CRLF.
 fn repaired(text: &[u8]) -> Vec<u8> {
     let mut converted = Vec::with_capacity(text.len() + text.len() / 16);
     let mut repair = LineRepair::default();

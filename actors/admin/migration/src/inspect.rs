@@ -20,7 +20,7 @@ use store::{
 
 use crate::{progress::AccountProgress, report::MAX_LINES};
 
-/// Messages whose records are read at once.
+/// How many records of messages are read at once.
 pub(crate) const PAGE: usize = 256;
 
 /// List the mailboxes of an account
@@ -96,7 +96,7 @@ impl Operation for MailboxCheck {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let FoundAccount { tenant, id, .. } = find(context, &self.address).await?;
         let (view, output) = (context.store.snapshot(), call.output.clone());
-        // Not on the threads that read for sessions: it takes long.
+        // The check takes long, so it runs on a thread of its own, not on the threads that read for sessions.
         let check = supervision::blocking(move || {
             let mut checked = CheckedMailboxes::default();
             let progress = AccountProgress::new(&view, tenant, id, &output)?;

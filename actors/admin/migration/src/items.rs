@@ -15,7 +15,7 @@ use store::{
 
 use crate::zip::{ZipWriter, escaped};
 
-/// What is left to write.
+/// The collections and files that remain to be written into the ZIP file.
 #[derive(Default)]
 pub(crate) struct ItemFiles {
     /// Collections with their directories, and the last item that was written.

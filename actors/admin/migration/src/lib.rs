@@ -1,7 +1,7 @@
 //! Operations on the mailboxes of an account: list, check, export and import.
 //!
-//! Long ones end when their client goes away, except that of `owner_import`. There is no job that continues them: the same command
-//! does the rest.
+//! Long operations end when their client goes away, except the one in `owner_import`. No background job continues them: running the
+//! same command again does the rest.
 //!
 //! `files` and `remote` (IMAP) add messages through `import`. `maildir` and `mbox` write one format each, and read the messages through
 //! `exporter`.

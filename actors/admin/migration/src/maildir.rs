@@ -16,9 +16,9 @@ use crate::exporter::{Exporter, file_levels, write_line};
 
 pub(crate) const KEYWORDS: &str = "dovecot-keywords";
 const SUBSCRIPTIONS: &str = "subscriptions";
-/// Begins a list of subscriptions with tabs between levels. Older ones have dots.
+/// The first lines of a Dovecot `subscriptions` file that has tabs between folder levels. The older format has dots.
 const SUBSCRIPTIONS_HEAD: &str = "V\t2\n\n";
-/// A keyword is a lower-case letter.
+/// The most keywords of a Maildir, because each is written as one lower-case letter in file names.
 const LETTERS: u8 = 26;
 
 const FLAGS: [(char, SystemFlags); 5] = [

@@ -26,7 +26,7 @@ const X_STATUS: [(char, SystemFlags); 4] = [
     ('D', SystemFlags::DELETED),
 ];
 
-/// Fields that belong to the file, not to the message.
+/// Header fields that belong to the mbox file, such as those for flags, and not to the message.
 const OWN_FIELDS: [&str; 9] = [
     "status",
     "x-status",
@@ -109,7 +109,7 @@ pub(crate) fn write_message(
             writeln!(file, "{name}: {value}")?;
         }
     }
-    // The sender must not set flags.
+    // Remove the mbox status fields that the message came with, so that its sender cannot set flags in the export.
     let text = without_own_fields(text);
     for line in text.split_inclusive(|octet| *octet == b'\n') {
         if needs_quote(line) {

@@ -1,11 +1,13 @@
-//! Keeps an account as it is on another IMAP server, with all that clients have in their caches, until its users move here.
+//! Keeps an account identical to one on another IMAP server, including the UIDs that clients have in their caches, until its users move
+//! here.
 //!
 //! `angarium adopt` runs [`MirrorCopy`] for each account, as often as it likes, and then [`MirrorFinish`]. The other server is
 //! only read. `listing` asks it for its folders, `account` follows that list, and `folder` the messages of one. `sharing` copies
 //! rights and read marks, and `late` adds what has arrived there after the finish. `back` shows an account to `adopt --back`.
 //!
-//! Every run compares both sides, so the same command repairs a kill at any point. A mirrored message is known by its id, which
-//! has a hash of its mailbox and UID. **No other message is ever deleted**: it only makes way for the UIDs of the other server.
+//! Every run compares both sides, so running the same command again repairs a crash at any point. A mirrored message is known by its
+//! id, which has a hash of its mailbox and UID. **No other message is ever deleted**: such a message is only moved to make way for the
+//! UIDs of the other server.
 
 mod account;
 mod back;
@@ -52,7 +54,7 @@ use crate::{
     },
 };
 
-/// Mirrors that one command finishes. Their records must fit into one write.
+/// How many mirrors one command finishes. Their records must fit into one write.
 const FINISHED_AT_ONCE: usize = 25;
 
 /// Make an account a copy of one on another IMAP server, with its UIDs; this is a step of adopt

@@ -23,12 +23,12 @@ use crate::{
 };
 
 const STARTTLS_PORT: u16 = 143;
-/// How long the other server can keep an import running.
+/// The time limit of an import, so that the other server cannot keep it running for ever.
 const IMPORT_TIME: Duration = Duration::from_hours(12);
 /// When a client may try again if too many imports run.
 const RETRY: Duration = Duration::from_mins(10);
 
-/// Imports that run on this node. Each has a thread, and memory for the UIDs of a folder.
+/// Limits the number of imports that run on this node at once. Each has a thread, and memory for the UIDs of a folder.
 static RUNNING: Semaphore = Semaphore::const_new(8);
 
 /// Import the mail of an account at another provider, over IMAP with TLS; run it again to add what is missing
@@ -115,7 +115,7 @@ fn wrong_host(why: impl Into<String>) -> Problem {
     Problem::usage(why).in_field("host")
 }
 
-/// The rules for the URLs that users name apply to the host.
+/// Describes the import's host as a webhook target, so that the same address checks apply as for other URLs that users name.
 const fn target<'t>(url: &'t WebhookUrl, config: &'t Config) -> WebhookTarget<'t> {
     WebhookTarget {
         url,
@@ -145,7 +145,7 @@ pub(crate) async fn resolve_with(
     })
 }
 
-/// The same call with an output that stays open when the client goes away.
+/// Returns a copy of the call with an output that stays open when the client goes away.
 fn detached(call: &Call) -> Call {
     let (output, mut progress) = Output::channel();
     #[expect(

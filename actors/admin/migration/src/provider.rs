@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-/// Messages in the INBOX at a provider. Each takes memory while the INBOX is compared with what was fetched.
+/// The most messages that the INBOX at a provider may have. Each takes memory while the INBOX is compared with what was fetched.
 pub const MAX_LISTED: usize = 500_000;
 
 /// Why a request to a provider has failed.
@@ -31,7 +31,7 @@ pub enum ProviderError {
     Login(String),
     /// The provider has refused a command. The connection can be used further.
     Refused(String),
-    /// The connection is useless.
+    /// The connection has failed for this reason, and cannot be used any more.
     Broken(String),
 }
 

@@ -39,9 +39,9 @@ use crate::{
     report::TransferReport,
 };
 
-/// Messages that are described in one command.
+/// How many messages are described (by their flags, size and date) in one FETCH command.
 const PAGE: usize = 200;
-/// Octets of the messages that are fetched in one command, unless one is larger.
+/// The most bytes of messages that are fetched in one command, unless a single message is larger.
 const FETCH_OCTETS: u64 = 16 << 20;
 
 /// Import an account of another IMAP server; run it again to add what is missing
@@ -81,7 +81,7 @@ impl Operation for ImportImap {
     type Answer = Changed<TransferReport>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> std::result::Result<Self::Answer, Problem> {
-        // A URL might have a password, which would be recorded.
+        // Refuse a URL, because it might contain a password, which would be recorded in the audit log.
         if self.host.contains(['/', '@']) {
             return Err(Problem::usage("expected the name of a host, not a URL"));
         }
@@ -185,20 +185,20 @@ struct RemoteMessage {
     /// The names of the message's labels in Gmail; empty if labels are imported as folders.
     labels: Vec<String>,
     date: Timestamp,
-    /// Exchange only estimates it.
+    /// The message's size in bytes. Exchange only estimates it.
     size: u64,
 }
 
-/// By UID.
+/// Messages of the other server, by their UID.
 type RemoteMessages = BTreeMap<u32, RemoteMessage>;
 
 /// Copies the folders of an account.
 struct FolderCopier<'i> {
     importer: &'i mut Importer,
     user: String,
-    /// Items by which a message is recognised in a virtual folder, if there are such folders.
+    /// The FETCH items by which a message is recognised in a virtual folder, if there are such folders.
     identity: &'static str,
-    /// Hashes of these, of all messages so far.
+    /// The hashes of the `identity` items of all messages so far.
     seen: HashSet<u64>,
     /// `None` unless the server is Gmail and the import keeps labels as labels.
     labels: Option<LabelFolders>,
@@ -222,7 +222,7 @@ impl FolderCopier<'_> {
         if examined.may_hide_older {
             self.importer.report.omit(name, MAY_HIDE_OLDER);
         }
-        // Not the host: the old server often gets another name during a move.
+        // The identity of the messages leaves out the host, because the old server often gets another name during a move.
         let origin = format!("{} {} {name}", self.user, examined.uid_validity);
         let mut done = 0;
         for page in uids.chunks(PAGE) {
@@ -267,7 +267,7 @@ impl FolderCopier<'_> {
             ))
             .await?;
         while let Some(response) = client.response().await? {
-            // Changes of flags come unrequested, and have no size.
+            // Skip unsolicited FETCH responses for changes of flags, which have no size.
             let found = response
                 .fetched("UID")
                 .number()
@@ -333,7 +333,7 @@ impl FolderCopier<'_> {
                 None => keywords.push(flag.text()),
             }
         }
-        // RFC 8457 §2
+        // Gmail's label `\Important` stands for the keyword `$Important`. RFC 8457 §2
         let important = response
             .fetched("X-GM-LABELS")
             .has("\\Important")
@@ -364,7 +364,8 @@ impl FolderCopier<'_> {
             if size as u64 > MAX_MESSAGE {
                 return Err(RemoteError::Lost(too_many(MAX_MESSAGE, "octets").message));
             }
-            // The UID may follow the message. If it is another one then, the message is fetched again alone.
+            // The server may send the UID after the message's text, so assume the next requested UID. If the UID then turns out to be
+            // another one, the message is fetched again alone.
             let uid = beginning.fetched("UID").number().or(uids.first().copied());
             let (uid, message) = uid
                 .filter(|uid| uids.contains(uid))
@@ -405,7 +406,7 @@ impl FolderCopier<'_> {
     }
 }
 
-/// Removes the messages for one command.
+/// Takes the messages for the next FETCH command out of `wanted`.
 fn next_part(wanted: &mut RemoteMessages) -> Option<RemoteMessages> {
     let (mut part, mut octets) = (RemoteMessages::new(), 0);
     while octets < FETCH_OCTETS

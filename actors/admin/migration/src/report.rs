@@ -8,9 +8,9 @@ use runtime::admin::Changed;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// Lines of a list in a report. The log has all omissions.
+/// The most lines of a list in a report. The log has all omissions.
 pub(crate) const MAX_LINES: usize = 1000;
-/// Octets of such a line.
+/// The longest line of a report, in bytes.
 const MAX_LINE: usize = 500;
 
 /// The result of an export or an import.
@@ -20,7 +20,7 @@ pub struct TransferReport {
     pub(crate) copied: u64,
     /// Messages and mailboxes that could not be copied.
     failed: u64,
-    /// The first of them, with the reason.
+    /// The first messages and mailboxes that could not be copied, with the reason.
     not_copied: Vec<String>,
     /// What else is different in the copy.
     notes: Vec<String>,
@@ -72,7 +72,7 @@ impl TransferReport {
         self.count_known_in(self.last_row(), 1);
     }
 
-    /// A negative number takes back what was counted.
+    /// Counts messages as already there in a row of the report. A negative number takes back what was counted.
     pub(crate) fn count_known_in(&mut self, row: usize, messages: i64) {
         if let Some(row) = self.mailboxes.get_mut(row) {
             row.already_there = row.already_there.saturating_add_signed(messages);

@@ -171,7 +171,8 @@ impl Operation for AccountRestore {
     }
 }
 
-/// No store knows any more what was ended in an account that is gone, so the administrator has to decide.
+/// The warning about the credentials that an account gets back from a backup. No store knows any more which of them were revoked before
+/// the account was deleted, so the administrator has to decide.
 fn describe_revived_access(address: &EmailAddress) -> String {
     format!(
         "the account was created again with the password, app passwords, second factor, forwarding and rules of the backup, \
@@ -388,7 +389,7 @@ async fn add_mail(
     Ok(())
 }
 
-/// Events, tasks and contacts, each collection as one file.
+/// Restores the events, tasks and contacts, each collection as one file.
 async fn add_items(
     context: &AdminContext,
     call: &Call,

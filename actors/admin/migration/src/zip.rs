@@ -6,9 +6,10 @@ use miniz_oxide::deflate::core::{
 };
 use operation_schema::Problem;
 
-/// Version 4.5 is needed; sizes follow the data and names are UTF-8; DEFLATE.
+/// The header bytes for version, flags and method: version 4.5 is needed, sizes follow the data and names are UTF-8, and the method is
+/// DEFLATE.
 const VERSION_FLAGS_METHOD: [u8; 6] = [45, 0, 8, 8, 8, 0];
-/// The compression level: a download is to be limited by the network.
+/// The compression level. It is low, so that the network limits the speed of a download, and not the CPU.
 const LEVEL: i32 = 2;
 /// The largest central directory, which is kept in memory. It is enough for about a million messages.
 const MAX_DIRECTORY_OCTETS: usize = 160 << 20;
@@ -19,10 +20,10 @@ macro_rules! put {
 }
 
 pub(crate) struct ZipWriter {
-    /// What has not been taken yet.
+    /// The bytes of the ZIP file that the caller has not taken yet.
     output: Vec<u8>,
     taken: u64,
-    /// In seconds since 1970, and as MS-DOS writes it.
+    /// The modification time of the files: in seconds since 1970, and in the format of MS-DOS.
     time: (u32, u32),
     entry: Option<ZipEntry>,
     directory: Vec<u8>,
@@ -96,18 +97,18 @@ impl ZipWriter {
         Ok(())
     }
 
-    /// Adds to the current file.
+    /// Adds data to the current file.
     pub(crate) fn write(&mut self, data: &[u8]) {
         self.compress(data, TDEFLFlush::None);
     }
 
-    /// The octets that are ready.
+    /// Takes the bytes of the ZIP file that are ready to be sent.
     pub(crate) fn take(&mut self) -> Vec<u8> {
         self.taken = self.position();
         std::mem::take(&mut self.output)
     }
 
-    /// The last octets.
+    /// Ends the ZIP file with its central directory, and returns the last bytes.
     pub(crate) fn finish(mut self) -> Vec<u8> {
         self.end();
         let (start, size) = (self.position(), self.directory.len() as u64);
@@ -131,7 +132,7 @@ impl ZipWriter {
         let Some(entry) = &mut self.entry else { return };
         entry.size += data.len() as u64;
         entry.checksum.update(data);
-        // With a function that takes all output, all input is used.
+        // The callback accepts all output, so the compressor consumes all input in one call.
         compress_to_output(&mut entry.compressor, data, flush, |piece| {
             self.output.extend(piece);
             true
@@ -169,7 +170,7 @@ impl ZipWriter {
     }
 }
 
-/// One level of a path that every system can unpack.
+/// Escapes one level of a path, so that every system can unpack it.
 pub(crate) fn escaped(name: &str) -> String {
     let escape = |c: char| match c {
         '\\' | '/' | ':' | '"' | '<' | '>' | '|' | '?' | '%' => format!("%{:02X}", u32::from(c)),

@@ -1,4 +1,4 @@
-//! How what is found in files travels from the thread or process that reads them to the import.
+//! The stream format in which entries travel from the thread or process that reads the files to the import.
 //!
 //! Each frame has two lengths of four bytes (big-endian), a [`Frame`] in postcard, and the text of its message or file. Both sides
 //! are the same program, but the receiver checks the lengths before it takes any memory. Only [`Frame::End`] completes a stream.
@@ -20,7 +20,7 @@ use runtime::admin::Input;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-/// Bytes of a frame without its text.
+/// The largest frame, in bytes, not counting the text of its message or file.
 const MAX_HEAD: usize = 1 << 20;
 /// Bytes that are written at once, and how many such pieces may wait in a channel.
 const PIECE_BYTES: usize = 64 << 10;
@@ -31,14 +31,14 @@ const PROGRESS: Duration = Duration::from_millis(100);
 #[derive(Serialize, Deserialize)]
 pub(super) enum Frame {
     Entry(Entry),
-    /// Begins each path, if there are several.
+    /// Begins the entries of the next path, if the user has named several.
     NextPath,
-    /// Bytes of the files.
+    /// How many bytes of the files have been read, and their total size.
     Progress {
         done: u64,
         total: u64,
     },
-    /// The reading has ended early.
+    /// The reading has ended early, for this reason.
     Failed(String),
     End,
     /// A message of a Google Takeout.
@@ -56,8 +56,8 @@ impl Frame {
     }
 }
 
-/// Reads files and writes the input of `import`. Blocks. Errors of reading are part of that input; a writer fails only when the
-/// import has ended, which tells why.
+/// Reads files and writes the input of `import`. Blocks. Errors of reading are part of that input; a writer fails only when the import
+/// has ended, and the import then reports the reason.
 pub fn send_files(paths: &[PathBuf], into: Option<&str>, to: impl Write) {
     let levels = into.into_iter().flat_map(|name| name.split(SEPARATOR));
     let options = Options {
@@ -71,7 +71,7 @@ pub fn send_files(paths: &[PathBuf], into: Option<&str>, to: impl Write) {
         reported: None,
     };
 
-    // After a crash the import must not wait for ever.
+    // Catch a panic and send a last frame, so that the import does not wait for ever.
     let last = match catch_unwind(AssertUnwindSafe(|| sender.read(paths, &options))) {
         Ok(Ok(())) => Frame::End,
         Ok(Err(why)) => Frame::Failed(why.to_string()),
@@ -82,7 +82,8 @@ pub fn send_files(paths: &[PathBuf], into: Option<&str>, to: impl Write) {
 
 struct Sender<W: Write> {
     to: BufWriter<W>,
-    /// Bytes of the earlier paths, of the current one and of the later ones. The size of a directory is known when it is read.
+    /// The sizes in bytes of the earlier paths, of the current path and of the later ones, for the progress report. The size of a
+    /// directory is known when it is read.
     before: u64,
     current: u64,
     after: u64,
@@ -142,7 +143,7 @@ impl<W: Write> Sink for Sender<W> {
             done: self.before + done,
             total: self.before + total + self.after,
         };
-        // If this fails, so does the next entry.
+        // Ignore a failure to send progress: sending the next entry will then fail too.
         drop(self.send(progress).and_then(|()| self.to.flush()));
     }
 }
@@ -159,7 +160,7 @@ fn check_lengths(head: usize, text: usize) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Writes the input of an operation in the same process. Blocks while that does not take it.
+/// Writes the input of an operation in the same process. Blocks while the operation is not reading.
 pub struct InputWriter(mpsc::Sender<Vec<u8>>);
 
 impl InputWriter {

@@ -1,12 +1,13 @@
-//! Recognises a message that has come by another way: a hash of all that its author wrote, and of nothing that servers and mail
-//! clients add or change.
+//! Recognises a message that the account already has, however it got there: a hash of all that its author wrote, and of nothing that
+//! servers and mail clients add or change.
 //!
-//! A field that is not known to be added counts, because a double is better than a lost message.
+//! A header field is hashed unless servers or clients are known to add it, because a duplicate is better than a lost message.
 
 use imap::{Summary, SummaryScanner};
 use message::structure::MAX_HEADER;
 
-/// Fields of servers on the way and of files, in lower case. An entry that ends with a dash is the beginning of a name.
+/// The header fields that servers in transit and file formats add, in lower case. The digest ignores them. An entry that ends with a
+/// dash is the beginning of a name.
 const ADDED_FIELDS: [&str; 31] = [
     "arc-",
     "authentication-results",
@@ -44,22 +45,23 @@ const ADDED_FIELDS: [&str; 31] = [
 /// Begins a comment in the Received field that this server adds to the mail of a connected account.
 pub const FETCHED_COMMENT: &str = "(fetched-for=";
 
-/// What is compared of a message.
+/// The hashes by which two copies of a message are recognised as the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digest {
-    /// A hash of its Message-ID, as [`id_of`] makes it. Only messages with the same one are read and compared.
+    /// A hash of the message's Message-ID, as [`id_of`] makes it. Only messages with the same hash are read and compared.
     pub(super) id: u64,
     pub(super) text: u64,
 }
 
 impl Digest {
-    /// Connected accounts store this number. If the digest changes, a rebuilt mailbox is fetched a second time.
+    /// The digest as one number, which connected accounts store. If its computation changes, a mailbox that the provider has rebuilt is
+    /// fetched a second time.
     #[must_use]
     pub fn to_number(self) -> u128 {
         (u128::from(self.id) << 64) | u128::from(self.text)
     }
 
-    /// That of a message whose lines end with CRLF.
+    /// Computes the digest of a message whose lines end with CRLF.
     pub(super) fn of(text: &[u8]) -> Self {
         let mut digester = Digester::default();
         digester.feed(text);
@@ -80,7 +82,7 @@ pub struct Digester {
     line: Vec<u8>,
     header: Vec<u8>,
     is_in_body: bool,
-    /// Empty lines that count only if text follows: an mbox adds and removes them at the end.
+    /// The number of pending empty lines. They are hashed only if text follows: an mbox adds and removes them at the end.
     empty_lines: usize,
     /// Lines that are not hashed yet. The hash is fast only for long pieces.
     body: Vec<u8>,
@@ -114,7 +116,7 @@ impl Digester {
         while let [text @ .., b'\r' | b'\n'] = line {
             line = text;
         }
-        // Dialects of mbox quote such lines in ways that cannot all be undone.
+        // Ignore any `>` before "From ", because the dialects of mbox quote such lines in ways that cannot all be undone.
         let mut unquoted = line;
         while let [b'>', rest @ ..] = unquoted {
             unquoted = rest;
@@ -150,7 +152,7 @@ impl Digester {
         }
     }
 
-    /// Ends the message.
+    /// Ends the message, and returns its digest.
     #[must_use]
     pub fn finish(mut self) -> Digest {
         self.end_line();
@@ -185,7 +187,7 @@ impl Digester {
     }
 }
 
-/// The names in lower case, and the values with single spaces between their words, however they are folded.
+/// Parses a header into names in lower case, and values with single spaces between their words, however they are folded.
 fn fields(header: &[u8]) -> Vec<(String, Vec<u8>)> {
     let mut fields: Vec<(String, Vec<u8>)> = Vec::new();
     for line in header.split_inclusive(|byte| *byte == b'\n') {
@@ -211,7 +213,8 @@ fn fields(header: &[u8]) -> Vec<(String, Vec<u8>)> {
     fields
 }
 
-/// The less else tells a message from others, the more of its fields count.
+/// Whether a header field is part of the digest. A message that lacks Message-ID or Date is harder to tell from others, so more of its
+/// fields count.
 fn counts(name: &str, has_id: bool, has_date: bool) -> bool {
     if name == "received" {
         return !has_id && !has_date;

@@ -19,7 +19,7 @@ pub struct ExistingMail {
 }
 
 impl ExistingMail {
-    /// Blocks.
+    /// Reads which messages the account has. Blocks.
     ///
     /// # Errors
     /// If the store cannot be read.
@@ -38,7 +38,7 @@ impl ExistingMail {
         })
     }
 
-    /// Whether the account has such a message. Each of its messages counts once. Blocks.
+    /// Whether the account has a message with this digest. Each stored message can be claimed only once. Blocks.
     ///
     /// # Errors
     /// If the store cannot be read.

@@ -26,7 +26,7 @@ use crate::report::TransferReport;
 /// A folder of the source that has a mailbox.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Target {
-    /// Its row in the report.
+    /// The number of the folder's row in the report.
     pub(super) row: u32,
     /// The number of the mailbox in [`Folders`].
     pub(super) mailbox: u32,
@@ -36,7 +36,7 @@ struct Mailbox {
     key: MailboxKey,
     name: MailboxName,
     special_use: Option<SpecialUse>,
-    /// Read when a folder is opened for it.
+    /// The mailbox's keywords. They are read when a folder of the source is first assigned to the mailbox.
     keywords: Option<Keywords>,
 }
 
@@ -45,9 +45,9 @@ pub(super) struct Folders {
     tenant: TenantId,
     account: AccountId,
     is_dry_run: bool,
-    /// Those of the account, then those that the import has added, or would add.
+    /// The mailboxes of the account, then those that the import has added or, in a dry run, would add.
     mailboxes: Vec<Mailbox>,
-    /// `None` if a folder can have no mailbox.
+    /// The mailbox of each source folder that has been opened. `None` if the folder can have no mailbox.
     opened: HashMap<Folder, Option<Target>>,
     /// The names of the folders in the source, by row.
     names: Vec<String>,
@@ -144,7 +144,7 @@ impl Folders {
             return Ok(Some(number));
         }
 
-        // It may have been created meanwhile, also as the parent of another.
+        // The mailbox may have been created meanwhile, also as the parent of another.
         let existing = read::by_name(&self.node.store.snapshot(), self.tenant, self.account, &name)?;
         let id = existing.unwrap_or_else(|| self.node.ids.id());
         if existing.is_some() {
@@ -202,7 +202,7 @@ impl Folders {
         self.propose(Command::Subscribe(subscribe)).await
     }
 
-    /// The only way by which an import changes mailboxes and messages.
+    /// Commits a command, except in a dry run. An import changes mailboxes and messages only through this function.
     pub(super) async fn propose(&self, command: Command) -> Result<(), ProposeError> {
         if self.is_dry_run {
             return Ok(());
@@ -233,7 +233,7 @@ impl Folders {
         true
     }
 
-    /// Whether a message in one mailbox makes it needless to add the same to another.
+    /// Whether a message in one mailbox makes it needless to add the same message to another mailbox.
     pub(super) fn may_stand_in(&self, has: u32, wants: u32) -> bool {
         let (Some(has), Some(wants)) = (
             self.mailboxes.get(has as usize),
@@ -242,9 +242,9 @@ impl Folders {
             return false;
         };
         match (has.special_use, wants.special_use) {
-            // What is there will be deleted or replaced.
+            // A copy in Trash, Junk or Drafts does not count, because it will be deleted or replaced.
             (Some(SpecialUse::Trash | SpecialUse::Junk | SpecialUse::Drafts), _) => false,
-            // Who writes to themselves has both.
+            // Sent and the inbox do not stand in for each other: people who write to themselves have the message in both.
             (Some(SpecialUse::Sent), _) => !wants.name.is_inbox(),
             (_, Some(SpecialUse::Sent)) => !has.name.is_inbox(),
             _ => true,
@@ -258,19 +258,19 @@ impl Folders {
     }
 }
 
-/// The name of a folder here.
+/// The name of the local mailbox for a folder of the source.
 fn local_name(folder: &Folder) -> String {
     let levels = folder.levels.iter().filter(|level| !level.is_empty());
     let levels: Vec<_> = levels
         .map(|level| level.replace(|c: char| c == SEPARATOR || c.is_control(), "_"))
         .collect();
     let name = levels.join(&SEPARATOR.to_string());
-    // macOS writes the ü of a file name as two characters, and mail clients as one.
+    // Normalise to NFC: macOS writes the ü of a file name as two characters, and mail clients as one.
     let name = ComposingNormalizerBorrowed::new_nfc()
         .normalize(&name)
         .into_owned();
 
-    // IMAP shows the mailboxes of others there.
+    // Rename a folder that begins with the name of IMAP's namespace for other users' mailboxes.
     if levels.first().is_some_and(|first| first == imap::OTHER_USERS) {
         return format!("_{name}");
     }

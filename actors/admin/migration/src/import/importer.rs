@@ -33,25 +33,25 @@ use super::{
 };
 use crate::report::TransferReport;
 
-/// Commands that are committed together, and the bytes of their messages.
+/// The most commands that are committed together, and the most bytes of their messages.
 const BATCH_COMMANDS: usize = 100;
 const BATCH_BYTES: u64 = 2 << 20;
 
 /// A message that waits for its commit. It gets into all its mailboxes or into none.
 struct Pending {
-    /// For reports.
+    /// The message's place in its source, for reports.
     place: String,
     targets: Vec<Target>,
     bytes: u64,
     commands: Vec<Command>,
 }
 
-/// How often the sources of one import have a text for a mailbox.
+/// How many copies of one message text the sources of an import have for one mailbox.
 #[derive(Default)]
 struct Occurrences {
-    /// The most that an earlier source had.
+    /// The highest number of copies that any earlier source had.
     earlier: u32,
-    /// The last source that has it, and how often.
+    /// The last source that has the text, and its number of copies.
     source: u32,
     current: u32,
     /// The mailbox for which a source had the text first.
@@ -64,28 +64,28 @@ const INBOX_OR_ARCHIVE: u32 = u32::MAX;
 
 const KEPT_AS_THEY_ARE: &str = "messages that were here already keep their folders and labels as they are";
 
-/// Its functions block.
+/// Adds messages to the mailboxes of an account, and skips those that it has already. Its functions block.
 pub(crate) struct Importer {
     node: Node,
     tenant: TenantId,
     account: AccountId,
     output: Output,
     is_dry_run: bool,
-    /// Whether the caller has named the mailboxes. They then get also what other mailboxes have.
+    /// Whether the caller has named the mailboxes. If so, they get a message even if another mailbox has it already.
     pub(crate) is_placed: bool,
     folders: Folders,
-    /// `None` if Gmail's labels become folders.
+    /// The account's labels. `None` if Gmail's labels become folders.
     labels: Option<Labels>,
-    /// Whether a source was Gmail's.
+    /// Whether any source of this import has come from Gmail.
     has_seen_gmail: bool,
     /// The origin of the last message of a Google Takeout, which names its file.
     takeout_file: Option<Vec<u8>>,
     stored: StoredMessages,
-    /// The messages of this run.
+    /// The fingerprints of the messages that this run has added.
     added: HashSet<Fingerprint>,
     /// The number of the current source; 0 if there is only one.
     source: u32,
-    /// By text and mailbox, if there are several sources.
+    /// The number of copies of each message, by the hash of its text and its mailbox. Only used if there are several sources.
     occurrences: HashMap<(u64, u32), Occurrences>,
     batch: Vec<Pending>,
     pub(crate) report: TransferReport,
@@ -120,7 +120,7 @@ impl Importer {
         })
     }
 
-    /// Begins one of several sources. What an earlier one has for the same mailbox is not added again.
+    /// Begins one of several sources. A message that an earlier source had for the same mailbox is not added again.
     pub(crate) const fn begin_source(&mut self) {
         self.source = self.source.saturating_add(1);
     }
@@ -162,7 +162,7 @@ impl Importer {
         Ok(())
     }
 
-    /// It must be the same in all versions of this program.
+    /// Hashes the place of a message in its source. The result must be the same in all versions of this program.
     pub(crate) fn fingerprint(&self, parts: &[&[u8]]) -> Fingerprint {
         let mut hasher = blake3::Hasher::new();
         hasher.update(self.account.id().as_bytes());
@@ -271,7 +271,7 @@ impl Importer {
         is_repeated
     }
 
-    /// Whether a message was imported before from the same place. It is counted then.
+    /// Whether a message was imported before from the same place. If so, the report counts it as already there.
     pub(crate) async fn has(
         &mut self,
         fingerprint: Fingerprint,
@@ -291,7 +291,8 @@ impl Importer {
         Ok(true)
     }
 
-    /// The folders for which the account does not have this text. For the others it is counted.
+    /// The folders whose mailboxes lack a message with this digest. For the other folders, the report counts the message as already
+    /// there.
     pub(crate) async fn missing(
         &mut self,
         digest: Digest,
@@ -359,7 +360,8 @@ impl Importer {
         flags
     }
 
-    /// Gives labels to a message that is about to be added. A label for which there is no room is named, and costs no mail.
+    /// Gives labels to a message that is about to be added. A label for which there is no room is named in the report, and the message
+    /// is imported without it.
     pub(crate) async fn add_labels(
         &mut self,
         targets: &[Target],
@@ -418,7 +420,7 @@ impl Importer {
         }
     }
 
-    /// Begins a message.
+    /// Begins the upload of a message, under an id that ends with its fingerprint.
     pub(crate) fn upload(&self, fingerprint: Fingerprint) -> Upload {
         let new: Id = self.node.ids.id();
         let id = Id::compose(new.timestamp(), new.node(), fingerprint.0);
@@ -485,7 +487,8 @@ impl Importer {
             written => return Ok(written?),
         }
 
-        // One message must not keep the others out. A full quota would refuse all the rest, and ends the import.
+        // The batch has failed, so write its messages one by one: a bad message must not keep the others out. A full quota would refuse
+        // all the rest, and ends the import.
         for pending in &batch {
             match self.write(slice::from_ref(pending)).await {
                 Err(ProposeError::Rejected(why @ Rejected::TooLarge { .. })) => {
@@ -497,7 +500,7 @@ impl Importer {
         Ok(())
     }
 
-    /// Messages are counted when they are durable.
+    /// Commits a batch of messages. The report counts them only when they are durable.
     async fn write(&mut self, batch: &[Pending]) -> Result<(), ProposeError> {
         let commands = batch.iter().flat_map(|pending| pending.commands.iter().cloned());
         self.folders

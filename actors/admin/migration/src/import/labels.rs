@@ -42,7 +42,7 @@ pub(super) struct Labels {
     tenant: TenantId,
     account: AccountId,
     is_dry_run: bool,
-    /// The property of the preferences that has the labels. Those of a group are for its members.
+    /// The property of the preferences that has the labels. The labels of a group are for its members.
     property: &'static str,
     /// Keywords by the label's name in lower case; `None` if there was no room for the label.
     keywords: HashMap<String, Option<String>>,
@@ -134,7 +134,7 @@ impl Labels {
         Err(Problem::failed("the labels of the account keep changing"))
     }
 
-    /// The command that replaces the preferences, and tells open pages.
+    /// The command that replaces the preferences, and notifies open pages of the web app.
     fn save(&self, old: Option<&Preferences>, new: &Preferences) -> Result<Command, Problem> {
         let save = Save::new(&PREFERENCES, self.tenant, &self.account.to_string(), new)?.replacing(old)?;
         let notify = ChangeOutbox {

@@ -1,8 +1,9 @@
-//! The messages that an account had when an import began, and which message of the source each stands for.
+//! The messages that an account had when an import began, and which message of the source each of them matches.
 //!
-//! Each stands for at most one, so a source keeps its copies. The best claim has the message that was imported from the same place
-//! ([`Fingerprint`]), then one with the same [`Digest`] for the same mailbox, then one for another mailbox. Since the source comes
-//! as a stream, a better claim can follow a worse one; the loser then gets a copy.
+//! A stored message is claimed by at most one message of the source, so duplicates in a source are all imported. The best claim is that
+//! of a message that was imported from the same place ([`Fingerprint`]), then of one with the same [`Digest`] for the same mailbox,
+//! then of one for another mailbox. Since the source comes as a stream, a better claim can follow a worse one; the folder that loses
+//! its claim then gets a copy.
 //!
 //! Summaries are read once, and only if a fingerprint is unknown. Texts are read once, and only if the source has their Message-ID.
 
@@ -26,13 +27,13 @@ use crate::{
     inspect::PAGE,
 };
 
-/// In place of the hash of a Message-ID, if the store has no summary.
+/// The placeholder for the hash of a Message-ID, if the store has no summary.
 const UNKNOWN_ID: u64 = 1;
 
 struct StoredMessage {
-    /// The end of its id.
+    /// The last 64 bits of the message's id. For an imported message, they are the hash of its place in the source.
     fingerprint: Fingerprint,
-    /// Its number in [`Folders`].
+    /// The number of the message's mailbox in [`Folders`].
     mailbox: u32,
     uid: Uid,
     is_deleted: bool,
@@ -63,15 +64,15 @@ pub(super) enum Found {
     Displacing(OwedCopy),
 }
 
-/// The last number of each entry of the sets is a place in `messages`.
+/// The messages that an account had when the import began. The last number of each entry in the sets is an index into `messages`.
 pub(super) struct StoredMessages {
-    /// Sorted by fingerprint.
+    /// All stored messages, sorted by fingerprint.
     messages: Vec<StoredMessage>,
-    /// Those whose text was not read yet, by Message-ID; `None` before the summaries are read.
+    /// The messages whose text was not read yet, by Message-ID; `None` before the summaries are read.
     unread: Option<BTreeSet<(u64, u32)>>,
-    /// Those that were read, by text. Some may have been claimed by fingerprint since.
+    /// The unclaimed messages that were read, by the hash of their text. Some may have been claimed by fingerprint since.
     free: BTreeSet<(u64, Place, u32)>,
-    /// Those that are claimed for another mailbox than their own, by text.
+    /// The messages that are claimed for another mailbox than their own, by the hash of their text.
     lent: BTreeSet<(u64, Place, u32)>,
 }
 
@@ -159,7 +160,8 @@ impl StoredMessages {
 
     fn claim_read(&mut self, text: u64, mut target: Target, folders: &Folders, may_lend: bool) -> Found {
         let mut found = Found::No;
-        // Each round gives a lent message back to its mailbox, and goes on for the loser.
+        // Each round takes back a message that was lent to another mailbox, and then looks for a replacement for the folder that has
+        // lost it.
         loop {
             let own = (text, (target.mailbox, false), 0)..=(text, (target.mailbox, true), u32::MAX);
             while let Some(entry) = self.free.range(own.clone()).next().copied() {
@@ -190,7 +192,7 @@ impl StoredMessages {
         found
     }
 
-    /// Claims a message of another mailbox.
+    /// Claims a message with the same text that is in another mailbox than the target's.
     fn borrow(&mut self, text: u64, target: Target, folders: &Folders) -> bool {
         let mut from = 0;
         while let Some(entry) = self.free.range((text, (from, false), 0)..).next().copied()
@@ -220,7 +222,7 @@ impl StoredMessages {
         }
     }
 
-    /// Moves the messages with a Message-ID from `unread` to `free`. One that is gone or damaged stands for nothing.
+    /// Moves the messages with a Message-ID from `unread` to `free`. A message that is gone or damaged matches nothing.
     fn read_texts(&mut self, store: &Store, id: u64, folders: &Folders) -> Result<(), Problem> {
         let unread = match self.unread.take() {
             Some(unread) => unread,

@@ -32,21 +32,21 @@ use crate::remote::{
     session::RemoteSession,
 };
 
-/// Small commands that are committed together.
+/// How many small commands are committed together.
 const COMMANDS_AT_ONCE: usize = 200;
 
 pub(super) struct AccountMirror {
     pub(super) context: AdminContext,
     pub(super) output: Output,
     pub(super) tenant: TenantId,
-    /// The account whose session it is, and its domain.
+    /// The account whose session on the other server is being read, and its domain.
     pub(super) user: AccountId,
     pub(super) domain: String,
     /// The account that is written: the user, or that of the public folders.
     pub(super) owner: AccountId,
     pub(super) facts: SourceFacts,
     pub(super) record: Mirror,
-    /// The record as the store has it.
+    /// The mirror's record as the store has it.
     saved: Option<Mirror>,
     pub(super) report: MirrorReport,
 }
@@ -61,7 +61,8 @@ impl AccountMirror {
         output: Output,
     ) -> std::result::Result<Self, Problem> {
         let saved = mirror::mirror(&context.store.snapshot(), user.tenant, owner)?;
-        // After the finish nothing is deleted, and the old server often gets another name then.
+        // Only an unfinished mirror insists on its server's name. After the finish nothing is deleted, and the old server often gets
+        // another name then.
         if let Some(other) = saved
             .as_ref()
             .filter(|saved| saved.source != source && !saved.is_finished)
@@ -161,7 +162,7 @@ impl AccountMirror {
                 Err(why) => return Err(why),
             }
         }
-        // Last, so that the mail of a renamed folder is here all the time.
+        // Folders that are gone are deleted last, so that the mail of a renamed folder is here all the time.
         let gone = Vec::from_iter(
             self.record
                 .folders
@@ -185,7 +186,8 @@ impl AccountMirror {
         Ok(self.commit_with_record(Vec::new()).await?)
     }
 
-    /// A new account has Sent, Junk and the like. Clients would show them as new folders.
+    /// Removes the default folders of a new account, such as Sent and Junk, that the other server does not have. Clients would show
+    /// them as new folders.
     async fn remove_default_folders(
         &mut self,
         listed: &BTreeSet<&MailboxName>,
@@ -204,7 +206,8 @@ impl AccountMirror {
         self.commit_with_record(commands).await
     }
 
-    /// A mailbox that the other server does not have keeps its use, unless one of that server claims it.
+    /// The commands that copy the special uses of the other server's folders. A mailbox that only this server has keeps its special
+    /// use, unless a folder of the other server claims it.
     fn special_uses(&self, folders: &[&SourceFolder]) -> std::result::Result<Vec<Command>, Problem> {
         let wanted: BTreeMap<&MailboxName, Option<SpecialUse>> = folders
             .iter()
@@ -233,7 +236,7 @@ impl AccountMirror {
     fn subscriptions(&self, wanted: &BTreeSet<MailboxName>) -> std::result::Result<Vec<Command>, Problem> {
         let view = self.view();
         let mut before = mailbox::subscriptions(&view, self.tenant, self.user)?;
-        // Those of mailboxes that only this server has stay.
+        // Keep the subscriptions of the mailboxes that only this server has.
         for (name, _) in mailbox::names(&view, self.tenant, self.user)? {
             if !self.record.folders.contains_key(&name) {
                 before.remove(&name);

@@ -42,7 +42,7 @@ pub struct MirrorContents {
 /// An account at one moment.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct AccountContents {
-    /// The mailboxes that it has now.
+    /// The mailboxes that the account has now.
     pub mailboxes: Vec<CurrentMailbox>,
     /// The folders of the other server that were copied into it.
     pub origins: Vec<CopiedFolder>,
@@ -51,45 +51,45 @@ pub struct AccountContents {
 /// A mailbox of this server.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct CurrentMailbox {
-    /// Its id, which a renaming does not change.
+    /// The mailbox's id, which a renaming does not change.
     pub id: String,
-    /// Its name, with `/` between the levels.
+    /// The mailbox's name, with `/` between the levels.
     pub name: String,
-    /// Whether it has a special use, such as Junk.
+    /// Whether the mailbox has a special use, such as Junk.
     pub has_special_use: bool,
-    /// Whether its owner has subscribed to it.
+    /// Whether the owner has subscribed to the mailbox.
     pub is_subscribed: bool,
-    /// Its UIDVALIDITY.
+    /// The mailbox's UIDVALIDITY.
     pub uid_validity: u32,
-    /// Its UIDNEXT.
+    /// The mailbox's UIDNEXT.
     pub uid_next: u32,
-    /// Its HIGHESTMODSEQ.
+    /// The mailbox's HIGHESTMODSEQ.
     pub modseq: u64,
-    /// Its messages, in the order of their UIDs.
+    /// The mailbox's messages, in the order of their UIDs.
     pub messages: Vec<CurrentMessage>,
 }
 
 /// A message of this server.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct CurrentMessage {
-    /// Its UID.
+    /// The message's UID.
     pub uid: u32,
-    /// Its system flags and keywords, as IMAP writes them.
+    /// The message's system flags and keywords, as IMAP writes them.
     pub flags: Vec<String>,
-    /// Its INTERNALDATE, in seconds since 1970.
+    /// The message's INTERNALDATE, in seconds since 1970.
     pub received: u64,
-    /// Whether it is the copy of the message with the same UID on the other server.
+    /// Whether the message is the copy of the message with the same UID on the other server.
     pub is_mirrored: bool,
 }
 
 /// A folder of the other server, as it was when it was last copied.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct CopiedFolder {
-    /// The name that its copy got, with `/` between the levels.
+    /// The name that the folder's copy got, with `/` between the levels.
     pub name: String,
-    /// The id of its copy, which may have been renamed or deleted since.
+    /// The id of the folder's copy, which may have been renamed or deleted since.
     pub mailbox: String,
-    /// Its UIDVALIDITY there.
+    /// The folder's UIDVALIDITY on the other server.
     pub uid_validity: u32,
     /// No message with this UID or a higher one was copied.
     pub uid_next: u32,
@@ -135,7 +135,7 @@ fn read_contents(view: &View, tenant: TenantId, owner: AccountId) -> Result<Acco
             });
         })?;
 
-        // The client takes a message that is not listed for one that its user has deleted.
+        // The list must be complete, because `adopt --back` takes a message that is not listed for one that the user has deleted.
         if messages.len() as u64 != entry.state.usage.messages {
             return Err(Problem::failed(format!(
                 "{}: records of messages are damaged; run mailbox check",
@@ -191,7 +191,7 @@ pub struct MirrorMessage {
 /// A message as it is stored.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct MessageText {
-    /// Its bytes.
+    /// The message's bytes, in base64.
     pub base64: String,
 }
 

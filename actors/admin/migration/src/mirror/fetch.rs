@@ -23,16 +23,16 @@ use crate::{
     },
 };
 
-/// Messages that one command fetches.
+/// How many messages one FETCH command asks for.
 pub(super) const FETCHED_AT_ONCE: usize = 1000;
-/// Messages that are committed together, and their bytes.
+/// The most messages that are committed together, and the most bytes that they may have.
 const BATCH_MESSAGES: usize = 250;
 const BATCH_BYTES: usize = 2 << 20;
 
 /// A message on the other server.
 pub(super) struct SourceMessage {
     pub(super) flags: Flags,
-    /// 0 if the server has none.
+    /// The message's MODSEQ on the other server; 0 if that server has no MODSEQs.
     pub(super) modseq: u64,
 }
 
@@ -136,7 +136,8 @@ impl AccountMirror {
             Received::Body(beginning, size) => (beginning, size),
             Received::Done => return Ok(false),
         };
-        // The UID may follow the message. If it is another one then, the message is fetched again alone.
+        // The server may send the UID after the message's text, so assume the next requested UID. If the UID then turns out to be
+        // another one, the message is fetched again alone.
         let uid = beginning.fetched("UID").number().or(uids.first().copied());
         let wanted = uid
             .filter(|uid| uids.contains(uid))
@@ -151,7 +152,8 @@ impl AccountMirror {
         let id = Id::compose(new.timestamp(), new.node(), tail(uid));
         let mut upload = Upload::with_id(&self.context.node, self.tenant, id.into());
         if left == 0 {
-            // An empty file in a Maildir. Its UID must exist, and no message here is empty.
+            // The message is empty, like an empty file in a Maildir. Store an empty line instead, because its UID must exist and no
+            // message on this server may be empty.
             upload.push(b"\r\n").await.map_err(fatal)?;
         }
         while left > 0 {

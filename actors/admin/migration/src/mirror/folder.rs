@@ -34,23 +34,24 @@ use crate::remote::{
     session::{Examined, MAY_HIDE_OLDER, RemoteSession, together_or_alone},
 };
 
-/// The highest UIDVALIDITY that is kept: later mailboxes of the account need higher ones.
+/// The highest UIDVALIDITY that is taken over from the other server: later mailboxes of the account need higher ones.
 const MAX_UID_VALIDITY: u32 = u32::MAX - 1_000_000;
-/// The highest MODSEQ that is followed. IMAP has 63 bits.
+/// The highest MODSEQ that is taken over from the other server. IMAP has 63 bits.
 const MAX_MODSEQ: u64 = 1 << 62;
-/// How often a folder is begun, if mail that arrives here takes a UID of the other server each time.
+/// How often the mirroring of a folder is attempted, if each time new local mail takes a UID that the other server has used.
 const ATTEMPTS: u32 = 3;
 
 /// The messages of a mailbox.
 #[derive(Default)]
 pub(super) struct StoredMessages {
-    /// Those that have come from the other server, by UID.
+    /// The messages that have come from the other server, by UID.
     pub(super) mirrored: BTreeMap<u32, Flags>,
-    /// The others, in order.
+    /// The messages that have not come from the other server, in the order of their UIDs.
     own: Vec<Uid>,
 }
 
-/// The end of the id of a mirrored message. It must be the same in all versions of this program.
+/// The last 64 bits of a mirrored message's id: a hash of its mailbox and UID. The result must be the same in all versions of this
+/// program.
 pub(super) fn tail(mailbox: MailboxId, uid: u32) -> u64 {
     let mut hash = [0; 8];
     blake3::Hasher::new()
@@ -109,7 +110,8 @@ impl AccountMirror {
         {
             return Ok(known);
         }
-        // Its messages have other UIDs there now, or its copy was renamed here.
+        // Remove the old mirrored messages: the folder's messages have other UIDs on the other server now, or its copy was renamed
+        // here.
         if let Some(known) = known {
             self.expunge_mirrored(self.key(known.mailbox)).await?;
         }
@@ -175,7 +177,7 @@ impl AccountMirror {
         let uid_next = after_last.max(examined.uid_next.unwrap_or(1));
         let modseq = examined.modseq.min(MAX_MODSEQ);
 
-        // First, so that each change of this run is newer than anything that a client has seen there.
+        // Raise the MODSEQ first, so that each change of this run is newer than anything that a client has seen on the other server.
         self.commit(vec![align(key, None, 1, modseq)])
             .await
             .map_err(Problem::from)?;
@@ -211,7 +213,7 @@ impl AccountMirror {
         .await
         .map_err(Problem::from)?;
 
-        // The result is read back, so that the report says what is there.
+        // The result is read back, so that the report says what the mailbox really holds.
         let highest_modseq = self.state(key)?.highest_modseq;
         let result = self.stored_messages(key)?;
         if result.own.first().is_some_and(|uid| uid.get() < uid_next) {
@@ -259,7 +261,7 @@ impl AccountMirror {
             );
         }
         if self.is_public() {
-            // Each reader has their own.
+            // Do not copy `\Seen`, because each reader of this folder has their own read marks.
             for message in source.by_uid.values_mut() {
                 message.flags.system = message.flags.system.without(SystemFlags::SEEN);
             }
@@ -280,7 +282,8 @@ impl AccountMirror {
             return Ok(());
         };
 
-        // A client that has seen them here would take another message for the one that it has under this UID.
+        // A client that has seen these messages here has cached them under their UIDs, and would mistake the other server's messages
+        // for them.
         let was_shown =
             known.uid_next > 1 && mailbox::recent_mark(&self.view(), key).map_err(Problem::from)? >= *first;
         let uid_validity = if was_shown {
@@ -313,7 +316,7 @@ impl AccountMirror {
         Ok(())
     }
 
-    /// `since` is the HIGHESTMODSEQ of the last run.
+    /// Copies the flags of the other server's messages to their mirrored copies. `since` is the HIGHESTMODSEQ of the last run.
     async fn follow_flags(
         &mut self,
         key: MailboxKey,
@@ -338,7 +341,8 @@ impl AccountMirror {
         }
 
         for (flags, uids) in by_flags.values() {
-            // Only a change gives a MODSEQ. Nobody sees the first one, because both are in one batch.
+            // Only a real change gives a new MODSEQ, so toggle `\Draft` and set it back. Nobody sees the toggled state, because both
+            // changes are in one batch.
             let mut other = (*flags).clone();
             other.system = if flags.system.has(SystemFlags::DRAFT) {
                 flags.system.without(SystemFlags::DRAFT)
@@ -362,7 +366,8 @@ impl AccountMirror {
         Ok(())
     }
 
-    /// Returns why some have not come, or `None` if a message that has arrived here has taken one of the UIDs.
+    /// Copies the missing messages. Returns why some of them could not be fetched, or `None` if a message that has arrived here has
+    /// taken one of the UIDs.
     async fn copy_messages(
         &mut self,
         session: &mut RemoteSession,
@@ -476,7 +481,8 @@ impl AccountMirror {
         });
     }
 
-    /// Removes the copy of a folder that the other server does not have any more. Mail that only this server has keeps it alive.
+    /// Removes the copy of a folder that the other server does not have any more. The mailbox stays if it has mail that only this
+    /// server has.
     pub(super) async fn remove_folder(&mut self, name: &MailboxName) -> Result<()> {
         let Some(known) = self.record.folders.get(name).copied() else {
             return Ok(());
@@ -510,7 +516,7 @@ impl AccountMirror {
         self.expunge(key, uids.collect()).await
     }
 
-    /// `mail undelete` can bring them back, as after any expunge.
+    /// Expunges messages. `mail undelete` can bring them back, as after any expunge.
     async fn expunge(&mut self, key: MailboxKey, uids: Vec<Uid>) -> Result<()> {
         for part in uids.chunks(MAX_EXPUNGED) {
             let expunge = Expunge {
@@ -554,7 +560,7 @@ impl AccountMirror {
             .next_uid_validity)
     }
 
-    /// No session expects that a UID which it knows gets another message.
+    /// Ends the account's sessions, because no session expects that a UID which it knows names another message.
     async fn end_sessions(&self) {
         let owner = self.owner;
         end_sessions(&self.context, &|account| account == owner).await;

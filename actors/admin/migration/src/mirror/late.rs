@@ -1,5 +1,5 @@
 //! Adds the mail that has arrived on the other server after the finish, as from senders that still had the old MX record. Users work
-//! here by now, so it gets the next UIDs, and nothing else is changed. Its functions block.
+//! here by now, so that mail gets the next UIDs, and nothing else is changed. Its functions block.
 
 use std::collections::BTreeSet;
 
@@ -59,7 +59,8 @@ impl AccountMirror {
         });
         known.mailbox = key.mailbox;
 
-        // One by one, each with the record: then a kill neither doubles nor skips one.
+        // Commit the messages one by one, each together with the mirror's record, so that a crash neither duplicates nor skips a
+        // message.
         let source = self.list_source(session, folder, examined, key, first).await?;
         for &uid in source.by_uid.keys() {
             let mut fetched = Fetched::default();

@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// Whose a folder is.
+/// Who owns a folder on the other server.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Owner {
     User,
@@ -27,19 +27,19 @@ pub(super) enum Owner {
 
 /// A folder that can be selected.
 pub(super) struct SourceFolder {
-    /// Its name in commands.
+    /// The folder's name as IMAP commands spell it.
     pub(super) encoded: Vec<u8>,
-    /// Its name for people.
+    /// The folder's name, decoded for reports.
     pub(super) written: String,
     pub(super) owner: Owner,
-    /// Its name in the account of its owner here.
+    /// The folder's name in its owner's account on this server.
     pub(super) name: MailboxName,
     pub(super) special_use: Option<SpecialUse>,
 }
 
 pub(super) struct Listing {
     pub(super) folders: Vec<SourceFolder>,
-    /// In the stored form.
+    /// The subscribed folders, with their names in the form that the store uses.
     pub(super) subscriptions: BTreeSet<MailboxName>,
     pub(super) has_acl: bool,
 }
@@ -52,7 +52,7 @@ struct Responses {
     has_acl: bool,
 }
 
-/// `domain` is that of the user.
+/// Lists the folders and subscriptions that the user sees on the other server. `domain` is the user's domain.
 pub(super) async fn list(
     session: &mut RemoteSession,
     domain: &str,
@@ -212,7 +212,7 @@ fn source_naming(responses: &Responses) -> SourceNaming {
     }
 }
 
-/// Reads the names of owners and of their INBOXes in either form.
+/// Builds the rules for parsing the other server's folder names. They accept the names of owners, and of their INBOXes, in either form.
 fn naming(source: &SourceNaming) -> Naming {
     let plain = Naming {
         separator: source.separator.chars().next().unwrap_or(SEPARATOR),
@@ -251,7 +251,8 @@ fn locate(name: MailboxName) -> Option<(Owner, MailboxName)> {
     }
 }
 
-/// Gives each use to one folder of the user: the first that the server declares, or else one with a usual name for it.
+/// Gives each special use, such as Sent, to one folder of the user: the first that the server declares, or else one with a usual name
+/// for it.
 fn settle_special_uses(folders: &mut [SourceFolder]) {
     let mut taken = Vec::new();
     let mut take = |special_use: &SpecialUse| {

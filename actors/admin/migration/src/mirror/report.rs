@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Things that are left out, and notes, in one report.
+/// The most omissions in one report, and the most notes.
 const MAX_LINES: usize = 1000;
 
 /// The result of a copy.
@@ -12,7 +12,7 @@ const MAX_LINES: usize = 1000;
 pub struct MirrorReport {
     /// Messages that were copied in this run.
     pub copied: u64,
-    /// Their bytes.
+    /// The bytes of the copied messages.
     pub bytes: u64,
     /// Messages whose flags were changed.
     pub changed: u64,
@@ -35,11 +35,11 @@ pub struct MirrorReport {
 /// A folder, with the numbers that it had on the other server.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct FolderReport {
-    /// Its name there.
+    /// The folder's name on the other server.
     pub folder: String,
-    /// Its UIDVALIDITY.
+    /// The folder's UIDVALIDITY.
     pub uid_validity: u32,
-    /// Its UIDNEXT.
+    /// The folder's UIDNEXT.
     pub uid_next: u32,
     /// How many of its messages are here; in a dry run, how many it has.
     pub messages: u32,

@@ -81,7 +81,8 @@ impl AccountMirror {
         Ok(self.commit(commands).await.map_err(Problem::from)?)
     }
 
-    /// The rights by account. Here they add up, so an entry that takes rights away must be reported.
+    /// Converts a folder's ACL into rights by account. On this server rights only add up, so a negative entry, which takes rights away,
+    /// must be reported.
     fn grants(
         &mut self,
         directory: &DirectorySnapshot,
@@ -103,7 +104,7 @@ impl AccountMirror {
                         *granted = granted.with(rights);
                     }
                 }
-                // Dovecot marks global entries so. They mostly name a master user.
+                // Ignore Dovecot's global ACL entries, which begin with `#`. They mostly name a master user.
                 None if identifier.starts_with('#') => {}
                 None => self.report.note(format!(
                     "{what}: there is no such account or group, so they were dropped"
@@ -111,7 +112,8 @@ impl AccountMirror {
             }
         }
 
-        // In Dovecot the entry of a user replaces that of anyone.
+        // In Dovecot, a user's own ACL entry replaces the entry for `anyone`. Here the two add up, so report users who gain rights by
+        // that.
         let of_anyone = grants.get(&ANYONE).copied().unwrap_or_default();
         for (&grantee, rights) in grants.iter().filter(|(_, rights)| !rights.has(of_anyone)) {
             let name = directory
@@ -174,7 +176,7 @@ impl AccountMirror {
         }
     }
 
-    /// A folder whose owner is not mirrored yet is skipped.
+    /// Copies the user's own `\Seen` marks in shared and public folders. A folder whose owner is not mirrored yet is skipped.
     pub(super) async fn copy_read_marks(
         &mut self,
         session: &mut RemoteSession,
@@ -198,7 +200,7 @@ impl AccountMirror {
             };
 
             let examined = match session.examine(&folder.encoded).await {
-                // The user may only see its name.
+                // Skip a folder that the user may list, but not read.
                 Err(RemoteError::Refused(_)) => continue,
                 examined => examined?,
             };
@@ -208,7 +210,7 @@ impl AccountMirror {
                     .run(async |client| fetch::list_messages(client, 1, false, &Keywords::default()).await)
                     .await?;
             }
-            // Higher UIDs here are those of other messages.
+            // Ignore UIDs beyond the mirrored ones, because on this server they belong to other messages.
             source.by_uid.split_off(&known.uid_next);
             self.mark(MailboxKey::new(self.tenant, owner, known.mailbox), &source)
                 .await?;
@@ -220,7 +222,7 @@ impl AccountMirror {
         let view = self.view();
         let marks = people::own_seen(&view, self.tenant, key.account, self.user)?.unwrap_or_default();
         if !view.has(&own_seen(self.tenant, key.account, self.user))? && self.facts.has_own_seen {
-            // The record alone gives the user their own marks, also for later mail.
+            // The mere existence of this record gives the user their own read marks, also for later mail.
             let save = Save::new(
                 &OWN_SEEN,
                 self.tenant,
@@ -279,7 +281,8 @@ async fn ask_acl(client: &mut ImapClient, folder: &[u8]) -> Result<Vec<(String, 
         .collect())
 }
 
-/// A server that knows RFC 4314 adds `c` and `d` for older clients as soon as one of their rights is given.
+/// Parses the letters of IMAP rights. A server that knows RFC 4314 adds `c` and `d` for older clients as soon as one of their rights is
+/// given.
 fn parse_rights(letters: &str) -> Rights {
     let is_modern = letters.contains(['k', 'x', 't', 'e']);
     let meant = letters

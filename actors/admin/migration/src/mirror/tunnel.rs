@@ -12,24 +12,24 @@ use runtime::admin::{Call, Input, Output};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex, split};
 
-/// Bytes of the facts: the unique-ids of about two million messages.
+/// The largest line of [`SourceFacts`], in bytes: enough for the POP3 unique-ids of about two million messages.
 const MAX_FACTS: usize = 64 << 20;
-/// Bytes that wait in each direction.
+/// The size of the tunnel's buffer in each direction, in bytes.
 const BUFFER: usize = 256 << 10;
 
 /// What IMAP does not tell about an account, and what must not be in the audit log.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SourceFacts {
-    /// For the login, if the session is not relayed.
+    /// The password for the login, if the session is not relayed.
     pub password: Option<String>,
-    /// The answers to UIDL, by the UID in the INBOX. With `None`, those that are known stay.
+    /// The answers to UIDL, by the UID in the INBOX. With `None`, the ids that are stored already are kept.
     pub unique_ids: Option<BTreeMap<u32, String>>,
     /// The identifiers and letters of the ACL of each folder, if GETACL cannot be used.
     pub rights: Option<BTreeMap<String, Vec<(String, String)>>>,
     /// The addresses of the members of each group that an ACL may name.
     pub groups: BTreeMap<String, Vec<String>>,
-    /// How the names of folders begin that only show the messages of others.
+    /// The name prefixes of virtual folders, which only show the messages of other folders.
     pub virtual_prefixes: Vec<String>,
     /// Whether the user has their own `\Seen` in shared folders.
     pub has_own_seen: bool,
@@ -44,7 +44,7 @@ pub struct Relayed {
 }
 
 impl Relayed {
-    /// Its bytes; `None` if it is malformed.
+    /// Decodes the relayed bytes; `None` if the base64 is malformed.
     #[must_use]
     pub fn bytes(&self) -> Option<Vec<u8>> {
         Base64::decode_vec(&self.base64).ok()
@@ -52,7 +52,7 @@ impl Relayed {
 }
 
 pub(super) struct Tunnel {
-    /// What has come together with the facts.
+    /// The first bytes of the other server's responses, which have arrived together with the line of facts.
     first: Vec<u8>,
     input: Input,
     output: Output,
@@ -76,7 +76,7 @@ impl Tunnel {
             }
         };
 
-        // The message of the parser could quote the password.
+        // Leave out the parser's error message, because it could quote the password.
         let facts = serde_json::from_slice(&line)
             .map_err(|_| Problem::malformed("the client has sent malformed facts"))?;
         Ok((
@@ -89,7 +89,7 @@ impl Tunnel {
         ))
     }
 
-    /// The connection to the other server, and the work that feeds it. That ends when the client has gone.
+    /// Returns the connection to the other server, and the future that relays its data. The future ends when the client has gone.
     pub(super) fn start(mut self) -> (Socket, impl Future<Output = ()>) {
         let (ours, theirs) = duplex(BUFFER);
         let (mut commands, mut responses) = split(theirs);
@@ -97,7 +97,7 @@ impl Tunnel {
         let receive = async move {
             let mut next = Some(self.first);
             while let Some(piece) = next {
-                // Nobody reads if the session is not relayed.
+                // Ignore a failed write: nobody reads the responses if the session is not relayed.
                 drop(responses.write_all(&piece).await);
                 next = self.input.recv().await;
             }

@@ -18,24 +18,24 @@ use crate::remote::{
     response::ResponseItem,
 };
 
-/// Small, because thousands of connections are idle.
+/// The size of the read buffer. It is small, because thousands of connections may be idle.
 const BUFFER_BYTES: usize = 4 << 10;
-/// Servers may end an IDLE after 30 minutes.
+/// How long an IDLE lasts before it is renewed, because servers may end one after 30 minutes.
 const MAX_IDLE: Duration = Duration::from_mins(25);
-/// Keeps a command below 8 KiB. RFC 7162 §4
+/// The most UIDs in one command, which keeps the command below 8 KiB. RFC 7162 §4
 const UIDS_PER_COMMAND: usize = 500;
 
 type Result<T> = std::result::Result<T, ProviderError>;
 
 /// A message as the server lists it.
 pub struct InboxEntry {
-    /// Valid with [`RemoteInbox::uid_validity`].
+    /// The message's UID, which is valid together with [`RemoteInbox::uid_validity`].
     pub uid: u32,
-    /// Exchange only estimates the size.
+    /// The message's size in bytes. Exchange only estimates it.
     pub bytes: u32,
     /// When the server received the message.
     pub date: Option<Timestamp>,
-    /// Never with `\Deleted`.
+    /// The message's system flags. They never include `\Deleted`.
     pub flags: SystemFlags,
 }
 
@@ -95,19 +95,19 @@ impl RemoteInbox {
         Ok(inbox)
     }
 
-    /// The same during the whole connection.
+    /// The UIDVALIDITY of the INBOX, which stays the same during the whole connection.
     #[must_use]
     pub fn uid_validity(&self) -> u32 {
         self.uid_validity.unwrap_or_default()
     }
 
-    /// How many messages of the INBOX were missing in the last listing of all.
+    /// How many messages of the INBOX were missing in the last listing of all messages.
     #[must_use]
     pub const fn unlisted(&self) -> usize {
         self.unlisted
     }
 
-    /// Whether the INBOX may have older messages than those in the last listing of all, which the server does not even count.
+    /// Whether the INBOX may have older messages than those in the last full listing, which the server does not even count.
     #[must_use]
     pub const fn may_hide_older(&self) -> bool {
         self.may_hide_older
@@ -130,7 +130,7 @@ impl RemoteInbox {
             return Ok(entries);
         }
 
-        // The number of messages may be outdated: Yahoo does not announce deletions during IDLE.
+        // Select the INBOX again, because the number of messages may be outdated: Yahoo does not announce deletions during IDLE.
         self.run(self.select_command).await?;
         self.list_and_count().await
     }
@@ -139,7 +139,7 @@ impl RemoteInbox {
         let exists_before = self.exists;
         let entries = self.list_after(0).await?;
 
-        // Messages can come and go during the listing.
+        // Messages can arrive and be deleted during the listing, so expect only the smaller of the counts before and after it.
         let expected = exists_before.min(self.exists) as usize;
         self.unlisted = expected.saturating_sub(entries.len());
         self.may_hide_older = self.client.may_hide_older(entries.len());
@@ -198,7 +198,7 @@ impl RemoteInbox {
         }
     }
 
-    /// `None` once the server has confirmed that the message is whole and the right one.
+    /// Reads the next piece of the requested message. `None` once the server has confirmed that the message is whole and the right one.
     pub async fn next_piece(&mut self) -> Result<Option<Vec<u8>>> {
         if self.bytes_left > 0 {
             return Ok(Some(self.client.read_part(&mut self.bytes_left).await?));
@@ -250,12 +250,12 @@ impl RemoteInbox {
         self.finish_command().await
     }
 
-    /// Says goodbye without waiting for the answer.
+    /// Sends LOGOUT without waiting for the answer.
     pub async fn log_out(&mut self) -> Result<()> {
         Ok(self.client.send(b"LOGOUT").await?)
     }
 
-    /// For extensions that are part of `IMAP4rev2`.
+    /// Whether the server has an extension that is part of `IMAP4rev2`, either by its own capability or through `IMAP4rev2`.
     fn has(&self, extension: &str) -> bool {
         self.client.capabilities.has(extension) || self.client.capabilities.has("IMAP4rev2")
     }
@@ -282,7 +282,7 @@ impl RemoteInbox {
         let word = response.at(2);
         if let Some(number) = response.at(1).number() {
             if word.is("EXISTS") {
-                // Exchange repeats the number when nothing has changed.
+                // Only a changed EXISTS count means new mail, because Exchange repeats the count when nothing has changed.
                 self.has_news |= number != self.exists;
                 self.exists = number;
             } else if word.is("EXPUNGE") {
@@ -302,7 +302,7 @@ impl RemoteInbox {
     }
 }
 
-/// `None` for other responses, such as unrequested changes of flags.
+/// Parses the FETCH response for one listed message. `None` for other responses, such as unrequested changes of flags.
 fn entry_of(response: &ResponseItem) -> Option<InboxEntry> {
     let names = response.fetched("FLAGS").items().iter();
     let flags = names.filter_map(|name| SystemFlags::parse(&name.text()));

@@ -6,13 +6,13 @@ use tokio::time::sleep;
 
 use super::client::{RemoteError, Result, fatal};
 
-/// How often one command is repeated.
+/// How often one command is retried after the server has throttled it.
 const MAX_PAUSES: u32 = 20;
 /// The longest pause. Exchange usually asks for five minutes or less.
 const MAX_PAUSE: Duration = Duration::from_secs(15 * 60);
 
-/// Runs a command, and again after each pause that the server asks for. If those do not end, the import does: it would leave out
-/// one message after the other.
+/// Runs a command, and again after each pause that the server asks for. If the throttling does not stop, the import fails, because it
+/// would otherwise leave out one message after the other.
 pub(crate) async fn with_backoff<T>(mut command: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let mut pauses = 0;
     loop {
@@ -20,14 +20,14 @@ pub(crate) async fn with_backoff<T>(mut command: impl AsyncFnMut() -> Result<T>)
         let why = match &result {
             Ok(_) => return result,
             Err(RemoteError::Refused(why) | RemoteError::Lost(why)) => why,
-            // A login is throttled, too.
+            // A failed login is a fatal error, but may be caused by throttling too.
             Err(RemoteError::Fatal(why)) => &why.message,
         };
         let Some(pause) = suggested_pause(why) else {
             return result;
         };
         if pauses == MAX_PAUSES {
-            // Without the reply, which would make an enclosing command wait again.
+            // Leave the server's reply out of the error, or an enclosing `with_backoff` would recognise it and wait again.
             return Err(fatal(format!(
                 "the server still throttles after {MAX_PAUSES} pauses"
             )));

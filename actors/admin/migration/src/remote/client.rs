@@ -20,11 +20,11 @@ use super::{
 };
 use crate::{import::too_many, report::shortened};
 
-/// Octets of a response, without a message in it.
+/// The largest response, in bytes, not counting a message in it.
 const MAX_RESPONSE: usize = 1 << 20;
-/// Octets of all responses to a command: the UIDs of the largest folder, or the largest message.
+/// The most bytes of all responses to one command: enough for the UIDs of the largest folder, or the largest message.
 const MAX_RESPONSES: usize = 512 << 20;
-/// Octets that are read at once.
+/// How many bytes are read at once.
 const BUFFER: usize = 64 << 10;
 /// How long the server may be silent.
 const IDLE_TIME: Duration = Duration::from_secs(5 * 60);
@@ -33,11 +33,11 @@ const COMMAND_TIME: Duration = Duration::from_secs(60 * 60);
 
 /// Why a command has failed.
 pub(crate) enum RemoteError {
-    /// NO or BAD.
+    /// The server has answered NO or BAD, with this text.
     Refused(String),
-    /// Another connection may help.
+    /// The connection was lost. A new connection may help.
     Lost(String),
-    /// The import ends.
+    /// An error that ends the import.
     Fatal(Problem),
 }
 
@@ -64,9 +64,9 @@ pub(crate) type Result<T> = std::result::Result<T, RemoteError>;
 
 /// What a server has sent.
 pub(crate) enum Received {
-    /// An untagged response, or the request for more of a command.
+    /// An untagged response, or a continuation request (`+`).
     Response(ResponseItem),
-    /// The beginning of a response in which so many octets of a message follow.
+    /// The beginning of a response, which is followed by a message of this many bytes.
     Body(ResponseItem, usize),
     /// The command is done.
     Done,
@@ -80,10 +80,10 @@ pub(crate) struct ImapClient {
     pub(crate) stopped_at_uid: Option<u32>,
     /// The response that is being read.
     line: Vec<u8>,
-    /// What is left for the current command.
+    /// How many more bytes the responses to the current command may have.
     octets: usize,
     deadline: Instant,
-    /// What the server must not get into errors, which are recorded.
+    /// The secrets that are removed from the server's error texts, because errors are recorded.
     secrets: Vec<Secret>,
 }
 
@@ -102,7 +102,7 @@ impl ImapClient {
         Ok(client)
     }
 
-    /// Connects and begins TLS, with a read buffer of so many bytes.
+    /// Connects and begins TLS, with a read buffer of `buffer` bytes.
     pub(crate) async fn greeted(source: &Source, buffer: usize) -> Result<Self> {
         let mut socket = open(source).await?;
         if source.tls == ImportTls::Implicit {
@@ -119,7 +119,7 @@ impl ImapClient {
                 .run(b"STARTTLS", |_| Ok(()))
                 .await
                 .map_err(|why| refusal_of("STARTTLS", why))?;
-            // What was read ahead is dropped: an attacker may have sent it.
+            // Drop any plaintext that was buffered before the TLS handshake: an attacker may have injected it.
             client = Self::over(secure(client.stream.into_inner(), source).await?, buffer);
         }
         client.ask_capabilities().await?;
@@ -138,7 +138,7 @@ impl ImapClient {
         Ok(client)
     }
 
-    /// Lets the current command have the time and the bytes of a new one. For each message that was asked for, once.
+    /// Resets the timeout and the byte limit of the current command. Call it once for each message that was requested.
     pub(crate) fn renew_limits(&mut self) {
         self.octets = MAX_RESPONSES;
         self.deadline = Instant::now() + COMMAND_TIME;
@@ -180,7 +180,7 @@ impl ImapClient {
         })
     }
 
-    /// Whether a folder that shows so many messages may have older ones, which nothing can reveal.
+    /// Whether a folder that shows this number of messages may have older ones, which nothing can reveal.
     pub(crate) fn may_hide_older(&self, shown: usize) -> bool {
         !self.capabilities.has("UIDONLY") && self.message_limit() == Some(shown)
     }
@@ -202,7 +202,8 @@ impl ImapClient {
             Err(error) => return Err(error),
         }
 
-        // Nothing else would reveal that messages are missing.
+        // Fail if UIDONLY could not be enabled on a server with a message limit, because nothing else would reveal that messages are
+        // missing.
         if !is_enabled && self.message_limit().is_some() {
             return Err(RemoteError::Lost(
                 "the server does not enable UIDONLY, so it may hide older messages".to_owned(),
@@ -212,7 +213,7 @@ impl ImapClient {
     }
 
     pub(crate) async fn log_in(&mut self, source: &Source) -> Result<()> {
-        // A file is read each time, so that a token can be renewed.
+        // A password file is read at each login, so that a token in it can be renewed.
         let secret = match (&source.password_from, &source.password) {
             (Some(place), _) => {
                 read_secret(place).map_err(|why| fatal(format!("cannot read {}: {why}", place)))?
@@ -247,7 +248,7 @@ impl ImapClient {
         self.secrets = vec![Secret::new(answer.clone()), Secret::new(secret)];
         self.send(&command).await?;
         while let Some(response) = self.response().await? {
-            // The error of XOAUTH2 is a challenge that gets an empty answer.
+            // XOAUTH2 reports an error as a further challenge, which must get an empty answer.
             if response.at(0).is("+") {
                 self.write(std::mem::take(&mut answer).as_bytes()).await?;
             }
@@ -292,7 +293,7 @@ impl ImapClient {
         while let Some((start, mut size)) = self.read_line().await? {
             let name = self.line.get(start.saturating_sub(b"BODY[] ".len())..start);
             if name.is_some_and(|name| name.eq_ignore_ascii_case(b"BODY[] ")) {
-                // The announcement remains as the value.
+                // The literal's announcement, such as `{123}`, stays in the parsed response in place of the message.
                 return Ok(Received::Body(ResponseItem::parse(&self.line), size));
             }
             if self.line.len().saturating_add(size) > MAX_RESPONSE {
@@ -340,7 +341,7 @@ impl ImapClient {
         Ok(literal())
     }
 
-    /// Reads a part of a literal of which so much is left.
+    /// Reads the next part of a literal of which `left` bytes remain, and reduces `left`.
     pub(crate) async fn read_part(&mut self, left: &mut usize) -> Result<Vec<u8>> {
         let buffered = timed(self.deadline, self.stream.fill_buf()).await?;
         let part = buffered.get(..*left).unwrap_or(buffered).to_vec();
@@ -349,7 +350,7 @@ impl ImapClient {
         self.count(part.len()).map(|()| part)
     }
 
-    /// Counts octets that were read. There are none at the end of the connection.
+    /// Counts bytes that were read against the command's limit. A read of zero bytes means that the connection has ended.
     fn count(&mut self, octets: usize) -> Result<()> {
         if octets == 0 {
             return Err(RemoteError::Lost(

@@ -15,10 +15,10 @@ use crate::{
     report::TransferReport,
 };
 
-/// Octets of a name.
+/// The longest folder name, in bytes.
 const MAX_NAME: usize = 2048;
 
-/// The uses that a server can declare. RFC 6154
+/// The special uses that a server can declare. RFC 6154
 pub(crate) const SPECIAL_USES: [SpecialUse; 5] = [
     SpecialUse::Archive,
     SpecialUse::Drafts,
@@ -29,10 +29,10 @@ pub(crate) const SPECIAL_USES: [SpecialUse; 5] = [
 
 /// A folder that can be selected.
 pub(super) struct RemoteFolder {
-    /// Its name in commands.
+    /// The folder's name as IMAP commands spell it.
     pub(super) encoded: Vec<u8>,
     pub(super) folder: Folder,
-    /// Whether it shows messages of other folders. RFC 6154, RFC 8457
+    /// Whether the folder only shows messages of other folders. RFC 6154, RFC 8457
     pub(super) is_virtual: bool,
 }
 
@@ -109,7 +109,7 @@ pub(super) async fn list(client: &mut ImapClient, report: &mut TransferReport) -
         is_virtual,
     } in &mut folders
     {
-        // The name counts only if the server declares no folder for the use.
+        // A special use is guessed from the folder's name only if the server declares no folder for that use.
         let guessed = folder
             .special_use
             .filter(|guessed| declared.values().all(|special| special != guessed));

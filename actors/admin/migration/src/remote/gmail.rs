@@ -17,8 +17,8 @@ pub(super) struct LabelFolders {
 }
 
 impl LabelFolders {
-    /// Makes the folders of labels lead into the archive, after all others. They are still read, because a user can hide
-    /// "All Mail" from IMAP; like a virtual folder, they bring only the messages that no earlier folder has.
+    /// Redirects the folders that are labels into the archive, and sorts them after all other folders. They are still read, because a
+    /// user can hide "All Mail" from IMAP; like a virtual folder, they bring only the messages that no earlier folder has.
     pub(super) fn take_from(folders: &mut [RemoteFolder], excluded: &[String]) -> Self {
         folders.sort_by_key(is_label);
 

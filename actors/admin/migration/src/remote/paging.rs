@@ -1,4 +1,4 @@
-//! Lists all messages of a folder, also on a server that handles only so many in one command. RFC 9738
+//! Lists all messages of a folder, also on a server that handles only a limited number of messages in one command. RFC 9738
 //!
 //! Such a server answers for the newest messages, and names the lowest UID that it has reached. The next command ends below that.
 
@@ -69,8 +69,8 @@ impl<'i> PagedFetch<'i> {
             return client.stopped_at_uid;
         }
 
-        // The UID in the response code is optional, so a full page is suspect too. Far more messages show that the limit is
-        // not enforced. The count is from the top, because an unrequested change of flags can have any UID.
+        // The UID in the response code is optional, so a full page may also mean that messages were left out. Far more messages show
+        // that the limit is not enforced. The count is from the top, because an unrequested change of flags can have any UID.
         let limit = client.message_limit()?;
         if self.page.len() >= limit.saturating_mul(2) {
             return None;

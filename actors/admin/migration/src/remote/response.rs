@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use imap::Parser;
 
-/// Lists within lists. An envelope in a FETCH has four levels.
+/// How deeply lists may be nested. An envelope in a FETCH has four levels.
 const MAX_DEPTH: usize = 16;
 
 /// A response, or a part of it.
@@ -91,7 +91,7 @@ impl ResponseItem {
         }
     }
 
-    /// The same bytes as UTF-8.
+    /// The bytes of a text, decoded as UTF-8.
     #[must_use]
     pub fn text(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(self.octets())
@@ -103,19 +103,19 @@ impl ResponseItem {
         self.text().trim_end_matches(']').parse().ok()
     }
 
-    /// The same for a MODSEQ.
+    /// Like [`Self::number`], for a 64-bit number such as a MODSEQ.
     #[must_use]
     pub fn large_number(&self) -> Option<u64> {
         self.text().trim_end_matches(']').parse().ok()
     }
 
-    /// Whether it is this word, in any case.
+    /// Whether this item is the given word, ignoring case.
     #[must_use]
     pub fn is(&self, word: &str) -> bool {
         self.octets().eq_ignore_ascii_case(word.as_bytes())
     }
 
-    /// Whether it is a list with this word.
+    /// Whether this item is a list that contains the given word.
     #[must_use]
     pub fn has(&self, word: &str) -> bool {
         self.items().iter().any(|item| item.is(word))

@@ -14,9 +14,9 @@ use super::{
     client::{ImapClient, RemoteError, Result, fatal, quoted},
 };
 
-/// Connections that may fail in a row.
+/// The most connections that may fail in a row before the import gives up.
 const MAX_LOSSES: u32 = 20;
-/// The pause before another connection grows by this: in all it is three minutes.
+/// The pause before reconnecting grows by this step after each failure. All pauses together take about three minutes.
 const PAUSE_STEP: Duration = Duration::from_secs(1);
 /// How often a command is sent, if the connection is lost each time.
 const ATTEMPTS: u32 = 2;
@@ -33,7 +33,7 @@ pub(crate) enum ImportTls {
 /// A server that a user has named. Its name is not resolved again, so its owner cannot change the answer after the check.
 pub(crate) struct CheckedServer {
     pub(crate) addresses: Vec<IpAddr>,
-    /// Has the authorities that are trusted for it.
+    /// The TLS client, with the certificate authorities that are trusted for this server.
     pub(crate) tls: TlsClient,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct Source {
     pub(crate) tls: ImportTls,
     /// The file with the only certificate that is accepted, or with its authority.
     pub(crate) certificate: Option<String>,
-    /// `None` if an operator has named the server, which may be anywhere.
+    /// The checked addresses of a server that a user has named. `None` if an operator has named the server, which may be anywhere.
     pub(crate) checked: Option<CheckedServer>,
     pub(crate) user: String,
     /// The administrator to whom the password belongs, if it is not that of the user.
@@ -60,9 +60,9 @@ pub(crate) struct Source {
 pub(crate) struct Examined {
     pub(crate) uid_validity: u32,
     pub(crate) messages: u32,
-    /// Courier does not send it.
+    /// The folder's UIDNEXT. Courier does not send it.
     pub(crate) uid_next: Option<u32>,
-    /// 0 if the folder has none.
+    /// The folder's HIGHESTMODSEQ; 0 if the folder has none.
     pub(crate) modseq: u64,
     /// Whether the folder may have more than `messages`.
     pub(crate) may_hide_older: bool,
@@ -73,14 +73,14 @@ pub(crate) const MAY_HIDE_OLDER: &str =
     "the server shows just as many messages as its limit allows, so older mail may be missing";
 
 pub(crate) struct RemoteSession {
-    /// `None` if there cannot be another connection.
+    /// The server to reconnect to. `None` if the session cannot reconnect.
     source: Option<Source>,
     client: Option<ImapClient>,
-    /// The folder and its UIDVALIDITY.
+    /// The selected folder and its UIDVALIDITY.
     selected: Option<(Vec<u8>, u32)>,
     /// Whether folders are opened with CONDSTORE.
     pub(crate) wants_modseq: bool,
-    /// Connections that have failed since the last command that has succeeded.
+    /// How many connections have failed since the last command that has succeeded.
     losses: u32,
 }
 
@@ -163,7 +163,7 @@ impl RemoteSession {
         Ok(examined)
     }
 
-    /// Nothing depends on it. The client of a tunnel ends that itself.
+    /// Logs out, and ignores a failure. A session through a tunnel is ended by the tunnel's client instead.
     pub(crate) async fn log_out(self) {
         if let (Some(mut client), Some(_)) = (self.client, self.source) {
             drop(client.run(b"LOGOUT", |_| Ok(())).await);
@@ -209,8 +209,8 @@ async fn examine(client: &mut ImapClient, folder: &[u8], wants_modseq: bool) -> 
     })
 }
 
-/// Runs a command for some messages, and then for each that it has left: one message that the server cannot read must not keep the
-/// others out. Returns why some are left even then.
+/// Runs a command for several messages together, and then alone for each message that is left: one message that the server cannot read
+/// must not keep the others out. Returns why some are left even then.
 pub(crate) async fn together_or_alone(
     session: &mut RemoteSession,
     uids: BTreeSet<u32>,

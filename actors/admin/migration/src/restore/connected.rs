@@ -11,7 +11,8 @@ use store::{
     view::View,
 };
 
-/// The sources are paused: they recognise the account's mail only when all of it is back. Blocks.
+/// The commands that restore the connected accounts. They are restored as paused, because they can recognise the account's mail only
+/// when all of it is back. Blocks.
 pub(super) fn commands(
     backup: &View,
     old: &FoundAccount,

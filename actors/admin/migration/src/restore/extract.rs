@@ -1,4 +1,4 @@
-//! Reads one account of a backup, through a temporary store that has the message data of no other. Blocks.
+//! Reads one account of a backup, through a temporary store that has the message data of no other account. Blocks.
 
 use std::{
     collections::HashSet,
@@ -27,11 +27,11 @@ use store::{
 /// Where the temporary store is, in the data directory. What a crash leaves there is removed by the next restoration.
 const DIRECTORY: &str = "restoring";
 
-/// What is wanted of a backup.
+/// Which backup, account and folder are to be restored.
 pub(super) struct Wanted {
     pub(super) directory: PathBuf,
     pub(super) name: Option<String>,
-    /// For the choice of the newest backup, if none is named.
+    /// The current time, by which the newest backup is chosen if none is named.
     pub(super) now: Timestamp,
     pub(super) address: EmailAddress,
     pub(super) folder: Option<MailboxName>,

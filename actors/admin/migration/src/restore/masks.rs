@@ -13,8 +13,8 @@ use store::{
 
 use super::extract::Extract;
 
-/// Each mask is a command of its own, because all may not fit into one. A repetition skips the masks that the account has got,
-/// so it undoes no later block or deletion.
+/// Restores the masked addresses. Each is a command of its own, because all may not fit into one. A repetition skips the masks that the
+/// account has got, so it undoes no later block or deletion.
 pub(super) async fn add(
     context: &AdminContext,
     extract: &Arc<Extract>,

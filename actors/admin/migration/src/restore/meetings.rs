@@ -15,10 +15,10 @@ use store::{
 
 use super::{extract::Extract, is_same_person};
 
-/// Records in one command. That of a meeting with a thousand colleagues has up to 70 KB.
+/// How many records of meetings one command writes. The record of a meeting with a thousand colleagues has up to 70 KB.
 const BATCH: usize = 32;
 
-/// Adds the records that the account lacks. One that it has is newer than the backup, so a repetition changes nothing.
+/// Adds the records that the account lacks. A record that the account has is newer than the backup, so a repetition changes nothing.
 pub(super) async fn add(
     context: &AdminContext,
     extract: &Arc<Extract>,
@@ -48,7 +48,7 @@ pub(super) async fn add(
     Ok(())
 }
 
-/// Blocks.
+/// The records of meetings that the backup has and the account lacks now. Blocks.
 fn missing_meetings(
     backup: &View,
     present: &View,
@@ -94,7 +94,7 @@ fn supersede_later_versions(
             continue;
         };
 
-        // A series that counts as sent above all its instances is sent again, whichever instance has changed.
+        // Record a SEQUENCE above that of every instance as sent. The whole series is then sent again, whichever instance has changed.
         if received.stamp > sent.stamp || received.highest > sent.highest {
             sent.highest = sent.highest.max(received.highest.saturating_add(1));
             sent.series = sent.highest;
@@ -103,7 +103,8 @@ fn supersede_later_versions(
     Ok(())
 }
 
-/// Other servers may still write to the addresses that the account had before it was renamed. Blocks.
+/// The records of former addresses that the backup has and the account lacks. Other servers may still write to the addresses that the
+/// account had before it was renamed. Blocks.
 fn missing_former_addresses(
     backup: &View,
     present: &View,
