@@ -32,7 +32,7 @@ use x509_parser::extensions::ParsedExtension;
 
 use crate::{challenge::MAX_TOKEN, dns_challenge, https::send, inventory::ManagedName};
 
-/// How the state of an order is asked for, and how long.
+/// The backoff and the timeout for polling the state of an order.
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_secs(180));
 
 /// The authority of the configuration, for one order.
@@ -56,7 +56,7 @@ impl Authority {
         self.config.acme.directory.to_string()
     }
 
-    /// How long it has asked us to wait when it refused a request. RFC 8555 §6.6
+    /// How long the authority has asked us to wait when it refused a request. RFC 8555 §6.6
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         self.retry_after.get().copied()
     }
@@ -118,7 +118,8 @@ impl Authority {
     async fn new_order(&self, managed: &ManagedName) -> Result<Order, Problem> {
         let name = managed.name.as_str();
         let (account, names) = (self.account().await?, [Identifier::Dns(name.to_owned())]);
-        // Replacements are exempt from rate limits (RFC 9773 §5). The authority may not know them, or the old certificate.
+        // Name the certificate that this order replaces, because replacements are exempt from rate limits (RFC 9773 §5). The authority
+        // may support no replacements, or may not know the old certificate.
         if let Some(old) = managed
             .kind
             .installed(&self.context, name)
@@ -134,7 +135,7 @@ impl Authority {
         if let Err(Error::Api(problem)) = &order
             && problem.r#type.as_deref() == Some("urn:ietf:params:acme:error:accountDoesNotExist")
         {
-            // The next attempt creates another.
+            // Forget the stored ACME account, so that the next attempt creates a new one.
             self.context
                 .save(ACME_ACCOUNTS, SYSTEM_TENANT, &self.directory(), None)
                 .await?;
@@ -206,7 +207,8 @@ impl Authority {
         let (start, end) = window
             .filter(|(start, end)| start < end && *end < certificate.period().1)
             .ok_or_else(|| Problem::failed("the authority suggests no usable time for the renewal"))?;
-        // The last byte of the signature is random, and the same each time.
+        // Pick a time within the suggested window by the last byte of the certificate's signature, which is random but the same at each
+        // check.
         let random = certificate.der().last().copied().unwrap_or_default();
         Ok(Some(start + end.since(start) / 256 * u32::from(random)))
     }
@@ -238,7 +240,7 @@ async fn validation(order: &mut Order) -> Result<(), Problem> {
     ))
 }
 
-/// RFC 9773 §4.1
+/// The identifier by which ACME Renewal Information names a certificate. RFC 9773 §4.1
 fn identifier(certificate: &Certificate) -> Option<CertificateIdentifier<'static>> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate.der()).ok()?;
     let issuer = parsed

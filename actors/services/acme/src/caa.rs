@@ -12,7 +12,7 @@ pub(crate) struct Credentials {
     pub(crate) id: String,
 }
 
-/// Its value, as in a zone file. `None` without ACME, and before the first order has made an account.
+/// The value of the CAA record, as in a zone file. `None` without ACME, and before the first order has made an account.
 ///
 /// # Errors
 /// When the account cannot be read.

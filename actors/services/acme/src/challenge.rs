@@ -30,7 +30,7 @@ pub async fn key_authorization(context: &AdminContext, token: &str) -> Result<St
     if token.len() > MAX_TOKEN {
         return Err(not_found());
     }
-    // The leader has written it a moment ago.
+    // The leader may have written the challenge a moment ago, so catch up with it before reading.
     context.catch_up().await?;
     let found = context.read_saved(ACME_CHALLENGES, SYSTEM_TENANT, token);
     Ok(found.await?.ok_or_else(not_found)?.0)

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{https::send, presence, waiting::SHORTEST_PAUSE};
 
-/// The time limit of the program.
+/// The time limit of the operator's program in `acme.dns_command`.
 const COMMAND_LIMIT: Duration = Duration::from_secs(120);
 /// How long an order waits for a name server that lags behind the others. All other orders wait meanwhile.
 const LAG_LIMIT: Duration = Duration::from_secs(180);
@@ -65,7 +65,7 @@ pub(crate) async fn await_name_servers(config: &Config, name: &str, text: &str) 
     Ok(())
 }
 
-/// A record that stays does no harm. acme-dns replaces old ones itself.
+/// Removes the TXT record of a challenge. A record that is left behind does no harm, and acme-dns replaces old records itself.
 pub(crate) async fn clean_up(config: &Config, name: &str, text: &str) {
     let removed = match &config.acme.dns_command {
         Some(program) => run(program, "cleanup", name, text).await,
@@ -81,7 +81,7 @@ pub(crate) async fn clean_up(config: &Config, name: &str, text: &str) {
     }
 }
 
-/// The arguments are those of the provider `exec` of lego, so that its scripts work.
+/// Runs the operator's DNS program. The arguments are those of the provider `exec` of lego, so that its scripts work.
 async fn run(program: &Path, action: &str, name: &str, text: &str) -> Result<(), Problem> {
     let mut command = Command::new(program);
     command

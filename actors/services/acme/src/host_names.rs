@@ -1,7 +1,7 @@
 //! Writes the history of the host names, from which [`HostNames`] is derived: a new name goes live when DNS and its certificate are
 //! ready, and an earlier name is forgotten when nothing has led to it for a while.
 //!
-//! The history is one record, which only the leader's task writes. A kill before a write only delays that step.
+//! The history is one record, which only the leader's task writes. A crash before a write only delays that step.
 
 use std::{collections::HashMap, net::IpAddr, time::Duration};
 
@@ -98,7 +98,7 @@ async fn is_ready(
     name: &DomainName,
     earlier: &[DomainName],
 ) -> Result<bool, Problem> {
-    // A server that has had no trusted certificate, and orders none, loses nothing with a new name.
+    // The new name waits for its certificate only if the server orders certificates, or has had a trusted one for an earlier name.
     let mut needs_certificate = config.acme.enabled;
     for earlier_name in earlier {
         needs_certificate |= has_certificate(context, earlier_name)?;
@@ -158,7 +158,8 @@ async fn watch_earlier_name(
     Ok(())
 }
 
-/// Whether a name has an address of this machine or of a present host name. Unknown without an address of a present name.
+/// Whether a name has an address of this machine or of a present host name. `None` if that cannot be decided, because no present name
+/// has an address.
 async fn shares_an_address(config: &Config, name: &DomainName) -> Option<bool> {
     let addresses = served_addresses(config, name).await?;
 
@@ -169,7 +170,7 @@ async fn shares_an_address(config: &Config, name: &DomainName) -> Option<bool> {
     leads_here(&addresses, &own, net::is_local)
 }
 
-/// Whether one of `addresses` is local, or among `own`, the addresses of the present host names. Unknown if `own` is needed and empty.
+/// Whether one of `addresses` is local, or among `own`, the addresses of the present host names. `None` if `own` is needed and empty.
 fn leads_here(addresses: &[IpAddr], own: &[IpAddr], is_local: impl Fn(IpAddr) -> bool) -> Option<bool> {
     // A name that was parked on loopback leads no client here.
     if addresses
@@ -185,7 +186,7 @@ fn leads_here(addresses: &[IpAddr], own: &[IpAddr], is_local: impl Fn(IpAddr) ->
     Some(own.iter().any(|address| addresses.contains(address)))
 }
 
-/// The addresses that any name server has for a name. Unknown if none answers.
+/// The addresses that any name server has for a name. `None` if none answers.
 async fn served_addresses(config: &Config, name: &DomainName) -> Option<Vec<IpAddr>> {
     let lookups = presence::name_servers(config, name.as_str()).await.ok()?;
     let mut addresses = None;

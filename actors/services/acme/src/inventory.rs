@@ -73,7 +73,7 @@ pub(crate) struct ManagedName {
     pub(crate) name: String,
     pub(crate) kind: KeyKind,
     pub(crate) origin: Origin,
-    /// None before the first order.
+    /// The stored record of the certificate. `None` before the first order.
     pub(crate) record: Option<AcmeCertificate>,
 }
 

@@ -39,16 +39,16 @@ pub use self::{
     renewal::Renewals,
 };
 
-/// Kept for compatibility: the task of the actor crashes it without a message.
+/// Kept for compatibility: the actor needs no messages, because a panic of its task crashes it directly.
 pub enum Msg {
     /// The task has panicked.
     Panicked,
 }
 
-/// The actor.
+/// The actor that orders and renews certificates.
 pub struct CertificateKeeper;
 
-/// Its state.
+/// The state of the certificate actor.
 pub struct State {
     renewals: Renewals,
     _task: Tasks,
@@ -56,7 +56,8 @@ pub struct State {
 
 impl Actor for CertificateKeeper {
     const CLASS: &'static str = "acme";
-    /// It reads all certificates, so that the first client gets the right one.
+    /// The time limit for the start of the actor. It is long because the start reads all certificates, so that the first client gets
+    /// the right one.
     const START_LIMIT: Duration = Duration::from_secs(600);
     type Msg = Msg;
     type Args = AdminContext;

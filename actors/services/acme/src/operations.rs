@@ -32,7 +32,7 @@ pub struct CertificateRow {
     pub source: &'static str,
     /// `valid`, `expiring`, `expired` or `not yet valid`; without a certificate `pending`, `failed` or `not in DNS`.
     pub state: &'static str,
-    /// When it expires.
+    /// When the certificate expires.
     pub expires: Option<Time>,
     /// When the next order is due.
     pub next_attempt: Option<Time>,
@@ -40,7 +40,7 @@ pub struct CertificateRow {
     pub error: Option<String>,
     /// The TLSA record of its key, for DANE.
     pub tlsa: Option<String>,
-    /// That of the key that is to replace it.
+    /// The TLSA record of the key that is to replace the current one.
     pub next_tlsa: Option<String>,
 }
 
@@ -207,7 +207,7 @@ impl Operation for CertificateRenew {
                     record.error = None;
                 })
                 .await?;
-            // An RSA certificate that is in order stays, because both kinds count against one limit of the authority.
+            // An RSA certificate that has no problem is not ordered again, because both kinds count against one limit of the authority.
             let retry_rsa = |record: &mut AcmeCertificate| {
                 record.next_attempt = Timestamp::EPOCH;
                 record.error = None;
@@ -215,7 +215,7 @@ impl Operation for CertificateRenew {
             renewals
                 .edit(&at, &KeyKind::Rsa.record_key(&name), &retry_rsa)
                 .await?;
-            // The records of the other names were probably published, too.
+            // Retry the other failed orders too: the DNS records of their names were probably published at the same time.
             renewals.retry_failed_orders(&at).await?;
             Ok(
                 vec!["the list of certificates shows the result in a moment (`certificate list`)".to_owned()]
@@ -323,7 +323,7 @@ pub async fn tlsa_records(context: &AdminContext, host: &str) -> Result<Vec<Stri
     own_tlsa_records(context, host).await
 }
 
-/// The same, but none for a certificate from a file: another program may replace its key without notice.
+/// Like [`tlsa_records`], but returns none for a certificate from a file: another program may replace its key without notice.
 ///
 /// # Errors
 /// When the store cannot be read.

@@ -69,7 +69,7 @@ pub(crate) async fn require_address(config: &Config, name: &str) -> Result<(), A
         match resolver.addresses(name).await {
             Ok(answer) if answer.records.is_empty() => behind.push(server),
             Ok(answer) if first_answer.is_empty() => first_answer = answer.records,
-            // A load balancer may show each asker another part of its addresses.
+            // A load balancer may show each client a different subset of its addresses.
             Ok(answer)
                 if answer
                     .records

@@ -58,18 +58,19 @@ const LONGEST_WAIT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 const DOMAIN_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the authority is asked when to renew. RFC 9773 §4.3
 const SUGGESTION_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
-/// Names that are looked up at once, so that a domain whose DNS does not answer delays the others little.
+/// How many names are looked up concurrently, so that a domain whose DNS does not answer delays the others little.
 const LOOKUPS: usize = 32;
 /// Characters of an error that are kept.
 const MAX_ERROR: usize = 1_000;
 /// The port of TLSA records for SMTP. RFC 7672 §2.2.3
 pub(crate) const SMTP_PORT: u16 = 25;
 
-/// By this the leader tells the other nodes of a new certificate. One that misses it reads them after [`INTERVAL`].
+/// The name of the cluster service by which the leader tells the other nodes of a new certificate. A node that misses the call reads
+/// the certificates after [`INTERVAL`].
 const SERVICE: &str = "read certificates";
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
-/// What the task shares with operations. Clones share it.
+/// The state that the renewal task shares with the certificate operations. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct Renewals {
     wake: Arc<Notify>,
@@ -91,12 +92,12 @@ impl Renewals {
         *self.file_refusal.lock() = reason;
     }
 
-    /// Has all names checked now.
+    /// Wakes the renewal task, so that it checks all names now.
     pub(crate) fn wake(&self) {
         self.wake.notify_one();
     }
 
-    /// Has all names looked up again, because records were published.
+    /// Makes the renewal task look up all names again, because DNS records were published.
     pub fn dns_has_changed(&self) {
         self.waiting().forget_all();
         self.wake();
@@ -164,7 +165,7 @@ pub(crate) fn tlsa(public_key: &[u8]) -> String {
     )
 }
 
-/// The same for a private key in PEM.
+/// The TLSA record for a private key in PEM.
 pub(crate) fn tlsa_of_key(key: &str) -> Option<String> {
     Some(tlsa(&KeyPair::from_pem(key).ok()?.subject_public_key_info()))
 }
@@ -258,10 +259,10 @@ impl Renewer {
             return Ok(INTERVAL);
         }
 
-        // Before the orders, which may take minutes: the names of the first start must be stored before they can change.
+        // This comes before the orders, which may take minutes: the names of the first start must be stored before they can change.
         Box::pin(host_names::advance(context, &mut self.misses)).await?;
         inventory::remove_obsolete(context).await?;
-        // Left by an order that was interrupted.
+        // Delete the challenges that an interrupted order has left behind.
         for token in inventory::read_all(context, &ACME_CHALLENGES).await?.keys() {
             context.save(ACME_CHALLENGES, SYSTEM_TENANT, token, None).await?;
         }
@@ -448,7 +449,7 @@ impl Renewer {
                 .any(|it| it.to_string().eq_ignore_ascii_case(&wanted));
             is_pinned |= match managed.kind {
                 KeyKind::Ecdsa => !answer.records.is_empty(),
-                // No sender relies on an RSA key that is not published.
+                // No sender relies on an RSA key whose TLSA record is not published, so such a key can be replaced without waiting.
                 KeyKind::Rsa => answer
                     .records
                     .iter()
@@ -602,7 +603,7 @@ pub(crate) fn is_expiring(certificate: &Certificate, now: Timestamp) -> bool {
     until.since(now) < MAX_WARNING.min(until.since(from) / 5)
 }
 
-/// After two thirds of its lifetime, but not within the hour: our clock may be wrong.
+/// When to renew a certificate: after two thirds of its lifetime, but not within the next hour, because our clock may be wrong.
 fn renewal_time(certificate: &Certificate, now: Timestamp) -> Timestamp {
     let (from, until) = certificate.period();
     (until - until.since(from) / 3).max(now + HOUR)

@@ -1,6 +1,6 @@
 //! The second certificate of a name, with an RSA key, for clients that cannot use ECDSA.
 //!
-//! It must never cost the ECDSA certificate anything:
+//! Ordering the RSA certificate must never delay or endanger the ECDSA certificate:
 //!
 //! - It has a record and a schedule of its own, and is ordered only while the ECDSA certificate needs no order.
 //! - The names below domains get none, because they can be thousands and the authority limits orders.

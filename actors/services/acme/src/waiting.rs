@@ -27,7 +27,7 @@ const SAFE_DISTANCE: Duration = Duration::from_secs(15 * 60);
 #[derive(Default)]
 pub(crate) struct WaitingNames {
     names: HashMap<String, WaitingName>,
-    /// Counts the changes of DNS, so that a lookup from before a change cannot delay the next lookup.
+    /// Counts the announced changes of DNS records, so that a lookup from before a change cannot delay the next lookup.
     changes: u64,
 }
 
@@ -40,7 +40,7 @@ struct WaitingName {
 }
 
 impl WaitingNames {
-    /// Has all names looked up at the next round.
+    /// Forgets the backoff of all names, so that the next round looks them all up.
     pub(crate) fn forget_all(&mut self) {
         self.names.clear();
         self.changes += 1;
