@@ -3,9 +3,9 @@
 //! Supervised by `/` (permanent). Notifications are lost when it dies, or falls behind by more than
 //! `store::feed::MAX_FEED`. Actors that depend on them are then told to read the store again. The directory follows the store itself.
 //!
-//! It also publishes crashes as events, and writes the webhook of the configuration to the store before the listeners start. In a
-//! cluster it starts the queues when this node becomes the leader or its share of the work changes, and ends the sessions when
-//! the node is no longer ready.
+//! The actor also publishes crashes as events, and writes the webhook of the configuration to the store before the listeners start. In
+//! a cluster it starts the queues when this node becomes the leader or its share of the work changes, and ends the sessions when the
+//! node is no longer ready.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -46,7 +46,7 @@ use tokio::{sync::watch, time::timeout};
 /// How long the actor may take for a group of changes. It waits for nothing, so this is only exceeded if it is suspended.
 const HANDLE_LIMIT: Duration = Duration::from_secs(60);
 
-/// How often the queues of tenants with due recipients are started, in case that one has ended while a message came.
+/// How often the queues of tenants with due recipients are started, in case a queue has stopped just as a message arrived.
 const START_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How long writing the webhook of the configuration may take. After a failure it is repeated at each [`START_INTERVAL`].
@@ -64,7 +64,7 @@ pub enum Msg {
     TenantsChanged,
     /// This node has become the leader, or its share of the work has changed.
     Elected,
-    /// This node takes no sessions any more.
+    /// This node is no longer ready, so its sessions are to be ended.
     Unready,
 }
 
@@ -73,24 +73,24 @@ pub enum Msg {
 pub struct Args {
     /// Store, clock, ids and threads.
     pub node: Node,
-    /// Has the supervision tree, with the sessions.
+    /// The context through which the feed reaches the supervision tree, to end sessions.
     pub admin: AdminContext,
-    /// Tells which tenants there are.
+    /// The directory, which lists the tenants.
     pub directory: Directory,
-    /// Their queues are notified of accepted and deferred messages, their open mailboxes of changes.
+    /// The actors of the tenants. Their queues are notified of accepted and deferred messages, their open mailboxes of changes.
     pub tenants: TenantBranches,
-    /// Notified of deleted data that can be removed.
+    /// The sweeper, which is notified of deleted data that can be removed.
     pub sweeper: Address<sweeper::Msg>,
-    /// Those who wait for changes of accounts and collections.
+    /// The sessions that wait for changes of accounts and collections.
     pub watchers: Watchers,
-    /// Notified of bans.
+    /// The actor for rate limits, which is notified of bans.
     pub limits: Address<limits::actor::Msg>,
 }
 
-/// The change feed.
+/// The actor that passes committed changes on to the other actors.
 pub struct ChangeFeed;
 
-/// Its state.
+/// The state of the change feed's actor.
 pub struct State {
     args: Args,
     timer: Timer,
@@ -132,7 +132,7 @@ impl Actor for ChangeFeed {
         Ok(State {
             webhook_url,
             args,
-            // Not from here: the other actors must be reachable.
+            // The first notification comes from a timer, not from the start itself, because the other actors must be reachable by then.
             timer: ctx.after(Duration::ZERO, Msg::Missed),
             _followers: followers,
             reader: ctx.tasks(),
@@ -172,7 +172,8 @@ impl Actor for ChangeFeed {
     }
 }
 
-/// Writes `webhooks.url` to the store unless that has it. Returns what it has now, if that is known.
+/// Writes `webhooks.url` to the store unless the store has that value already. Returns the value that the store has now, if that is
+/// known.
 async fn configure_webhook(
     node: &Node,
     settings: &Settings,
@@ -194,10 +195,11 @@ async fn configure_webhook(
     None
 }
 
-/// The text of a crash is left out: it may quote mail.
+/// Publishes the crash of an actor as an event. The text of a crash is left out: it may quote mail.
 async fn publish_crash(node: Node, crash: Arc<CrashReport>) {
     let data = json!({"path": crash.path, "class": crash.class, "kind": crash.kind});
-    // The queue of a webhook could crash on the event of its own crash, without end.
+    // The crash of a webhook's queue goes only to streams. Otherwise that queue could crash again on the event of its own crash,
+    // without end.
     let to = match crash.path.ends_with(QUEUE_SUFFIX) {
         true => Receivers::Streams,
         false => Receivers::All,
@@ -223,7 +225,8 @@ async fn follow_cluster(mut states: watch::Receiver<NodeState>, feed: Address<Ms
     }
 }
 
-/// Reports every change, also one that was undone at once: the queues were not told of the mail that came meanwhile.
+/// Reports every change of this node's share of the work, also one that was undone at once: the queues were not told of the mail that
+/// came meanwhile.
 async fn follow_share(mut shares: watch::Receiver<WorkShare>, feed: Address<Msg>) {
     while shares.changed().await.is_ok() {
         let _ = feed.cast(Msg::Elected);
@@ -257,7 +260,7 @@ async fn follow(mut changes: Changes, feed: Address<Msg>) -> Result<(), ActorErr
 }
 
 impl State {
-    /// Notifies the actors concerned. One that is being restarted reads the store anyway.
+    /// Notifies the actors concerned. An actor that is being restarted reads the store anyway.
     fn committed(&self, group: &[Committed]) {
         let args = &self.args;
         let share = args.node.share();
@@ -358,7 +361,7 @@ impl State {
             _ => open.changed(key),
         }
 
-        // These wait without opening the mailbox.
+        // Wake the sessions that watch the mailbox or its account without having opened the mailbox.
         self.args.watchers.wake(key.mailbox.id());
         self.args.watchers.wake(key.account.id());
     }
