@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 
 use crate::readiness;
 
-/// Bytes of the head of a request; the smallest limit that hyper allows. It also allows at most 100 fields.
+/// The largest head of a request, in bytes. This is the smallest limit that hyper allows. hyper also allows at most 100 fields.
 const MAX_HEAD: usize = 8_192;
 
 /// Added to `http.ready_timeout`, in case the readiness actor is being restarted.
@@ -81,7 +81,8 @@ impl HealthEndpoints {
             return text(StatusCode::SERVICE_UNAVAILABLE, &why);
         }
 
-        // It still serves whoever connects, but the other nodes can also take new mail.
+        // A node that is low on disk space reports that it is not ready, if other nodes have room for new mail. It still serves whoever
+        // connects.
         let others_have_room = self.context.cluster_state(|state| !state.is_space_low) == Some(true);
         if others_have_room && self.context.store.space(0) == Space::Low {
             return text(StatusCode::SERVICE_UNAVAILABLE, "disk low");

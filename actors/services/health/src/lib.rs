@@ -117,7 +117,7 @@ fn connect(
     })
 }
 
-/// Connections that the kernel queues for the acceptor.
+/// The listen backlog: how many connections the kernel queues for the acceptor.
 const BACKLOG: u32 = 64;
 
 /// The listening sockets. They belong to the process, so a restarted acceptor uses the same ones. Clones share them.

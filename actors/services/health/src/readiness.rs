@@ -13,7 +13,7 @@ use tokio::time::Instant;
 /// How long a result is valid. The store is tested at most this often.
 const VALID_FOR: Duration = Duration::from_secs(1);
 
-/// Nothing if the store commits, or the reason why not.
+/// `Ok` if the store can commit, or else the reason why it cannot.
 type TestResult = Result<(), String>;
 
 pub(crate) enum Msg {
