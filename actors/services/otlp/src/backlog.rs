@@ -1,4 +1,5 @@
-//! The steps that wait for the collector. Only their names are in memory; they are read from the store when they are sent.
+//! The steps of message trails that wait for the collector. Only their names are in memory; they are read from the store when they are
+//! sent.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::spans::{TrailPart, is_sampled};
 /// Parts of trails, the oldest message first, each with the time from which its steps are to be sent.
 pub(crate) type WaitingSteps = BTreeMap<(MessageId, TenantId, TrailPart), Timestamp>;
 
-/// What the change feed has told.
+/// The steps that the change feed has reported, and that have not been sent yet.
 #[derive(Default)]
 pub(crate) struct OtlpBacklog {
     pub(crate) steps: WaitingSteps,

@@ -20,9 +20,9 @@ const MAX_EXPLANATION: usize = 200;
 /// How a request has ended.
 pub(crate) enum ExportOutcome {
     Accepted,
-    /// So many spans were refused, and must not be sent again.
+    /// The collector has refused this many spans, for this reason. They must not be sent again.
     Refused(u64, String),
-    /// It is to be repeated, but not within this time.
+    /// The request has failed for this reason. It is to be retried after at least this delay.
     Failed(Duration, String),
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn request_body(spans: &[Span], format: TraceFormat) -> Bytes {
     })
 }
 
-/// Sends a request with so many spans.
+/// Sends a request whose body contains `spans` spans.
 pub(crate) async fn post(url: &WebhookUrl, config: &OtlpConfig, body: Bytes, spans: u64) -> ExportOutcome {
     let response = async {
         let tls = TlsClient::new(match &config.ca_file {
@@ -76,14 +76,14 @@ fn otlp_outcome(response: &Response<Bytes>, spans: u64) -> ExportOutcome {
     match status.as_u16() {
         200..=299 if body.is_empty() || json.is_object() => {}
         200..=299 => return ExportOutcome::Refused(spans, format!("{answered}, but not in OTLP")),
-        // The explanation may quote otlp.headers.
+        // Leave out the collector's explanation, because it may quote the secrets in `otlp.headers`.
         401 | 403 => return ExportOutcome::Refused(spans, answered),
         429 | 502..=504 => {
             return ExportOutcome::Failed(retry_after(response), explained(answered, "/message"));
         }
         _ => return ExportOutcome::Refused(spans, explained(answered, "/message")),
     }
-    // Numbers of 64 bits may be strings.
+    // In OTLP's JSON, a 64-bit number may be written as a string.
     let rejected = json.pointer("/partialSuccess/rejectedSpans");
     match rejected.and_then(|count| count.as_u64().or_else(|| count.as_str()?.parse().ok())) {
         None | Some(0) => ExportOutcome::Accepted,
@@ -107,7 +107,7 @@ fn zipkin_outcome(response: &Response<Bytes>, spans: u64) -> ExportOutcome {
         }
         // The answer is a web page, so the URL probably names the user interface of the collector.
         200..=299 => ExportOutcome::Refused(spans, format!("{answered}, but not as Zipkin does")),
-        // The explanation may quote otlp.headers.
+        // Leave out the collector's explanation, because it may quote the secrets in `otlp.headers`.
         401 | 403 => ExportOutcome::Refused(spans, answered),
         // Zipkin answers 500 while its storage fails, and 400 to spans that it cannot read.
         429 | 500 | 502..=504 => {

@@ -1,7 +1,7 @@
 //! The work of the exporter: follows the change feed, sends batches, and stores its position. What the feed cannot tell, because it
 //! happened before the start or was missed, is found by reading the trails backwards to that position.
 //!
-//! Steps whose trails have expired before they are sent are lost, and so are those of a time without `otlp.url`.
+//! Steps whose trails have expired before they are sent are lost, and so are the steps from a time when `otlp.url` was not set.
 
 use std::{convert::Infallible, mem, ops::ControlFlow, time::Duration};
 
@@ -32,7 +32,7 @@ use crate::{
 
 /// Entries of the backlog that are read at once, and trails that are searched at once.
 const BATCH: usize = 256;
-/// Spans of a request.
+/// The most spans in one request to the collector.
 const MAX_SPANS: usize = 512;
 /// The wait when there is no full batch, and after the first failure.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -107,14 +107,14 @@ impl TraceExport<'_> {
             Some(position) => position,
             None => self.save_position().await?,
         };
-        // While trails are searched: the last one that was read, if any.
+        // The position of the search through the trails: `None` if no search runs, else the last trail that was read, if any.
         let mut search = Some(None);
         let (mut saved, mut last_batch) = (Instant::now(), self.node.clock.timestamp());
         loop {
             if mem::take(&mut self.backlog().has_missed) {
                 search = Some(None);
             }
-            // The search waits for the collector, so what it finds is never dropped.
+            // The search continues only while the backlog has room, so what it finds is never dropped.
             if let Some(last) = search.filter(|_| self.backlog().steps.len() < BATCH) {
                 search = self.search(position, last).await?.map(Some);
             }
@@ -128,7 +128,7 @@ impl TraceExport<'_> {
                     self.send(spans).await;
                 }
             }
-            // Until it is past the last batch, or each start would send that again.
+            // Keep saving the position until it is past the last batch. Otherwise each start would send that batch again.
             let is_due = position.since <= last_batch && saved.elapsed() >= SAVE_INTERVAL;
             if is_due && search.is_none() && !self.backlog().has_missed {
                 (position, saved) = (self.save_position().await?, Instant::now());
@@ -139,7 +139,8 @@ impl TraceExport<'_> {
         }
     }
 
-    /// Adds the steps since the position of some trails before the `last`. Returns the new last, unless the search is complete.
+    /// Searches the next trails before `last`, and adds their steps since `position` to the backlog. Returns the new `last`, or `None`
+    /// if the search is complete.
     async fn search(
         &self,
         position: OtlpPosition,
@@ -218,7 +219,8 @@ impl TraceExport<'_> {
         }
     }
 
-    /// Only between batches, and when no search is open: then all that was not sent is in the backlog or still to come.
+    /// Saves the export position. Call it only between batches, and when no search runs: then everything that was not sent is in the
+    /// backlog or still to come.
     async fn save_position(&self) -> Result<OtlpPosition, Problem> {
         let now = self.node.clock.timestamp();
         let queued = self.node.try_read(|store| oldest_message(&store.snapshot()));
@@ -244,7 +246,8 @@ impl TraceExport<'_> {
     }
 }
 
-/// There are none without the first step of a trail: it was deleted, or the message only carries an event to webhooks.
+/// Turns a batch of steps into spans. A trail without its first step gives no spans: it was deleted, or the message only carries an
+/// event to webhooks.
 fn spans_of(view: &View, batch: WaitingSteps, config: &OtlpConfig, reports: &OtlpReports) -> Vec<Span> {
     let (batch, mut spans) = (Vec::from_iter(batch), Vec::new());
     for parts in batch.chunk_by(|((one, ..), _), ((other, ..), _)| one == other) {

@@ -25,16 +25,16 @@ use supervision::{Actor, ActorError, Context, Settings, Tasks};
 
 pub use self::status::{OtlpReport, OtlpReports, OtlpStatus};
 
-/// Kept for compatibility: the task of the actor crashes it without a message.
+/// Kept for compatibility: the actor needs no messages, because a panic of its task crashes it directly.
 pub enum Msg {
     /// The task has panicked.
     Panicked,
 }
 
-/// The actor.
+/// The actor that exports traces.
 pub struct OtlpExporter;
 
-/// Its state.
+/// The state of the trace exporter.
 pub struct State {
     context: AdminContext,
     config: OtlpConfig,

@@ -34,7 +34,7 @@ impl TrailPart {
     }
 }
 
-/// The last 32 bits of an id are random.
+/// Whether a message's trace is exported. The last 32 bits of its id are random, so they serve for the sampling.
 pub(crate) fn is_sampled(message: MessageId, config: &OtlpConfig) -> bool {
     (message.id().tail() as u32).is_multiple_of(config.sample_one_in)
 }
@@ -47,7 +47,8 @@ pub(crate) struct MessageSpans<'t> {
 }
 
 impl MessageSpans<'_> {
-    /// Adds the spans of a part from a time on. Its last step is always among them, because its commit may have been slow.
+    /// Adds the spans for the steps of a trail's part since a given time. The part's last step is always among them, because its commit
+    /// may have been slow.
     pub(crate) fn add(&self, part: TrailPart, since: Timestamp, spans: &mut Vec<Span>) {
         let own = self.steps.iter().filter(|it| TrailPart::of(&it.0, &it.1) == part);
         let mut own = own.peekable();
@@ -59,7 +60,8 @@ impl MessageSpans<'_> {
         }
     }
 
-    /// The session with its checks; for a copy or a report also a span in the trace of its origin. The two link to each other.
+    /// Adds the span of the session that received the message, with its checks. A copy or a report also gets a span in the trace of the
+    /// original message. The two spans link to each other.
     fn add_arrival(&self, key: TrailKey, step: &TrailStep, spans: &mut Vec<Span>) {
         let TrailEvent::Accepted {
             arrival,
@@ -114,7 +116,8 @@ impl MessageSpans<'_> {
         }
     }
 
-    /// The time in the queue since the step before, and within it the attempt, from when it was due.
+    /// The two spans of a delivery attempt: the time in the queue since the previous step, and within it the attempt, from when it was
+    /// due.
     fn attempt(&self, key: TrailKey, step: &TrailStep) -> Option<[Span; 2]> {
         let number = key.recipient?;
         let (outcome, why) = match &step.event {
@@ -222,7 +225,7 @@ impl SpanIds {
         Self { trace_id, span_id }
     }
 
-    /// The spans of one step have different names.
+    /// Makes a child span. Its id is derived from the step and the name, so the spans of one step must have different names.
     fn child(&self, key: TrailKey, name: NameAndKind, times: StartAndEnd, facts: &Value) -> Span {
         let recipient = key.recipient.map_or(0, RecipientNumber::get);
         let unique = format!("{} {recipient} {} {}", key.message, key.step, name.0);

@@ -25,7 +25,7 @@ pub struct OtlpReport {
     pub(crate) pending: u64,
     /// Spans that the collector has accepted.
     pub(crate) sent: u64,
-    /// Spans that it has refused.
+    /// Spans that the collector has refused.
     pub(crate) refused: u64,
     /// Steps that got no spans, because the backlog was full or their trail could not be read.
     dropped: u64,
@@ -45,7 +45,7 @@ impl OtlpReports {
         self.0.lock()
     }
 
-    /// Only the first failure in a row is logged.
+    /// Records a failed request in the report. Only the first failure in a row is logged.
     pub(crate) fn failed(&self, why: String, now: Timestamp) {
         let mut report = self.lock();
         if report.state != "failing" {

@@ -25,7 +25,7 @@ struct ZipkinSpan<'s> {
     kind: Option<&'static str>,
     /// Microseconds since 1970.
     timestamp: u64,
-    /// Microseconds. At least 1, because Zipkin takes a span without a duration for one that has not ended.
+    /// The span's length in microseconds. At least 1, because Zipkin takes a span without a duration for one that has not ended.
     duration: u64,
     local_endpoint: Value,
     tags: BTreeMap<&'s str, String>,
