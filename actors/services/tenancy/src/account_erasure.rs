@@ -1,8 +1,8 @@
-//! Erases accounts. The request is stored first, and what is left follows from the store, so the keeper can continue it after a
-//! crash or a legal hold. The same record is the receipt.
+//! Erases accounts. The request is stored first, and what is left follows from the store, so the tenant keeper can continue the erasure
+//! after a crash or a legal hold. The same record is the receipt.
 //!
-//! It is not an option of `account delete`, whose success means that the address is free. An erasure also succeeds
-//! under a legal hold, keeps a receipt, and needs a higher role.
+//! Erasure is not an option of `account delete`, whose success means that the address is free. An erasure also succeeds under a legal
+//! hold, keeps a receipt, and needs a higher role.
 
 use config::Config;
 use directory::{
@@ -36,7 +36,7 @@ use tokio::sync::Mutex;
 
 use crate::retention::TenantChoice;
 
-/// Aliases that a receipt names.
+/// The most aliases that an erasure's receipt lists.
 const MAX_ALIASES: usize = 100;
 
 /// Held during an erasure, so that the keeper and an administrator do not propose the same commands.
@@ -52,13 +52,13 @@ pub(crate) fn erasures(
     Ok(rows.into_iter().filter_map(parse).collect())
 }
 
-/// The record of an account, also of a deleted one that can come back.
+/// The record of an account, also of a deleted account that can still be undeleted.
 fn record_of(view: &View, tenant: TenantId, id: AccountId) -> Result<Option<Account>, ReadError> {
     let deleted = deleted_account(view, tenant, id)?.map(|it| it.account);
     Ok(account(view, tenant, id)?.or(deleted))
 }
 
-/// The account with an address, or else the one that had it last. Also says whether that is deleted.
+/// The account with an address, or else the one that had it last. Also says whether that account is deleted.
 async fn find_to_erase(
     context: &AdminContext,
     address: &EmailAddress,
@@ -94,12 +94,13 @@ pub(crate) async fn resume(context: &AdminContext, tenant: TenantId, id: Account
     context
         .save(ACCOUNT_ERASURES, tenant, &id.to_string(), Some(&erasure))
         .await?;
-    // After the end is stored: refusals are erased up to that time.
+    // Erase the account's entries in the record of refused mail. This comes after the erasure's end is stored, because entries are
+    // erased up to that time.
     refusals::forget_erased(context).await
 }
 
-/// The account, if it is to be deleted now, and the command that records what it has. That is rejected if the account is resumed
-/// meanwhile. Blocks.
+/// The account, if it is to be deleted now, and the command that records the account's contents in the receipt. The command is rejected
+/// if the account is resumed meanwhile. Blocks.
 fn first_step(view: &View, tenant: TenantId, id: AccountId) -> Result<Option<(FoundAccount, Save)>, Problem> {
     let name = id.to_string();
     let found = record_of(view, tenant, id)?.zip(account_state(view, tenant, id)?);
@@ -142,7 +143,7 @@ pub struct ErasureReceipt {
     state: &'static str,
     requested: Time,
     finished: Option<Time>,
-    /// What the account had.
+    /// The number of messages that the account had.
     messages: u64,
     size: Octets,
     gone: Vec<String>,
@@ -153,7 +154,7 @@ pub struct ErasureReceipt {
 #[derive(Serialize, JsonSchema)]
 pub struct RemainingData {
     what: String,
-    /// By the present settings; null if there is no fixed time.
+    /// Until when the data stays, by the present settings; null if there is no fixed time.
     until: Option<Time>,
     why: String,
 }
@@ -163,7 +164,7 @@ fn stays(what: &str, until: Option<Timestamp>, why: &str) -> RemainingData {
     RemainingData { what, until, why }
 }
 
-/// Blocks.
+/// Builds the receipt for the erasure of an account. Blocks.
 fn receipt(
     view: &View,
     config: &Config,
@@ -282,7 +283,7 @@ impl Operation for AccountErase {
             None => format!("erase the account {address}"),
         };
         let change = call.change(what).with("is_held", hold.is_some());
-        // The records of tokens are not in the view of a tenant.
+        // Use the server-wide context, because the records of tokens are not in the view of a tenant.
         let at = context.of_tenant(None);
         let work = async move {
             let suspend = SuspendAccount {
@@ -299,7 +300,7 @@ impl Operation for AccountErase {
                 aliases: Vec::new(),
             };
             let (name, mut both) = (id.to_string(), Vec::new());
-            // A repetition keeps the time of the first request.
+            // A repeated request keeps the time of the first one.
             if at.read_saved(ACCOUNT_ERASURES, tenant, &name).await?.is_none() {
                 let save = Save::new(&ACCOUNT_ERASURES, tenant, &name, &erasure)?;
                 both.push(Command::Save(save.replacing::<AccountErasure>(None)?));

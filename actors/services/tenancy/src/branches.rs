@@ -33,14 +33,14 @@ use tokio::time::Instant;
 /// each command, and POP3 cannot lock them.
 const MAX_MAILBOXES: usize = 100_000;
 
-/// Deliveries crash because of single messages, so each may crash many times.
+/// The restart limit for deliveries. A single bad message can crash a delivery, so many restarts are allowed.
 const DELIVERY_INTENSITY: Intensity = Intensity::new(200, Duration::from_secs(10));
 
-/// More restarts than the growing delays between them allow: a branch that crashes again and again is restarted every 30 seconds,
-/// because the mail of a tenant must not wait for an administrator.
+/// The restart limit for a tenant's branch. It allows more restarts than the growing delays between them make possible: a branch that
+/// crashes again and again is restarted every 30 seconds, because the mail of a tenant must not wait for an administrator.
 const BRANCH_INTENSITY: Intensity = Intensity::new(20, Duration::from_secs(60));
 
-/// The branches of the tenants. Copies share them.
+/// The supervision subtrees (branches) of all tenants. Clones of this handle share the same branches.
 #[derive(Clone)]
 pub struct TenantBranches {
     branches: Branches,
@@ -48,13 +48,13 @@ pub struct TenantBranches {
     directory: Directory,
     pool: ConnectionPool,
     limits: Limits,
-    /// The models that their deliveries use.
+    /// The spam filter's models, which the tenants' deliveries use.
     pub spam_filter: SpamFilter,
-    /// What their mailbox actors share with sessions and with the change feed.
+    /// The table of open mailboxes, which the tenants' mailbox actors share with sessions and with the change feed.
     pub open_mailboxes: OpenMailboxes,
-    /// The threads of the mailbox actors. Those of the sessions wait for these actors, so sharing them could deadlock.
+    /// The thread pool of the mailbox actors. The sessions' threads wait for these actors, so a shared pool could deadlock.
     mailbox_reads: BlockingPool,
-    /// Those that were used since the start.
+    /// The actors of the tenants that were used since the server started.
     known: Arc<Mutex<HashMap<TenantId, Arc<TenantActors>>>>,
     make_extra: Option<Arc<dyn Fn(TenantId) -> ExtraChild + Send + Sync>>,
 }
@@ -64,25 +64,25 @@ type IsUsed = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// A part of each branch that comes from a crate above this one.
 pub struct ExtraChild {
-    /// Runs only on the leader.
+    /// The child to add to each tenant's branch. It runs only on the leader.
     pub child: Child,
-    /// Keeps the branch from ending.
+    /// Returns true while the child has work, which keeps the branch from stopping as idle.
     pub is_used: IsUsed,
 }
 
 /// The actors of a tenant. They need not be running.
 pub struct TenantActors {
     name: String,
-    /// Delivers to mailboxes.
+    /// The tenant's local queue, which delivers to mailboxes.
     pub queue: Address<local::Msg>,
-    /// Starts the queues of other domains.
+    /// The scheduler, which starts the queues for remote domains.
     pub scheduler: Address<scheduler::Msg>,
     /// The open mailboxes.
     pub mailboxes: Dynamic<MailboxActor>,
 }
 
 impl TenantBranches {
-    /// No tenant is in use yet.
+    /// Creates the handle. No branch is started until its tenant is used.
     pub fn new(node: &Node, directory: &Directory, pool: &ConnectionPool, limits: &Limits) -> Self {
         directory.share_threads_by_tenant(node);
         Self {
@@ -99,7 +99,7 @@ impl TenantBranches {
         }
     }
 
-    /// The same with one more child in each branch. Call this before a copy is made.
+    /// Adds one more child to each tenant's branch. Call this before the handle is cloned.
     #[must_use]
     pub fn with_child(mut self, make: impl Fn(TenantId) -> ExtraChild + Send + Sync + 'static) -> Self {
         self.make_extra = Some(Arc::new(make));
@@ -113,12 +113,13 @@ impl TenantBranches {
             return Arc::clone(tenant);
         }
         let snapshot = self.directory.snapshot();
-        // The record of the tenant may be unreadable, or deleted while the queue has messages.
+        // Fall back to the tenant's number as its name: the record of the tenant may be unreadable, or deleted while the queue has
+        // messages.
         let name = snapshot.tenants().get(&id);
         let name = name.map_or_else(|| id.get().to_string(), |tenant| tenant.name.clone());
         let is_other = |tenant: &Arc<TenantActors>| tenant.name != name;
         if !known.values().all(is_other) {
-            // Its tenant was deleted.
+            // A branch of this name belongs to a tenant that was deleted, so remove that branch first.
             self.branches.remove(&name, Instant::now() + REMOVAL_DEADLINE);
             known.retain(|_, tenant| is_other(tenant));
         }
@@ -250,14 +251,14 @@ impl TenantBranches {
             deliveries: deliveries.clone(),
             is_branch_used,
         };
-        // Large messages and expensive scripts must not delay sessions or other tenants.
+        // Local deliveries get their own thread pool: large messages and expensive scripts must not delay sessions or other tenants.
         let args = move |settings: &Settings| {
             let mut node = args.node.with_own_pool(settings.of());
             node.reads = node.reads.of_tenant(Some(tenant));
             local::Args { node, ..args.clone() }
         };
         let (queue, address) = child::<LocalQueue>("queue", Restart::Permanent, args);
-        // The queue starts the deliveries, and knows only those that it has started.
+        // The queue and its deliveries restart together, because the queue knows only the deliveries that it has started itself.
         let local = Supervisor::new("local", Strategy::OneForAll)
             .child(&deliveries)
             .child(queue);

@@ -16,18 +16,18 @@ use store::{
 
 use crate::colour;
 
-/// Characters of a name.
+/// The longest name on a login page, in characters.
 const MAX_NAME: usize = 80;
-/// Octets of a logo.
+/// The largest logo, in bytes.
 const MAX_LOGO: usize = 64 << 10;
-/// Pixels of each side of a logo: a small file can be a huge image.
+/// The largest width and height of a logo, in pixels: a small file can be a huge image.
 const MAX_LOGO_SIDE: u32 = 2048;
-/// Domains above a host name that are tried.
+/// How many parent domains of a host name are searched for a branding.
 const MAX_PARENTS: usize = 4;
 /// The value that removes a name or colour.
 const NONE: &str = "none";
 
-/// The branding of the local domain that is this host name, or the next one above it.
+/// The branding of the local domain that equals this host name, or else of its nearest local parent domain.
 ///
 /// # Errors
 /// When the store cannot be read.
@@ -59,16 +59,16 @@ pub struct BrandingRow {
     name: Option<String>,
     /// The colour as it was chosen.
     accent: Option<String>,
-    /// Its nearest shade with enough contrast in the light scheme.
+    /// The accent's nearest shade with enough contrast in the light scheme.
     accent_light: Option<String>,
-    /// The same in the dark scheme.
+    /// The accent's nearest shade with enough contrast in the dark scheme.
     accent_dark: Option<String>,
     /// The path of the logo.
     logo: Option<String>,
 }
 
 impl BrandingRow {
-    /// With the path at which a logo is served.
+    /// Builds the row for a branding. `logo` is the path at which its logo is served.
     pub fn new(branding: Branding, logo: String) -> Self {
         Self {
             name: branding.name,
@@ -217,7 +217,7 @@ impl Operation for LogoSet {
     }
 }
 
-/// Checks signature, width and height. RFC 2083 §3.1, §4.1.1
+/// Whether an image has the PNG signature, and a width and height within the limit. RFC 2083 §3.1, §4.1.1
 fn is_logo(image: &[u8]) -> bool {
     let header = image.strip_prefix(b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR");
     let sides = header.and_then(|header| header.as_chunks::<4>().0.get(..2));

@@ -6,9 +6,10 @@ pub(crate) type Colour = [u8; 3];
 /// The contrast that text needs.
 const MIN_CONTRAST: f64 = 4.5;
 
-/// No background of the console's light scheme is darker, also with 12 % of the accent mixed in.
+/// The background against which contrast is computed in the console's light scheme. No real background there is darker, even with 12 %
+/// of the accent mixed in.
 const LIGHT: Colour = [0xe0, 0xe0, 0xe0];
-/// No background of its dark scheme is lighter.
+/// The background against which contrast is computed in the console's dark scheme. No real background there is lighter.
 const DARK: Colour = [0x30, 0x36, 0x36];
 
 /// Reads `#rrggbb`.
@@ -36,7 +37,7 @@ pub(crate) fn on_dark(accent: Colour) -> Colour {
     nearest(accent, DARK, u8::MAX)
 }
 
-/// Mixes in as little black or white as is needed.
+/// Mixes as little black or white into the accent as is needed for enough contrast with the background.
 fn nearest(accent: Colour, background: Colour, towards: u8) -> Colour {
     let mix = |percent: u16| {
         accent.map(|own| ((u16::from(own) * (100 - percent) + u16::from(towards) * percent) / 100) as u8)

@@ -1,5 +1,5 @@
-//! Adding domains. Those of operators are local at once. A tenant proves its own with a TXT record; until then the domain is only
-//! a note of this tenant, whoever else has the name.
+//! Adding domains. A domain that an operator adds is local at once. A tenant must prove its ownership with a TXT record; until then the
+//! domain is only recorded as pending for this tenant, whoever else has the name.
 //!
 //! Below the operator's domain a tenant cannot publish a proof, so it gets only the subdomain with its own name. With a
 //! free choice it could take `mail.` or the name of the next customer, and refusals would show which tenants exist.
@@ -28,7 +28,7 @@ use store::{
 
 use crate::find;
 
-/// Pending domains of a tenant at which it can add no more.
+/// The most pending (unproven) domains that a tenant can have.
 const MAX_PENDING: usize = 20;
 
 /// The tenant that adds a domain.
@@ -72,12 +72,12 @@ impl Applicant {
         Ok(PendingRow::new(name, pending, Some(self.name.clone())))
     }
 
-    /// Whether the caller must prove a domain. An error if it cannot be added at all.
+    /// Whether the caller must prove a domain. Fails if the domain cannot be added at all.
     fn needs_proof(&self, name: &DomainName, call: &Call, config: &Config) -> Result<bool, Problem> {
         self.plan
             .check_room(Resource::Domains, self.domains)
             .map_err(ProposeError::Rejected)?;
-        // One label, so that it is not below that of another tenant.
+        // Turn the tenant's name into a single DNS label, so that its subdomain cannot lie below another tenant's subdomain.
         let label = self.name.to_ascii_lowercase().replace(['.', '_'], "-");
         let own = config
             .tenants
@@ -159,7 +159,7 @@ impl Operation for DomainAdd {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let (name, at) = (self.domain.0, context.clone());
         let tenant = Applicant::find(context, self.tenant.as_deref()).await?;
-        // A tenant finds only its own.
+        // For a tenant, this lookup finds only the tenant's own domains.
         if find_domain(context, &name).await.is_ok() {
             return Err(Problem::failed(format!("{name} is already a local domain")));
         }
@@ -306,7 +306,7 @@ impl Operation for DomainVerify {
         let (name, config) = (self.domain.0, context.config());
         let tenant = Applicant::find(context, self.tenant.as_deref()).await?;
         let pending = tenant.pending(&name)?;
-        // Its tier may have changed since.
+        // Check again that the tenant may add the domain: its tier may have changed since the domain became pending.
         tenant.needs_proof(&name, call, &config)?;
         pending.check_published(&config).await?;
         call.change(format!(

@@ -29,17 +29,18 @@ pub(crate) const RESTORABLE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// Steps in a row without any effect after which an erasure gives up. A delivery may have been faster than a step.
 const MAX_FAILED_STEPS: u32 = 16;
 
-/// An erasure follows the records, and so cannot find these objects.
+/// The note in an erasure's report about unreferenced objects in the bucket. An erasure follows the store's records, and so cannot find
+/// them.
 const ORPHANS_STAY: &str = "objects that no record names, as after a restore, stay until `bucket clean`";
 
 /// Held during a step, so that the keeper and an operator do not propose the same commands.
 static STEP: Mutex<()> = Mutex::const_new(());
 
-/// Erases a deleted tenant, or continues to.
+/// Erases a deleted tenant, or continues an erasure that was interrupted.
 pub(crate) async fn erase(context: &AdminContext, tenant: TenantId) -> Result<ErasureRow, Problem> {
     context.propose(Command::Erase(Erase::Begin(tenant))).await?;
     erase_records(context, tenant).await?;
-    // The login names of its accounts are among the records of the server.
+    // The login names of the tenant's accounts are among the records of the server.
     maintenance::sweeper::remove_leftovers(context, context.config(), tenant).await?;
     indexer::erase(context, tenant).await?;
     refusals::forget_erased(context).await?;
@@ -79,7 +80,7 @@ async fn erase_records(context: &AdminContext, tenant: TenantId) -> Result<(), P
                 .store
                 .propose(Proposal::new(context.ids.id(), now, command))
         };
-        // All before the first answer, so that they share a sync.
+        // Propose all commands before awaiting the first answer, so that they share one disk sync.
         for answer in Vec::from_iter(commands.into_iter().map(propose)) {
             match answer.await {
                 Ok(_) => steps_without_effect = 0,
@@ -94,7 +95,7 @@ async fn erase_records(context: &AdminContext, tenant: TenantId) -> Result<(), P
     }
 }
 
-/// All reports.
+/// Reads the reports on all erasures of tenants.
 pub(crate) fn reports(view: &View) -> Result<Vec<(TenantId, Erasure)>, StoreError> {
     let rows = all_saved(view, &ERASURES, SYSTEM_TENANT, None, usize::MAX)?.rows;
     let parse = |(number, report): (String, _)| Some((TenantId::new(number.parse().ok()?), report));
@@ -107,7 +108,7 @@ pub struct ErasureRow {
     tenant: String,
     deleted: Time,
     begun: Time,
-    /// Null while something is left.
+    /// When the erasure was finished; null while something is left.
     finished: Option<Time>,
     domains: u32,
     accounts: u32,

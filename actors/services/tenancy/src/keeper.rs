@@ -2,7 +2,8 @@
 //! deletes for good the tenants and accounts that have waited long enough, and continues erasures of accounts.
 //! On a follower of a cluster it only records the API calls of this node.
 //!
-//! Supervised by `/` (permanent). What is to be done follows from the store, so its death loses only API calls that it is writing.
+//! Supervised by `/` (permanent). What is to be done follows from the store, so a crash loses only the counts of API calls that the
+//! actor is writing.
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
@@ -42,33 +43,33 @@ use crate::{
 /// The time between rounds.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Digests of the quarantine are looked for in one of so many rounds, because that reads the whole queue.
+/// Digests of the quarantine are looked for in only one of this many rounds, because that reads the whole queue.
 const DIGEST_ROUNDS: u64 = 60;
 
-/// How long after an erasure it looks for records that sessions and deliveries were still writing.
+/// How long after an erasure the keeper looks for records that sessions and deliveries were still writing.
 const RECHECK_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Messages to the keeper, from its timer.
 pub enum Msg {
-    /// Look at all tenants, with settings that may be new.
+    /// Run a round over all tenants, with settings that may have changed.
     Configured,
-    /// Look at all tenants.
+    /// Run the periodic round over all tenants.
     Round,
 }
 
 /// Arguments of the keeper.
 #[derive(Clone)]
 pub struct Args {
-    /// With the services of the running server.
+    /// The administration context, with the services of the running server.
     pub context: AdminContext,
-    /// The tenants.
+    /// The directory, which lists the tenants and their accounts.
     pub directory: Directory,
 }
 
-/// The keeper.
+/// The actor that does the periodic housekeeping for all tenants.
 pub struct TenantKeeper;
 
-/// Its state.
+/// The state of the tenant keeper.
 pub struct State {
     args: Args,
     rounds: u64,
@@ -93,7 +94,7 @@ impl Actor for TenantKeeper {
     }
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
-        // Each task of a round needs all accounts of a tenant.
+        // Wait until the directory is loaded, because each task of a round needs all accounts of a tenant.
         if state.args.directory.is_loading() {
             state.timer = ctx.after(Duration::from_secs(1), msg);
             return Ok(());
@@ -109,7 +110,7 @@ impl Actor for TenantKeeper {
             );
             state.apply_plan(&config, matches!(msg, Msg::Configured)).await;
         }
-        // A start writes as little as possible: the disk may be full.
+        // Skip these writes in the first round. A start writes as little as possible, because the disk may be full.
         if state.rounds > 0 {
             let Args { context, directory } = &state.args;
             log_failure("record usage", usage::record_api_calls(context, directory).await);
@@ -150,7 +151,7 @@ impl Actor for TenantKeeper {
     }
 }
 
-/// The next round tries again.
+/// Logs a task of a round that has failed. The next round tries again.
 fn log_failure<T>(task: &str, result: Result<T, impl Into<Problem>>) {
     if let Err(why) = result.map_err(Into::into) {
         tracing::warn!(target: "angarium::directory", %why, "cannot {task} of tenants");
@@ -248,7 +249,7 @@ impl State {
 struct Removal {
     tenants: BTreeSet<TenantId>,
     accounts: Vec<(TenantId, AccountId)>,
-    /// They delete accounts for good.
+    /// The commands that delete accounts permanently.
     purges: Vec<Command>,
     records: Vec<Save>,
 }
@@ -262,7 +263,7 @@ impl Removal {
     }
 
     async fn run(self, context: AdminContext) {
-        // All at once: while one waited, it could be restored and deleted again.
+        // Begin the erasures of all tenants at once. A tenant that waited for its turn could be restored and deleted again meanwhile.
         let mut begun = Vec::new();
         for tenant in self.tenants {
             let answer = context.propose(Command::Erase(Erase::Begin(tenant))).await;

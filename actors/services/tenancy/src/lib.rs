@@ -1,11 +1,11 @@
 //! Tenants: organisations that share a server and are isolated from each other. The store enforces their limits; this crate
 //! has the operations that set them.
 //!
-//! [`tenants`] adds a tenant with one of the [`tiers`], [`domains`] has it prove its domains, [`status`] suspends or deletes it,
+//! [`tenants`] adds a tenant with one of the [`tiers`], [`domains`] lets a tenant prove its domains, [`status`] suspends or deletes it,
 //! and [`erasure`] removes its data. Once a minute the [`keeper`] records [`usage`], sends notices and continues erasures.
-//! [`retention`] says how long a tenant keeps mail, and [`account_erasure`] erases one of its accounts.
-//! [`quarantine`] tells users what is held for them. [`organisation`] has the rules that a tenant makes for its people.
-//! [`branches`] builds the part of the supervision tree that each tenant has.
+//! [`retention`] says how long a tenant keeps mail, and [`account_erasure`] erases one of its accounts. [`quarantine`] tells users what
+//! is held for them. [`organisation`] has the rules that a tenant makes for its people. [`branches`] builds the part of the supervision
+//! tree that each tenant has.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

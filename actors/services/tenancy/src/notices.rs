@@ -27,10 +27,10 @@ use store::{
     },
 };
 
-/// Parts of a limit at which the tenant is told, in percent.
+/// The percentages of a limit at which the tenant is notified.
 pub(crate) const THRESHOLDS: [u64; 2] = [80, 95];
 
-/// A notice is repeated only after usage was so many percent below its threshold.
+/// A notice is repeated only after usage has fallen this many percentage points below its threshold.
 pub(crate) const HYSTERESIS: u64 = 10;
 
 /// Sends the notices that are due. Mail, events and the record that they were sent are one batch.
@@ -68,7 +68,7 @@ pub(crate) async fn send_due(
     Ok(())
 }
 
-/// What is to be remembered of a limit, and whether the tenant is told.
+/// The notice to remember for a limit after this round, and whether to notify the tenant now.
 fn next_notice(meter: &Meter, last: Option<Notice>, today: Day) -> (Option<Notice>, bool) {
     // A limit of one, such as the domain of the free tier, is reached as a matter of course.
     let percent = if meter.limit > 1 { meter.percent() } else { 0 };
@@ -100,7 +100,7 @@ fn recipients(directory: &DirectorySnapshot, tenant: TenantId) -> Resolution {
     }
 }
 
-/// Subject and body.
+/// The subject and body of a notice about a limit.
 fn text(tenant: &str, meter: &Meter) -> String {
     const FULL: &str = "new mail is deferred for three days and then refused";
     let (what, effect) = match meter.resource {
@@ -122,10 +122,10 @@ fn text(tenant: &str, meter: &Meter) -> String {
     )
 }
 
-/// Queues a message of the server, by this actor, for a local address. `text` begins with further header fields.
+/// Queues a message of the server, for a local address, in the name of `actor`. `text` begins with further header fields.
 ///
 /// # Errors
-/// When the store refuses it.
+/// Fails if the store refuses the message.
 pub async fn mail(context: &AdminContext, to: Resolution, text: &[u8], actor: &str) -> Result<(), Problem> {
     if let Some(accept) = write_mail(context, to, text, actor).await? {
         context.propose(accept).await?;
@@ -136,14 +136,14 @@ pub async fn mail(context: &AdminContext, to: Resolution, text: &[u8], actor: &s
 /// Writes the message of [`mail`], and returns the command that queues it.
 ///
 /// # Errors
-/// When its data cannot be written.
+/// Fails if the message's data cannot be written.
 pub async fn write_mail(
     context: &AdminContext,
     to: Resolution,
     text: &[u8],
     actor: &str,
 ) -> Result<Option<Command>, Problem> {
-    // Else the server has no account at all.
+    // The recipient is always local, unless the server has no account at all.
     let Resolution::Local(tenant, routes) = to else {
         return Ok(None);
     };

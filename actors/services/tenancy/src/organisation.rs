@@ -22,7 +22,7 @@ use store::{
     read::tenant::plan,
 };
 
-/// Checks that a tenant may make a rule. Rules that it has made stay in force in any tier, and can always be removed.
+/// Checks that a tenant may make a rule. Rules that the tenant has made stay in force in any tier, and can always be removed.
 async fn check_available(context: &AdminContext, tenant: TenantId) -> Result<(), Problem> {
     let plan = context.read(move |store| plan(&store.snapshot(), tenant)).await?;
     let config = context.config();
@@ -46,7 +46,8 @@ fn refresh_identities(tenant: TenantId, account: AccountId) -> Command {
     }))
 }
 
-/// The app stays open for days, and reads identities again only when it is told to.
+/// Tells the open web apps of a tenant's people to reload their identities. The app stays open for days, and reads identities again
+/// only when it is told to.
 async fn refresh_open_apps(context: &AdminContext, call: &Call, tenant: TenantId) -> Result<(), Problem> {
     if call.is_dry_run {
         return Ok(());

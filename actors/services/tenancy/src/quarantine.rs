@@ -1,5 +1,5 @@
-//! The mail in quarantine, and the daily digest that tells users of theirs. The quarantine is a part of the queue, and has no index:
-//! finding its mail reads the queue of a tenant.
+//! The mail in quarantine, and the daily digest that tells users of their quarantined mail. The quarantine is a part of the queue, and
+//! has no index: finding its mail reads the queue of a tenant.
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
@@ -23,31 +23,31 @@ use store::{
 
 use crate::notices::write_mail;
 
-/// Messages of the queue that are read at once.
+/// How many messages of the queue are read at once.
 const PAGE: usize = 256;
 /// The least time between two digests of an account.
 pub(crate) const DIGEST_INTERVAL: Duration = Duration::from_hours(24);
-/// The record of a digest expires so long after it, when the quarantine has nothing older.
+/// How long the record of a sent digest is kept. By then the quarantine has no message from before that digest.
 const DIGEST_KEPT: Duration = Duration::from_hours(366 * 24);
-/// Messages that a digest names.
+/// The most messages that one digest lists.
 const MAX_IN_DIGEST: usize = 50;
 
 /// A message with its recipients that are in quarantine.
 #[derive(Clone)]
 pub struct Quarantined {
-    /// Whose queue has it.
+    /// The tenant whose queue holds the message.
     pub tenant: TenantId,
-    /// Its id in the queue.
+    /// The message's id in the queue.
     pub id: MessageId,
-    /// Its envelope.
+    /// The message's record in the queue, with its envelope.
     pub message: SpoolMessage,
-    /// At least one.
+    /// The recipients that are in quarantine. There is at least one.
     pub recipients: Vec<(RecipientNumber, SpoolRecipient)>,
     is_infected: bool,
 }
 
 impl Quarantined {
-    /// `None` if no recipient of the message is in quarantine. Blocks.
+    /// Reads the quarantined recipients of a queued message. `None` if no recipient is in quarantine. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -88,7 +88,7 @@ impl Quarantined {
         }))
     }
 
-    /// Calls `each` with the messages of a tenant. Blocks.
+    /// Calls `each` with each quarantined message of a tenant. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -111,7 +111,7 @@ impl Quarantined {
         Ok(())
     }
 
-    /// Why it is held.
+    /// Why the message is held in quarantine.
     #[must_use]
     pub fn why(&self) -> &str {
         match (&self.message.screening.quarantine, self.recipients.first()) {
@@ -130,7 +130,7 @@ impl Quarantined {
         }
     }
 
-    /// The accounts that may see and release it: its recipients, unless a virus was found.
+    /// The accounts that may see and release the message: its recipients, unless a virus was found.
     pub fn accounts(&self) -> impl Iterator<Item = AccountId> {
         self.recipients
             .iter()
@@ -140,10 +140,10 @@ impl Quarantined {
             })
     }
 
-    /// From its first chunks. Blocks.
+    /// Builds a preview of the message from its first `chunks` chunks. Blocks.
     ///
     /// # Errors
-    /// When its text cannot be read.
+    /// Fails if the message's text cannot be read.
     pub fn preview(&self, store: &Store, chunks: u32) -> Result<Preview, Problem> {
         let blob = read::blob(&store.snapshot(), self.tenant, self.message.blob(self.id))?;
         let reader = store.blob_reader(self.tenant, &blob);
@@ -158,7 +158,7 @@ impl Quarantined {
     /// The preview for a list. `None` if the message has left the quarantine, with its text, since it was found. Blocks.
     ///
     /// # Errors
-    /// When it is still there and its text cannot be read.
+    /// Fails if the message is still in quarantine and its text cannot be read.
     pub fn short_preview(&self, store: &Store) -> Result<Option<Preview>, Problem> {
         match self.preview(store, 1) {
             Err(_) if spool::message(&store.snapshot(), self.tenant, self.id)?.is_none() => Ok(None),
@@ -167,8 +167,8 @@ impl Quarantined {
     }
 }
 
-/// Sends a digest to each account that has new mail in quarantine, and has had no digest for `pause`. Returns their number. A digest
-/// and the record that it was sent are one batch.
+/// Sends a digest to each account that has new mail in quarantine, and has had no digest for `pause`. Returns the number of digests. A
+/// digest and the record that it was sent are one batch.
 ///
 /// # Errors
 /// When the store cannot be read or written.
@@ -177,7 +177,7 @@ pub async fn send_digests(
     directory: &DirectorySnapshot,
     pause: Duration,
 ) -> Result<usize, Problem> {
-    // The keeper and an administrator must not both send the same ones.
+    // The keeper and an administrator must not both send the same digests.
     let Some(_lock) = context.try_lock("quarantine digests").await? else {
         return Ok(0);
     };
@@ -261,7 +261,7 @@ fn news(
     Ok(news)
 }
 
-/// Subject and body.
+/// The subject and body of a quarantine digest.
 fn digest(config: &Config, address: &EmailAddress, count: usize, previews: &[Preview]) -> Vec<u8> {
     let messages = if count == 1 {
         "1 message".to_owned()

@@ -13,13 +13,13 @@ use store::{
 
 use crate::notices::{HYSTERESIS, THRESHOLDS, write_mail};
 
-/// Changes in one round. The next one goes on.
+/// The most accounts whose warning level changes in one round. The next round handles the rest.
 const MAX_CHANGES: usize = 200;
 
-/// The limit of an account that is nearest.
+/// How full an account is, measured by the quota limit that it is closest to.
 struct Fullness {
     percent: u64,
-    /// Such as "4.1 GB of 5 GB".
+    /// The usage in words, such as "4.1 GB of 5 GB".
     amount: String,
 }
 
@@ -113,7 +113,7 @@ fn changes(
     Ok(found)
 }
 
-/// The highest threshold of which the owner knows, after this round.
+/// The highest threshold that the owner has been warned about, after this round.
 fn next_level(last: u64, percent: u64) -> u64 {
     let reached = |percent: u64| {
         THRESHOLDS

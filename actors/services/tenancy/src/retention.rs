@@ -23,10 +23,11 @@ use store::{
     },
 };
 
-/// Folders of a policy, and legal holds of a tenant: each list is one record.
+/// The most folders in a retention policy, and the most legal holds of a tenant, because each list is stored as one record.
 const MAX_ENTRIES: usize = 200;
 const MAX_NAME_OCTETS: usize = 100;
-/// Whoever writes 6m may mean months, and must not lose all mail that is older than six minutes.
+/// The shortest retention that is accepted. Whoever writes 6m may mean months, and must not lose all mail that is older than six
+/// minutes.
 const MIN_RETENTION: Duration = Duration::from_hours(24);
 
 /// The option that names a tenant.
@@ -38,10 +39,10 @@ pub struct TenantChoice {
 }
 
 impl TenantChoice {
-    /// The tenant.
+    /// Resolves the option to a tenant: the named one, else the caller's own, else the default one.
     ///
     /// # Errors
-    /// When the caller has none of this name.
+    /// Fails if the caller can see no tenant of this name.
     pub async fn find(&self, context: &AdminContext) -> Result<TenantId, Problem> {
         Ok(match &self.tenant {
             Some(name) => tenants::find(context, name).await?.id,
@@ -52,13 +53,13 @@ impl TenantChoice {
 
 /// A record of a tenant while it is changed.
 pub(crate) struct Edited<R: 'static> {
-    /// Limited to the tenant, which therefore sees the change in its audit log.
+    /// The context, limited to the tenant, which therefore sees the change in its audit log.
     context: AdminContext,
     tenant: TenantId,
     table: &'static Table<String, R>,
     before: Option<R>,
     pub(crate) after: R,
-    /// The end of a command for this tenant.
+    /// The `--tenant` option to append to a command line for this tenant, such as an undo command.
     pub(crate) option: String,
 }
 
@@ -80,7 +81,7 @@ impl<R: Record + Clone + Default + Send + Sync + 'static> Edited<R> {
         })
     }
 
-    /// Fails if the record was changed meanwhile, or if the erasure of the tenant has begun.
+    /// Saves the changed record. Fails if the record was changed meanwhile, or if the erasure of the tenant has begun.
     pub(crate) async fn save(&self, change: Change<'_>) -> Result<Changed, Problem> {
         let save = Save::new(self.table, self.tenant, ONLY, &self.after)?.replacing(self.before.as_ref())?;
         let is_kept = Save::unchanged(&ERASURES, SYSTEM_TENANT, &self.tenant.to_string(), None)?;
@@ -123,7 +124,7 @@ pub struct RetentionShow {
 pub struct RetentionDetails {
     /// Whether new mail enters the internal archive.
     archiving: bool,
-    /// How long it stays there.
+    /// How long mail stays in the internal archive.
     archive: Option<String>,
     /// The address of the external archive.
     copy_to: Option<String>,
@@ -134,7 +135,7 @@ pub struct RetentionDetails {
 #[derive(Serialize, JsonSchema)]
 pub struct FolderRetention {
     folder: String,
-    /// 0s is for ever.
+    /// How long messages are kept; 0s is for ever.
     keep: String,
 }
 
@@ -295,7 +296,7 @@ impl Operation for ArchiveCopy {
         let mut what = "send no more copies to an external archive".to_owned();
         if let Some(to) = &to {
             check_tier(context, policy.tenant).await?;
-            // Each copy would be copied again.
+            // The archive's address must not be in one of the tenant's domains, or each copy would be copied again.
             let domain = to.domain().name().ok_or_else(not_external)?;
             if find_domain(&policy.context, domain).await.is_ok() {
                 return Err(not_external());
@@ -410,7 +411,7 @@ pub struct HoldList {
 #[derive(Serialize, JsonSchema)]
 pub struct HoldRow {
     name: String,
-    /// Null for the whole tenant.
+    /// The account that is held; null for the whole tenant.
     account: Option<String>,
     since: Time,
 }

@@ -104,7 +104,7 @@ async fn change_standing(
         .await
 }
 
-/// The command that leads to a status.
+/// The verb of the `tenant` command that sets a status.
 const fn verb(status: Status) -> &'static str {
     match status {
         Status::Active => "resume",
@@ -114,7 +114,7 @@ const fn verb(status: Status) -> &'static str {
     }
 }
 
-/// A tenant that can get this status.
+/// Finds a tenant by name, and checks that it can change to the wanted status.
 async fn find_for(context: &AdminContext, name: &str, wanted: Status) -> Result<NamedTenant, Problem> {
     let found = find(context, name).await?;
     let why = match found.plan.status() {
@@ -135,7 +135,7 @@ async fn switch(
 ) -> Result<Notes, Problem> {
     let allows_login = after.status().allows_login();
     if allows_login && !before.status().allows_login() {
-        // Web sessions from before must not work again.
+        // End the tenant's old web sessions, which must not work again.
         directory::access::end_sessions(&context, id, None).await?;
     }
     let open = suspended::count_connections(&context, suspended::Owner::Tenant(id)).await;
@@ -188,7 +188,7 @@ impl Operation for TenantDelete {
         let at = context.clone();
         let work = async move {
             let notes = switch(at.clone(), id, plan, after).await?;
-            // Again, because only now nothing can be added.
+            // Check again that the tenant is empty, because only now that it is deleted can nothing be added to it.
             if was_empty && is_empty(&at, id).await? {
                 erase(&at, id).await?;
             }

@@ -51,13 +51,13 @@ impl Operation for TenantAdd {
         let change = call
             .change(format!("add the tenant {name}"))
             .undone_by(format!("tenant delete {name}"));
-        // A number is not used again: the report on an erasure remains.
+        // The tenant's number is random, so that the number of an erased tenant, whose report remains, is not used again.
         let tenant = TenantId::new(rand::random_range(DEFAULT_TENANT.get() + 1..=u32::MAX));
         let create = CreateTenant {
             tenant,
             name,
             limits: Limits::default(),
-            // Until it has its plan, so that a crash leaves no tenant without limits.
+            // Allow no accounts until the tenant has its plan, so that a crash cannot leave a tenant without limits.
             max_accounts: Some(0),
         };
         let at = context.clone();
@@ -192,7 +192,7 @@ impl Operation for TenantList {
             .read(move |store| {
                 let (view, mut rows) = (store.snapshot(), Vec::new());
                 for (id, tenant) in read::directory::tenants(&view)? {
-                    // A tenant without a state is a finding of check store.
+                    // Skip a tenant without a state record. `check store` reports that damage.
                     if let Some(state) = read::directory::tenant_state(&view, id)? {
                         rows.push(row(&view, id, tenant, &state, now)?);
                     }

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::record::tenant::{Resource, TenantPlan};
 
-/// The value of an option that follows the tier.
+/// The option value that makes a limit follow the tenant's tier.
 const OF_TIER: &str = "tier";
 
 fn limit_of(tier: &Tier, resource: Resource) -> Option<u64> {
@@ -43,7 +43,7 @@ pub(crate) fn follow_tier(mut plan: TenantPlan, config: &Config) -> Result<Tenan
     Ok(plan)
 }
 
-/// A value of one tenant; `None` for that of its tier.
+/// A limit that is set for one tenant. `None` means that the tier's value applies.
 struct Own<T>(Option<T>);
 
 impl<T: Word> Word for Own<T> {
@@ -54,7 +54,7 @@ impl<T: Word> Word for Own<T> {
     }
 }
 
-/// As in [`TenantPlan::features`].
+/// The features that a tenant may use, in the form of [`TenantPlan::features`].
 struct Features(Option<BTreeSet<String>>);
 
 impl Word for Features {
@@ -134,7 +134,7 @@ fn adjust<T>(
     }
 }
 
-/// The options that lead from one plan to another, each after a blank.
+/// The command-line options that turn one plan into another, each preceded by a space.
 pub(crate) fn options(from: &TenantPlan, to: &TenantPlan) -> String {
     let before = all_options(from);
     all_options(to)

@@ -15,13 +15,13 @@ use store::{
 
 use crate::{NamedTenant, find};
 
-/// Days that are kept: the longest 13 months.
+/// How many days of usage are kept: enough for any 13 months.
 pub(crate) const KEPT_DAYS: u32 = 397;
 
-/// Days that are shown unless a number is given.
+/// How many days are shown unless the request gives a number.
 const SHOWN_DAYS: u32 = 31;
 
-/// Writes the accounts, domains and octets that have changed, and those of all tenants on a new day.
+/// Records the number of accounts, domains and bytes of each tenant for which they have changed, and of all tenants on a new day.
 pub(crate) async fn record_sizes(context: &AdminContext, directory: &Directory) -> Result<(), Problem> {
     let (directory, now) = (directory.snapshot(), context.clock.timestamp());
     let changed = context.read(move |store| {
@@ -70,7 +70,7 @@ pub struct TenantUsage {
 /// The usage of a day.
 #[derive(Serialize, JsonSchema)]
 pub struct UsageRow {
-    /// Such as 2026-12-31.
+    /// The day, such as 2026-12-31.
     day: String,
     accounts: u32,
     domains: u32,
@@ -126,7 +126,7 @@ pub struct TenantUsageCsv(TenantUsage);
 
 impl Operation for TenantUsageCsv {
     const SPEC: Spec = Spec::read("tenant usage-csv");
-    /// The lines.
+    /// The lines of the CSV file.
     type Answer = Vec<String>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {

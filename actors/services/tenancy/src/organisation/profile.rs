@@ -79,7 +79,7 @@ struct PersonalFields {
     phone: Option<String>,
     /// Mobile phone number
     mobile: Option<String>,
-    /// Such as she/her
+    /// Pronouns, such as she/her
     pronouns: Option<String>,
 }
 

@@ -48,7 +48,7 @@ impl Operation for FactorRemind {
 async fn due_reminders(context: &AdminContext, tenant: TenantId) -> Result<Vec<Reminder>, Problem> {
     let directory = current_snapshot(context).await?;
 
-    // A reader thread does this, because the server may have many accounts.
+    // Build the list on a thread of the read pool, because the server may have many accounts.
     let listing = context.read(move |_| {
         let mut reminders = Vec::new();
         for account in directory.accounts_of(tenant) {
@@ -77,7 +77,7 @@ async fn send(context: AdminContext, tenant: TenantId, reminders: Vec<Reminder>)
     Ok(Notes::default())
 }
 
-/// Subject and body. There is no link, so that people do not learn to follow links in mail about their password.
+/// The subject and body of the reminder. It has no link, so that people do not learn to follow links in mail about their password.
 fn text(deadline: Timestamp) -> String {
     format!(
         "Subject: Set up a second factor for your mail\r\n\r\n\

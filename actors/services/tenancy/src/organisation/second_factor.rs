@@ -16,7 +16,7 @@ use crate::retention::{Edited, TenantChoice};
 
 const DEFAULT_GRACE: Duration = Duration::from_hours(14 * 24);
 const MAX_PERIOD: Duration = Duration::from_hours(365 * 24);
-/// All exemptions of a tenant are in one record.
+/// The most exemptions that a tenant can have, because they are all stored in one record.
 const MAX_EXEMPTIONS: usize = 1000;
 
 fn check_period(period: Duration, field: &str) -> Result<(), Problem> {
@@ -26,7 +26,7 @@ fn check_period(period: Duration, field: &str) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The command that brings back the requirement of a rule that is not changed yet.
+/// The undo command: the command line that restores the requirement as it is before the rule is changed.
 fn restoring_requirement(rule: &Edited<FactorRule>) -> String {
     if rule.after.since.is_none() {
         return format!("second-factor lift{}", rule.option);
@@ -35,7 +35,7 @@ fn restoring_requirement(rule: &Edited<FactorRule>) -> String {
     format!("second-factor require --grace {grace}{}", rule.option)
 }
 
-/// The command that brings back the exemption that an account has now, or its absence.
+/// The undo command: the command line that restores the exemption that an account has now, or its absence.
 fn restoring_exemption(rule: &FactorRule, account: &accounts::FoundAccount, now: Timestamp) -> String {
     let address = argument(&account.record.address);
     match rule.exemptions.get(&account.id) {
@@ -79,8 +79,8 @@ impl Operation for FactorRequire {
             rule.after.grace = DEFAULT_GRACE;
         }
 
-        // While the clock is in doubt, a deadline that counts from the earlier time could lock everybody out at once. One that counts
-        // from the later time could come years late.
+        // While the clock is in doubt, a deadline that counts from the earlier of the two possible times could lock everybody out at
+        // once. One that counts from the later time could come years late.
         if rule.after.since.is_none() && context.clock.doubt().is_some() {
             return Err(Problem::failed(
                 "the deadline cannot be set, because the system's clock has jumped; correct the clock, or run `clock accept` if it is right",
@@ -100,7 +100,7 @@ impl Operation for FactorRequire {
     }
 }
 
-/// Whoever weakens the rule lets a password alone log in again.
+/// Requires the scope for changing passwords, because whoever weakens the rule lets a password alone log in again.
 fn require_power_over_passwords(call: &Call) -> Result<(), Problem> {
     if !call.caller.scopes.has(Scope::PasswordsWrite) {
         return Err(Problem::not_allowed(
@@ -233,7 +233,7 @@ pub struct FactorRuleDetails {
     deadline: Option<Time>,
     /// Accounts with a password and without a second factor, unless they are exempt or suspended.
     lacking: usize,
-    /// Those of them whose grace has ended.
+    /// The accounts without a second factor whose grace period has ended.
     overdue: usize,
     exempt: usize,
 }
@@ -299,7 +299,7 @@ async fn rows(context: &AdminContext, tenant: TenantId) -> Result<Vec<FactorRow>
     let snapshot = current_snapshot(context).await?;
     let now = context.clock.timestamp();
 
-    // A reader thread does this, because the server may have many accounts.
+    // Build the list on a thread of the read pool, because the server may have many accounts.
     let listing = context.read(move |_| {
         let mut accounts =
             BTreeSet::from_iter(snapshot.accounts_in(tenant, AccountSet::WithoutSecondFactor, 0));

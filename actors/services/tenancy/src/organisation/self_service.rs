@@ -1,4 +1,5 @@
-//! Operations that turn masks, connected accounts, sending through other providers and AI assistants off and on for a tenant.
+//! Operations that turn masked addresses, connected accounts, sending through other providers and AI assistants off and on for a
+//! tenant.
 
 use directory::{DirectorySnapshot, current_snapshot};
 use message::TenantId;
@@ -203,7 +204,7 @@ fn require_tier_allows(
     Ok(())
 }
 
-/// What the users of a tenant have set up.
+/// How many masked addresses, connected accounts and other self-service features the users of a tenant have set up.
 #[derive(Default)]
 struct Usage {
     masks: usize,
@@ -212,7 +213,7 @@ struct Usage {
 }
 
 impl Usage {
-    /// Blocks.
+    /// Counts what the users of a tenant have set up. Blocks.
     fn count(view: &View, tenant: TenantId) -> Result<Self, Problem> {
         let mut usage = Self::default();
         for row in saved_after(view, &MASKS, tenant, None) {
@@ -231,7 +232,7 @@ impl Usage {
         Ok(usage)
     }
 
-    /// What a switch has done to the things that exist. `None` if there are none.
+    /// A note on how turning a feature on or off affects what users have already set up. `None` if they have set up nothing.
     fn effect(&self, feature: SelfService, switch: Switch) -> Option<String> {
         let (count, if_off, if_on) = match feature {
             SelfService::Masks => (

@@ -31,7 +31,7 @@ pub struct OrganisationSignature {
 }
 
 impl OrganisationSignature {
-    /// `None` if the tenant has no template. Blocks.
+    /// Reads the tenant's template and the account's profile. `None` if the tenant has no template. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -57,7 +57,8 @@ impl OrganisationSignature {
     /// signature would give away who is behind a mask, and does not belong under mail of a connected account.
     #[must_use]
     pub fn for_address(&self, directory: &DirectorySnapshot, from: &EmailAddress) -> Option<Signature> {
-        // An account that may send as a whole domain may also send as its masks there.
+        // An account that may send as a whole domain may also send as its masked addresses in that domain, so masks need a check of
+        // their own.
         if !directory.may_send_as(self.account, from) || directory.tenant_of_mask(from).is_some() {
             return None;
         }

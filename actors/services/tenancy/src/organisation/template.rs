@@ -8,9 +8,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use store::record::organisation::{ProfileDetails, ProfileField, SignatureTemplate};
 
-/// Enough for a small logo in a `data:` URL.
+/// The largest signature template, in bytes: enough for a small logo in a `data:` URL.
 const MAX_TEMPLATE_BYTES: usize = 64 << 10;
-/// Limits how much larger than its template a signature can be.
+/// The most placeholders in a template. This limits how much larger than its template a signature can be.
 const MAX_PLACEHOLDERS: usize = 100;
 
 const SEPARATORS: [&str; 4] = [", ", " | ", " · ", " – "];
@@ -42,7 +42,7 @@ const BLOCKS: [&str; 18] = [
 #[schemars(extend("x-document" = "text"))]
 #[non_exhaustive]
 pub struct Signature {
-    /// For plain text.
+    /// The signature as plain text.
     pub text: String,
     /// A fragment without scripts or other active content.
     pub html: String,
@@ -72,7 +72,7 @@ impl Person<'_> {
 enum Kind {
     /// Text or an image.
     Content,
-    /// Stays when its part is left out, because the other tag of the element may be in another part.
+    /// An inline HTML tag. It stays when its part of the line is left out, because the element's other tag may be in another part.
     InlineTag,
     Separator,
     LineBreak,
@@ -97,7 +97,7 @@ impl Piece<'_> {
     }
 }
 
-/// Refuses a template with a mistake that would otherwise be under everybody's mail.
+/// Refuses a template with a mistake that would otherwise appear in everybody's signature.
 pub(super) fn check(source: &str, is_html: bool) -> Result<(), Problem> {
     let mut known = vec!["name", "email"];
     known.extend(ProfileField::ALL.iter().map(|field| field.word()));
@@ -189,11 +189,12 @@ fn replace_placeholders(source: &str, value: impl Fn(usize, &str) -> String) -> 
 }
 
 fn fill_html(source: &str, person: &Person<'_>) -> String {
-    // Version 1.1 has stored templates with such placeholders.
+    // Placeholders inside CSS are left blank. New templates cannot have them, but version 1.1 has stored such templates.
     let in_styles = placeholders_in_styles(source);
 
     replace_placeholders(source, |number, name| {
-        // A space, because an attribute without quotes and without a value would take the next attribute as its value.
+        // A blank placeholder becomes a space, because an attribute without quotes and without a value would take the next attribute as
+        // its value.
         let value = if in_styles.contains(&number) {
             " "
         } else {
@@ -206,7 +207,7 @@ fn fill_html(source: &str, person: &Person<'_>) -> String {
 
 /// The numbers of the placeholders in `style` attributes and elements. No escaping keeps a value there from being read as CSS.
 fn placeholders_in_styles(source: &str) -> Vec<usize> {
-    // Between two characters for private use, which have no meaning in HTML.
+    // Mark each placeholder with its number between two private-use characters, which have no meaning in HTML.
     let mark = |number: usize| format!("\u{e000}{number}\u{e001}");
 
     let marked = replace_placeholders(source, |number, _| mark(number));
