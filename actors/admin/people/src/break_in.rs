@@ -1,4 +1,4 @@
-//! After a break-in: all ways in which somebody who had the password keeps using an account, and their end.
+//! After a break-in: all ways in which somebody who had the password keeps using an account, and the operation that ends them.
 
 use access::invitation::{self, InvitationLink};
 use directory::{
@@ -44,7 +44,8 @@ impl Operation for AccountExposure {
     }
 }
 
-/// The REST API checks the rank only for changes, and this shows the tokens of an administrator.
+/// Refuses a caller who has fewer rights than the account. The REST API checks that only for changes, but this operation can show the
+/// tokens of an administrator.
 fn access_allowed(context: &AdminContext, call: &Call, account: &FoundAccount) -> Result<(), Problem> {
     match call.caller.credential {
         Some(_) => access::check_rank(context, &call.caller, &account.record.address),
@@ -63,7 +64,7 @@ pub struct AccountSecure {
 /// What was found, and how the owner gets in again.
 #[derive(Serialize, JsonSchema)]
 pub struct Secured {
-    /// With it the owner chooses a new password.
+    /// The link with which the owner chooses a new password.
     link: Option<String>,
     notes: Vec<String>,
     found: Vec<Opening>,
@@ -97,7 +98,7 @@ impl Operation for AccountSecure {
     }
 }
 
-/// The account is suspended meanwhile, so the thief can add nothing, and a crash leaves it locked.
+/// Ends every way into an account. The account is suspended meanwhile, so the thief can add nothing, and a crash leaves it locked.
 async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Result<Secured, Problem> {
     let (tenant, id, address) = (before.tenant, before.id, &before.record.address);
     let maker = invitation::maker(&context, &call).await?;
@@ -121,10 +122,10 @@ async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Resu
         openings: found,
         mut endings,
     } = openings::find(&context, &call, &account).await?;
-    // After the search, which lists what the new epoch ends.
+    // Begin a new credential epoch only after the search, which must still list the credentials that the new epoch ends.
     notes.extend(begin_epoch(&context, &before).await?);
     hold_submitted(&context, &call, id).await?;
-    // The tokens of an operator are not in the view of a tenant.
+    // Use the server-wide context, because the tokens of an operator are not in the view of a tenant.
     for credential in credentials(&*current_snapshot(&context).await?, &account) {
         credential.delete(&context.of_tenant(None)).await?;
     }
@@ -172,7 +173,7 @@ async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Resu
     Ok(secured)
 }
 
-/// Waits until each node knows of the suspension. Returns a note if one has not confirmed that.
+/// Closes the account's connections, and waits until each node knows of the suspension. Returns a note if one has not confirmed that.
 async fn close_connections(context: &AdminContext, account: AccountId) -> Option<String> {
     let is_meant = |other| other == account;
     let (_, nodes_behind) = tokio::join!(
@@ -190,7 +191,7 @@ async fn close_connections(context: &AdminContext, account: AccountId) -> Option
     ))
 }
 
-/// Whether the session or token of a caller goes back to a login of the account.
+/// Whether the session or token of a caller derives from a login of the account.
 fn is_made_by(snapshot: &DirectorySnapshot, call: &Call, account: &FoundAccount) -> bool {
     let credential = call
         .caller
@@ -201,7 +202,8 @@ fn is_made_by(snapshot: &DirectorySnapshot, call: &Call, account: &FoundAccount)
     first.is_some_and(|first| first.record.maker == Maker::Account(account.tenant, account.id))
 }
 
-/// Ends all that the credentials of an account have opened or made, also those that others issue. Returns a note if it cannot.
+/// Begins a new credential epoch, which ends all that the credentials of an account have opened or made, also those that others issue.
+/// Returns a note if it cannot.
 async fn begin_epoch(context: &AdminContext, account: &FoundAccount) -> Result<Option<String>, Problem> {
     if !provenance::can_be_recorded(context).await? {
         let note = "a node is not upgraded, so the account's public links, its access tokens, and the invitations and recovery addresses that it has made for others still work; end them by hand (`audit list`)";

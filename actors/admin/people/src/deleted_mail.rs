@@ -37,9 +37,9 @@ use store::{
 
 use crate::sharing::{FolderName, mailboxes};
 
-/// Messages in a list.
+/// The most messages in a list.
 const MAX_LISTED: usize = 1000;
-/// Messages that one command brings back.
+/// The most messages that one command restores.
 const PART: usize = 200;
 
 /// Deleted messages of an account.
@@ -55,7 +55,7 @@ struct Selection {
 }
 
 impl Selection {
-    /// The account, and the messages with their names, the one that was deleted first before the others.
+    /// The account, and the messages with their names, in the order of their deletion.
     async fn read(
         self,
         context: &AdminContext,
@@ -78,8 +78,9 @@ impl Selection {
     }
 }
 
-/// Many programs move a message by copying and deleting it. So one that the account still has is left out, and one that was
-/// deleted from several folders counts for the first. Drafts that were replaced after `since` are left out too. Blocks.
+/// The deleted messages that the account has really lost. Many clients move a message by copying and deleting it. So a message that the
+/// account still has is left out, and a message that was deleted from several folders counts for the first folder. Drafts that were
+/// replaced after `since` are left out too. Blocks.
 fn lost(
     store: &Store,
     account: &FoundAccount,
@@ -102,7 +103,7 @@ fn lost(
         {
             continue;
         }
-        // One that was restored from a backup has another id.
+        // A message that was restored from a backup has another id, so compare by date, size and text.
         let is_restored = match similar.get(&(message.internal_date, message.size)) {
             Some((key, uid)) => has_same_text(store, &view, *key, *uid, &message),
             None => Ok(false),
@@ -122,7 +123,7 @@ fn is_forgotten(store: &Store, tenant: TenantId, name: &str) -> Result<bool, Pro
     Ok(!store.snapshot().has(&EXPUNGED.named(tenant, name))?)
 }
 
-/// Blocks.
+/// Whether a message in a mailbox has the same text as a deleted message. Blocks.
 fn has_same_text(
     store: &Store,
     view: &View,
@@ -138,7 +139,8 @@ fn has_same_text(
         return Ok(false);
     };
 
-    // A copy that the bucket has lost replaces no other, and is itself replaced by any good one.
+    // If the bucket has lost the present copy, that copy cannot stand in for the deleted message. If it has lost the deleted message,
+    // any intact copy can.
     let present = match text(&present.prefix, &present.blob) {
         Err(error) if is_lost_in_bucket(&error) => return Ok(false),
         present => present?,
@@ -169,13 +171,13 @@ pub struct DeletedMessageRow {
     from: Option<String>,
     subject: Option<String>,
     size: Octets,
-    /// Why its text cannot be read.
+    /// Why the message's text cannot be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
 }
 
 impl DeletedMessageRow {
-    /// Blocks.
+    /// Builds the row for a deleted message. Blocks.
     fn read(
         store: &Store,
         view: &View,
@@ -398,7 +400,7 @@ pub struct KeptRow {
     /// mail, which mail purge forgets, or account, which account purge does.
     kind: &'static str,
     messages: u64,
-    /// Before compression. A message that another mailbox has, too, takes no further space.
+    /// The size before compression. A message that another mailbox has, too, takes no further space.
     size: Octets,
 }
 

@@ -78,7 +78,8 @@ async fn find(
     Ok((account, profile, group))
 }
 
-/// Members must not lose mail to a mailbox that they cannot open.
+/// Refuses settings that deliver a group's mail to its mailbox while the mailbox is not shared. Members must not lose mail to a mailbox
+/// that they cannot open.
 fn check(group: &Group) -> Result<(), Problem> {
     if matches!(group.mail, GroupMail::Mailbox | GroupMail::Both) && !group.has_mailbox && !group.is_public {
         return Err(Problem::usage("its mail goes to its mailbox, so it needs one").in_field("mail"));
@@ -129,8 +130,8 @@ async fn unfinished(
             .chain(accounts.iter().copied())
             .map(EmailAddress::lookup_key),
     );
-    // Accounts join in whole batches. Any other number is that of a finished group.
-    // Members are added in batches, so an interruption leaves a whole number of them.
+    // Accounts are added in batches, so an interruption leaves a multiple of the batch size. Any other number of accounts means that
+    // the group was finished.
     if !present.is_subset(&wanted) || !accounts.len().is_multiple_of(MAX_BATCH) {
         return Ok(None);
     }
@@ -348,7 +349,7 @@ impl Operation for GroupDelete {
 pub struct GroupRow {
     address: String,
     name: Option<String>,
-    /// How many members it has directly.
+    /// How many members the group has directly.
     size: usize,
     /// Where mail for its address goes.
     mail: MailWord,

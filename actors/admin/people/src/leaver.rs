@@ -89,7 +89,7 @@ impl Operation for AccountLeave {
                 .map(|to| format!("hand its mailboxes to {}", to.0)),
         );
 
-        // First, so that nothing is handed over while the person can still log in.
+        // Lock the account first, so that nothing is handed over while the person can still log in.
         let (mut locking, mut notes) = self.locking(context, &account).await?;
         if account
             .record
@@ -132,7 +132,7 @@ impl Operation for AccountLeave {
 }
 
 impl AccountLeave {
-    /// The commands for its rules, its profile, its passkeys and its recovery address, and notes on them.
+    /// The commands that lock an account by changing its rules, profile, passkeys and recovery address, and notes on them.
     async fn locking(
         &self,
         context: &AdminContext,
@@ -147,7 +147,7 @@ impl AccountLeave {
             return Err(Problem::usage("--no-copy needs --forward").in_field("no_copy"));
         }
 
-        // What the person has set up ends: it may lead to a private address.
+        // End the forwarding that the person has set up, because it may lead to a private address.
         let mut set = rules::read(context, address).await?;
         forwarding::replace(&mut set.new, forward.map(|to| (to, !self.no_copy)));
         let reply = self.reply.clone().filter(|text| !text.trim().is_empty());
@@ -163,7 +163,7 @@ impl AccountLeave {
             forwards_to: forward.cloned(),
             replies: reply.is_some(),
         };
-        // The audience that the person has chosen was for another text.
+        // Send the automatic reply to everybody: the audience that the person has chosen was meant for another text.
         if reply.is_some() {
             vacation_audience::set(&mut set.new, Audience::Everybody);
         }
@@ -173,7 +173,7 @@ impl AccountLeave {
         let mut profile = profiles::edit(context, account).await?;
         profile.after.absence = Some(absence);
         profile.after.invitation = None;
-        // Its directory must not resume it.
+        // Record the suspension as an administrator's, so that the next synchronisation with LDAP or SCIM does not resume the account.
         profile
             .after
             .origin

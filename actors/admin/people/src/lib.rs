@@ -22,7 +22,8 @@ pub mod sharing;
 use operation_schema::{Problem, Scope};
 use runtime::admin::Call;
 
-/// For what lets somebody else read the mail of an account. Whoever may set its password could read that anyway.
+/// Requires the scope for changing passwords, for an operation that lets somebody else read an account's mail. Whoever may set the
+/// password could read the mail anyway.
 fn require_power_over_mail(call: &Call) -> Result<(), Problem> {
     if !call.caller.scopes.has(Scope::PasswordsWrite) {
         return Err(Problem::not_allowed(

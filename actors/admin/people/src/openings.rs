@@ -42,7 +42,7 @@ macro_rules! ways {
         impl Way {
             const ALL: &[Self] = &[$(Self::$name),+];
 
-            /// Blocks.
+            /// Searches the account for openings of this kind. Blocks.
             fn find(self, search: &mut Search<'_>) -> Result<(), Problem> {
                 match self { $(Self::$name => $find(search)),+ }
             }
@@ -87,7 +87,7 @@ ways! {
 /// A way in which an account can be used, or its mail can leave.
 #[derive(Clone, Serialize, JsonSchema)]
 pub struct Opening {
-    /// Such as token, forwarding or script.
+    /// The kind of opening, such as token, forwarding or script.
     pub(crate) kind: &'static str,
     pub(crate) what: String,
     /// Null if account secure ends it. Else the owner must say whether it is theirs, and this command or page ends it.
@@ -98,7 +98,7 @@ pub struct Opening {
 }
 
 impl Opening {
-    /// For an answer that is not about a suspension.
+    /// Removes the field `while_suspended`, for an answer that is not about a suspension.
     pub(crate) fn without_suspension(self) -> Self {
         Self {
             while_suspended: None,
@@ -120,11 +120,11 @@ pub(crate) fn left_by_securing(openings: &[Opening], address: &str) -> Option<St
     ))
 }
 
-/// The openings of an account.
+/// The openings of an account: the ways into it, or out for its mail, that a search has found.
 #[derive(Default)]
 pub(crate) struct Found {
     pub(crate) openings: Vec<Opening>,
-    /// End those that need no decision, except for tokens and queued mail.
+    /// The commands that end the openings which need no decision by the owner, except for tokens and queued mail.
     pub(crate) endings: Vec<Command>,
 }
 
@@ -136,12 +136,13 @@ struct Search<'s> {
     snapshot: &'s DirectorySnapshot,
     config: &'s Config,
     account: &'s FoundAccount,
-    /// That of the account, as an argument of a command.
+    /// The account's address, quoted as an argument of a command.
     address: &'s str,
-    /// Its messages that wait in the queue.
+    /// The number of the account's messages that wait in the queue.
     queued: usize,
     now: Timestamp,
-    /// That of the way, unless its function knows better.
+    /// What a suspension does to the openings that are found next. It is the default of their [`Way`], unless the search function
+    /// overrides it.
     while_suspended: WhileSuspended,
     found: &'s mut Found,
 }

@@ -24,7 +24,7 @@ use store::{
 const MAX_TEXT_BYTES: usize = 1 << 20;
 /// The size limit of the key that is stored for one address.
 const MAX_KEY_BYTES: usize = 64 << 10;
-/// The keys of a tenant among which a list looks for those of addresses that the account no longer has.
+/// How many of a tenant's keys a listing scans to find the keys for addresses that the account no longer has.
 const MAX_SCANNED: usize = 200;
 
 /// Publish a public OpenPGP key for the account's addresses that the key names, replacing their earlier keys

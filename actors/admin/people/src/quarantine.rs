@@ -21,9 +21,9 @@ use store::{
 };
 use tenancy::quarantine::{Quarantined, send_digests};
 
-/// The newest messages that a list has.
+/// The most messages in a list. The newest ones are listed.
 const MAX_LISTED: usize = 500;
-/// Chunks of a message in which attachments are looked for.
+/// How many chunks of a message are searched for attachments.
 const MAX_CHUNKS: u32 = 400;
 
 /// A message in quarantine. Links in its texts are made harmless, as in example[.]org.
@@ -31,7 +31,7 @@ const MAX_CHUNKS: u32 = 400;
 pub struct QuarantineRow {
     id: String,
     arrived: Time,
-    /// As the message says, which may be forged.
+    /// The sender as the message states it, which may be forged.
     from: String,
     to: Vec<String>,
     /// Empty in the list for administrators without the scope queue:read.
@@ -45,9 +45,9 @@ pub struct QuarantinePreview {
     #[serde(flatten)]
     row: QuarantineRow,
     size: Octets,
-    /// Plain text; nothing is loaded for it.
+    /// The beginning of the message as plain text; no remote content is loaded for it.
     text: String,
-    /// Only their names.
+    /// The names of the attachments.
     attachments: Vec<String>,
 }
 
@@ -73,7 +73,7 @@ impl QuarantinePreview {
     }
 }
 
-/// Blocks.
+/// The previews of the newest of these quarantined messages. Blocks.
 fn newest(store: &Store, mut found: Vec<Quarantined>) -> Result<Vec<QuarantinePreview>, Problem> {
     found.sort_by_key(|held| Reverse(held.id));
 
@@ -86,7 +86,7 @@ fn newest(store: &Store, mut found: Vec<Quarantined>) -> Result<Vec<QuarantinePr
     Ok(previews)
 }
 
-/// Blocks.
+/// Finds a quarantined message by its id. Blocks.
 fn find(store: &Store, id: MessageId) -> Result<Quarantined, Problem> {
     let view = store.snapshot();
     let tenant = spool::tenant_of(&view, id)?.ok_or_else(|| not_held(id))?;
@@ -98,7 +98,7 @@ fn not_held(id: MessageId) -> Problem {
     Problem::not_found(format!("message {id} is not in quarantine"))
 }
 
-/// The message without its other recipients, who may be hidden ones; `None` if the account may not see it.
+/// The message without its other recipients, who may be Bcc recipients; `None` if the account may not see it.
 fn only_for(account: AccountId, mut held: Quarantined) -> Option<Quarantined> {
     held.recipients
         .retain(|(_, to)| to.route == Route::Local(account));
@@ -137,7 +137,7 @@ impl Operation for QuarantineList {
         });
         let mut rows = Vec::from_iter(read.await?.into_iter().map(|preview| preview.row));
 
-        // As in trails, the help desk sees no subjects.
+        // Hide the subjects from a caller without the scope `queue:read`, such as the help desk, as the trails of messages do.
         if !call.caller.scopes.has(Scope::QueueRead) {
             rows.iter_mut().for_each(|row| row.subject.clear());
         }
@@ -160,7 +160,7 @@ impl Operation for QuarantineShow {
         let id = self.message.0;
         let held = context.read(move |store| find(store, id)).await?;
 
-        // It is the mail of its recipients, who can see who has read it.
+        // The message is the mail of its recipients, so record the access where each of them can see who has read it.
         let directory = current_snapshot(context).await?;
         for (_, recipient) in &held.recipients {
             if let Route::Local(account) = recipient.route

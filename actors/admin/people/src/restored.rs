@@ -1,7 +1,7 @@
-//! The access that a restore of the whole store brings back.
+//! The credentials and rights that a restore of the whole store brings back, although they were revoked after the backup.
 //!
-//! [`keep_ended`] compares the restored store with the newer store that it replaces, and ends again what has ended there. Without
-//! a newer store, [`count()`] tells what the operator has to check.
+//! [`keep_ended`] compares the restored store with the newer store that it replaces, and revokes again whatever was revoked there.
+//! Without a newer store, [`count()`] tells what the operator has to check.
 //!
 //! A thief may have written anything in the newer store. So two things must never happen:
 //!
@@ -43,7 +43,7 @@ pub use self::{
 };
 use crate::openings;
 
-/// Commands in one batch. That for the link of a file has the file's whole record.
+/// How many commands one batch has. The command for a file's public link carries the file's whole record.
 const BATCH: usize = 20;
 
 /// What had ended for an account or a tenant since the backup, and stays ended.
@@ -52,7 +52,7 @@ const BATCH: usize = 20;
 pub struct EndedAccess {
     /// The address of an account in the backup, a deleted account, a tenant, or the server.
     holder: String,
-    /// Such as password, token or suspension.
+    /// The kinds of access that stay ended, such as password, token or suspension.
     #[schemars(extend("x-json-only" = true))]
     kinds: BTreeSet<&'static str>,
     ended: Vec<String>,
@@ -65,9 +65,9 @@ pub struct EndedAccess {
 /// The result of [`keep_ended`].
 #[non_exhaustive]
 pub struct KeptEnded {
-    /// Sorted by holder.
+    /// What stays ended for each account or tenant, sorted by the holder's name.
     pub holders: Vec<EndedAccess>,
-    /// Say who is left without a way in, and what the restored server would delete.
+    /// Notes that say who is left without a way to log in, and what the restored server would delete.
     pub notes: Vec<String>,
 }
 
@@ -83,7 +83,7 @@ struct RestoredAccount {
 /// An account on which `account secure` has run since the backup.
 struct SecuredAccount {
     address: EmailAddress,
-    /// That of the newer store.
+    /// The account's credential epoch in the newer store.
     epoch: AccessEpoch,
 }
 
@@ -91,7 +91,7 @@ struct SecuredAccount {
 struct Comparison<'c> {
     restored: &'c View,
     newer: &'c View,
-    /// That of the restored store.
+    /// The directory of the restored store.
     snapshot: &'c DirectorySnapshot,
     now: Timestamp,
     plan: Plan,
@@ -105,7 +105,7 @@ struct Plan {
     holders: BTreeMap<String, EndedAccess>,
     /// The accounts whose owners need an administrator before they can log in with a password.
     locked_out: BTreeSet<AccountId>,
-    /// The operators that the backup has, and does not have as suspended.
+    /// The operators that the backup has, except those that are suspended in the backup.
     operators: BTreeSet<AccountId>,
     /// Those of `operators` that have lost the role.
     demoted_operators: BTreeSet<AccountId>,
@@ -173,7 +173,7 @@ impl Plan {
     }
 }
 
-/// Ends in the store of `context`, which was just restored and which no server has opened, what has ended in `newer`.
+/// Revokes in the restored store whatever was revoked in `newer`. `context` has the restored store, which no server has opened yet.
 ///
 /// # Errors
 /// When a store cannot be read, or the restored store cannot be changed. Only a part may have been ended then.
@@ -194,7 +194,7 @@ pub async fn keep_ended(context: &AdminContext, call: &Call, newer: View) -> Res
     })
 }
 
-/// Blocks.
+/// Compares the restored store with the newer one, and plans what must be revoked again. Blocks.
 fn compare(
     restored: &View,
     newer: &View,

@@ -12,7 +12,7 @@ use store::{
     record::policy::{SenderRules, SenderVerdict},
 };
 
-/// Rules of one scope. They are one record, and in memory.
+/// The most sender rules of the server, of a tenant or of an account. They are stored as one record, and kept in memory.
 const MAX_RULES: usize = 5000;
 
 /// An address or a domain, as rules are stored.
@@ -42,9 +42,9 @@ impl Word for SenderPattern {
 /// Whose rules a request is about.
 struct Whose {
     scope: SenderScope,
-    /// For a receipt.
+    /// The name of the rules' owner, for the text of a receipt.
     name: String,
-    /// A command on these rules has its verb after the first part, and its sender after the second.
+    /// The parts from which a command line on these rules is built: its verb follows the first part, and the sender follows the second.
     words: (&'static str, String),
 }
 

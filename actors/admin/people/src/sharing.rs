@@ -22,7 +22,7 @@ use store::{
     view::View,
 };
 
-/// Reading, and marking as read.
+/// The rights that the word `read` stands for: listing, reading, and marking as read.
 const READ: Rights = Rights::LOOKUP.with(Rights::READ).with(Rights::SEEN);
 
 /// Rights as a word, or as the letters of IMAP.
@@ -175,7 +175,7 @@ pub struct RightsRow {
     pub(crate) rights: String,
 }
 
-/// Blocks.
+/// Lists who has rights in the mailboxes of an account. Blocks.
 pub(crate) fn shares(
     view: &View,
     snapshot: &DirectorySnapshot,

@@ -12,7 +12,7 @@ use store::{command::SetProfile, record::people::GroupMail};
 
 use super::find;
 
-/// Members that a receipt names.
+/// The most members that a receipt lists by name.
 const MAX_NAMED: usize = 20;
 
 /// Refuses an address of the group's tenant that gets no mail: it is a typing error.
@@ -48,10 +48,10 @@ pub(super) async fn check_known(
 
 /// Members that join or leave a group.
 pub(super) struct MemberChange {
-    /// Of the group, with its new guests.
+    /// The change of the group's profile, with its new list of guests (members that are not accounts).
     profile: SetProfile,
     accounts: Vec<(AccountId, bool)>,
-    /// Those for which something changes.
+    /// The addresses whose membership really changes.
     addresses: Vec<EmailAddress>,
     notes: Vec<String>,
 }
@@ -133,7 +133,7 @@ impl MemberChange {
     }
 }
 
-/// The fields of both operations.
+/// The arguments of the operations that add and remove members.
 #[derive(Deserialize, JsonSchema)]
 struct Members {
     /// Address of the group

@@ -11,7 +11,8 @@ use store::{
 
 use super::Search;
 
-/// The sources are paused rather than deleted, so that the owner can resume their own without getting old mail again.
+/// Finds the connected accounts. They are paused rather than deleted, so that the owner can resume their own without getting old mail
+/// again.
 pub(super) fn accounts(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
     let before = connected_accounts(search.view, tenant, id)?;
@@ -25,7 +26,7 @@ pub(super) fn accounts(search: &mut Search<'_>) -> Result<(), Problem> {
                 format!("as {} through {server}", source.address),
             );
         }
-        // Otherwise the provider's copies would be deleted as soon as the owner resumes the source.
+        // Turn off deletion at the provider. Otherwise the provider's copies would be deleted as soon as the owner resumes the source.
         if source.delete_after.take().is_some() {
             search.ended(
                 "deletion at a provider",

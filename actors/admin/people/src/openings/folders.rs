@@ -131,7 +131,7 @@ fn link_state(search: &Search<'_>, link: &PublicLink) -> String {
     }
 }
 
-/// Whoever serves a feed can put events with links into the calendar.
+/// Finds the subscribed calendars. Whoever serves a feed can put events with links into the calendar.
 pub(super) fn feeds(search: &mut Search<'_>) -> Result<(), Problem> {
     for (key, row) in own_collections(search)? {
         if RefreshFeeds::concerns(&row) {
@@ -143,7 +143,8 @@ pub(super) fn feeds(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Where it can have set links or granted rights. Nothing records who has granted a right.
+/// Finds the folders and collections of others in which this account may have made links or granted rights. Nothing records who has
+/// granted a right.
 pub(super) fn of_others(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
     let snapshot = search.snapshot;

@@ -63,7 +63,7 @@ fn marked(name: &str, is_restricted: bool) -> String {
     name.to_owned()
 }
 
-/// The record of a remembered device stays for a year, also when it has long been logged out.
+/// Whether a token or a session has expired. The record of a remembered device stays for a year, also when it has long been logged out.
 fn has_expired(search: &Search<'_>, credential: &IndexedCredential) -> bool {
     let record = &credential.record;
     let end = if record.is_session() {
@@ -92,7 +92,8 @@ pub(super) fn app_passwords(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// A name lets nobody in without a password, and the owner's mail programs may need it. So `account secure` only lists it.
+/// Finds the account's further login names. A name lets nobody in without a password, and the owner's mail programs may need it. So
+/// `account secure` only lists it.
 pub(super) fn login_names(search: &mut Search<'_>) -> Result<(), Problem> {
     let snapshot = search.snapshot;
     for name in snapshot.login_names_of(search.account.id) {
@@ -169,7 +170,7 @@ pub(super) fn recovery(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// What others issue, and this server only checks.
+/// Finds the logins with credentials that an outside provider issues, such as OAuth tokens, and that this server only checks.
 pub(super) fn outside_logins(search: &mut Search<'_>) -> Result<(), Problem> {
     let config = search.config;
     if config.oauth.issuer.is_some() || config.oidc.account_claim.is_some() {
@@ -193,7 +194,7 @@ pub(super) fn outside_logins(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// They need a password again, but keep the mail that they have.
+/// Finds the ActiveSync devices. After `account secure` they need a password again, but keep the mail that they have.
 pub(super) fn devices(search: &mut Search<'_>) -> Result<(), Problem> {
     let prefix = format!("{}/", search.account.id);
     for row in saved_after(search.view, &DEVICES, search.account.tenant, Some(&prefix)) {

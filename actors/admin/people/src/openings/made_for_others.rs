@@ -64,7 +64,7 @@ fn recovery_addresses(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Whether the searched account, or a token that goes back to it, has made a way into another account that has not ended for good.
+/// Whether the searched account, or a token that derives from it, has made a way into another account that has not ended for good.
 fn is_working_way_in(search: &Search<'_>, maker: &CredentialRef, target: AccountId) -> bool {
     let snapshot = search.snapshot;
     let administrator = search.account;

@@ -5,10 +5,11 @@ use operation_schema::Problem;
 
 use super::Search;
 
-/// Blocked masks that the report names, the newest first.
+/// The most blocked masked addresses that the report lists, the newest first.
 const MAX_NAMED: usize = 10;
 
-/// No mask is changed: the owner gets the password resets of other sites through the open ones, and may have blocked the others.
+/// Lists the masked addresses, and changes none: the owner gets the password resets of other sites through the open ones, and may have
+/// blocked the others.
 pub(super) fn masks(search: &mut Search<'_>) -> Result<(), Problem> {
     let all = masks::of_account(search.view, search.account.tenant, search.account.id)?;
     let (blocked, open): (Vec<_>, Vec<_>) = all.iter().partition(|mask| mask.settings.state.is_blocked());

@@ -1,4 +1,5 @@
-//! What the rules of an organisation leave to an intruder.
+//! The organisation's settings that an intruder can exploit: an exemption from the second factor, and the profile details in the
+//! signature.
 
 use directory::accounts::FoundAccount;
 use operation_schema::Problem;
@@ -6,7 +7,7 @@ use store::{key::organisation::PROFILE_DETAILS, read::outbound::saved, record::o
 
 use super::Search;
 
-/// An exemption without an end leaves the account to its password.
+/// Finds a permanent exemption from the required second factor, which leaves the account protected by its password alone.
 pub(super) fn exemption(search: &mut Search<'_>) -> Result<(), Problem> {
     let rule = search.snapshot.factor_rule(search.account.tenant);
     if rule.is_some_and(|rule| rule.exemptions.get(&search.account.id) == Some(&None)) {
@@ -20,7 +21,8 @@ pub(super) fn exemption(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// An intruder's phone number would be under all mail of the owner.
+/// Finds the profile details that users set themselves. An intruder's phone number would appear in the signature of all the owner's
+/// mail.
 pub(super) fn personal_details(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
     let details = saved(search.view, &PROFILE_DETAILS, tenant, &id.to_string())?.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Ways in which an account sends something without its owner's doing.
+//! Ways in which an account sends something automatically, without any action of its owner.
 
 use directory::{accounts::FoundAccount, argument, credentials::made};
 use managesieve_server::forwarding;
@@ -35,7 +35,7 @@ pub(super) fn queued_mail(search: &mut Search<'_>) -> Result<(), Problem> {
 pub(super) fn scheduled_mail(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
 
-    // Mail whose credential is recorded stops with that credential.
+    // Scheduled mail whose credential is recorded stops when that credential ends.
     let mut stopped = 0;
     for submission in outbox(search.view, tenant, id)?.submissions {
         let name = made::scheduled_mail(id, submission.message);
@@ -66,7 +66,7 @@ pub(super) fn scheduled_mail(search: &mut Search<'_>) -> Result<(), Problem> {
 
 pub(super) fn forwarding_and_reply(search: &mut Search<'_>) -> Result<(), Problem> {
     let rules = script::mail_rules(search.view, search.account.tenant, search.account.id)?;
-    // What an administrator has set up for a suspended account.
+    // The forwarding and the automatic reply that an administrator has set up for a suspended account.
     let absence = search
         .snapshot
         .profile(search.account.id)
@@ -90,7 +90,7 @@ pub(super) fn forwarding_and_reply(search: &mut Search<'_>) -> Result<(), Proble
     Ok(())
 }
 
-/// Any script counts, because the active one may include it.
+/// Finds the Sieve scripts. Inactive scripts count too, because the active one may include it.
 pub(super) fn scripts(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
     let list = script::script_list(search.view, tenant, id)?;
@@ -117,7 +117,7 @@ pub(super) fn scripts(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// What the app and other JMAP clients add to each message that the owner writes.
+/// Finds what the account's sender identities make the app and other JMAP clients add to each message that the owner writes.
 pub(super) fn identities(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
     let Some(SenderIdentities(json)) = saved(search.view, &SENDER_IDENTITIES, tenant, &id.to_string())?
@@ -158,7 +158,8 @@ pub(super) fn identities(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// With a key of their own, an intruder can sign as the owner, and the owner cannot read what others encrypt.
+/// Finds the published OpenPGP keys. With a key of their own, an intruder can sign as the owner, and the owner cannot read what others
+/// encrypt.
 pub(super) fn openpgp_keys(search: &mut Search<'_>) -> Result<(), Problem> {
     for (_, key) in crate::openpgp_keys::of_account(search.view, search.account)? {
         let command = format!("account openpgp remove {} {}", search.address, key.fingerprint);
@@ -171,7 +172,7 @@ pub(super) fn openpgp_keys(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Subscriptions tell a URL when something changes.
+/// Finds the push subscriptions, which notify a URL when something in the account changes.
 pub(super) fn push(search: &mut Search<'_>) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = search.account;
     let mut count = 0;

@@ -24,10 +24,10 @@ pub(super) fn compare(comparison: &mut Comparison<'_>, account: &RestoredAccount
     let deleted = people::deleted_account(comparison.newer, tenant, id)?.map(|deleted| deleted.account);
     let newer = live.as_ref().or(deleted.as_ref());
 
-    // A deletion that the backup has too is no reason for a suspension.
+    // An account that is deleted in the backup too need not be suspended because of that deletion.
     let standing = if account.is_deleted { newer } else { live.as_ref() };
     suspension(comparison, account, standing)?;
-    // Before the password, whose command also changes the profile.
+    // Compare the profile before the password, whose command also changes the profile.
     profile(comparison, account, standing)?;
     logins::compare(comparison, account, newer)?;
     role(comparison, account)?;
@@ -43,7 +43,7 @@ pub(super) fn compare(comparison: &mut Comparison<'_>, account: &RestoredAccount
     Ok(())
 }
 
-/// `newer` is `None` if the account was deleted.
+/// Suspends a restored account that was suspended or deleted since the backup. `newer` is `None` if the account was deleted.
 fn suspension(
     comparison: &mut Comparison<'_>,
     account: &RestoredAccount,
@@ -63,7 +63,8 @@ fn suspension(
             ),
             true,
         ),
-        // Its address may belong to somebody else by now, whose mail must not go into this account.
+        // The account was deleted since the backup. Its address may belong to somebody else by now, whose mail must not go into this
+        // account.
         None => (
             "deletion",
             "the account, which was deleted: it is suspended, keeps its mail, and refuses new mail"
@@ -103,7 +104,7 @@ fn suspension(
     Ok(())
 }
 
-/// Ends a used or replaced invitation, and records whether the account's directory may end its suspension.
+/// Ends a used or replaced invitation, and records whether the account's LDAP or SCIM source may end its suspension.
 fn profile(
     comparison: &mut Comparison<'_>,
     account: &RestoredAccount,
@@ -141,7 +142,8 @@ fn profile(
     Ok(())
 }
 
-/// Keeps a ban on sending, and networks for the password, that were set since the backup. What was lifted since then is back.
+/// Keeps a ban on sending, and networks for the password, that were set since the backup. Restrictions that were lifted since the
+/// backup apply again.
 fn restrictions(comparison: &mut Comparison<'_>, account: &RestoredAccount) -> Result<(), Problem> {
     let name = account.id.to_string();
     let address = &account.record.address;

@@ -21,7 +21,7 @@ use super::{RestoredAccount, accounts_of, links, tokens};
 /// Accounts or credentials of one kind that are as in the backup, although some may have been ended since.
 #[derive(Serialize, JsonSchema)]
 pub struct BroughtBack {
-    /// Such as passwords or tokens.
+    /// The kind of credential, such as passwords or tokens.
     kind: &'static str,
     count: usize,
     /// The command that ends one of them again.
@@ -61,7 +61,7 @@ impl Kind {
     }
 }
 
-/// Counts what works in a store at this time. Kinds of which the store has nothing are left out. Blocks.
+/// Counts the accounts and credentials that work in a store at this time. Kinds of which the store has nothing are left out. Blocks.
 ///
 /// # Errors
 /// When the store cannot be read.

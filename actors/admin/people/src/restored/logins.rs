@@ -18,7 +18,8 @@ use store::{
 
 use super::{Comparison, RestoredAccount};
 
-/// `newer` is `None` if the account was deleted for good. Nothing tells then which of its credentials had ended before.
+/// Revokes the credentials of an account that were changed or removed since the backup. `newer` is `None` if the account was deleted
+/// for good. Nothing tells then which of its credentials had ended before.
 pub(super) fn compare(
     comparison: &mut Comparison<'_>,
     account: &RestoredAccount,
@@ -77,8 +78,8 @@ fn app_passwords(comparison: &mut Comparison<'_>, account: &RestoredAccount, new
     }
 }
 
-/// Removing a second factor would let the password alone in. So a second factor that was added, replaced or removed gives way
-/// to one whose secret nobody has.
+/// Removing a second factor would let the password alone in. So a second factor that was added, replaced or removed is replaced by one
+/// whose secret nobody has.
 fn second_factor(comparison: &mut Comparison<'_>, account: &RestoredAccount) -> Result<(), Problem> {
     let (tenant, name) = (account.tenant, account.id.to_string());
     let address = &account.record.address;
@@ -187,7 +188,8 @@ fn recovery(comparison: &mut Comparison<'_>, account: &RestoredAccount) -> Resul
     Ok(())
 }
 
-/// A device that is to be wiped is only blocked: a thief may have asked for the wipe, which cannot be undone.
+/// Blocks the devices that were blocked since the backup. A device that is to be wiped is only blocked: a thief may have asked for the
+/// wipe, which cannot be undone.
 fn blocked_devices(comparison: &mut Comparison<'_>, account: &RestoredAccount) -> Result<(), Problem> {
     let &RestoredAccount { tenant, id, .. } = account;
     let address = &account.record.address;
