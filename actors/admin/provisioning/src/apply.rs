@@ -1,4 +1,4 @@
-//! Takes the steps of a plan. Each is made whole or not at all, and after a crash the next plan has the rest.
+//! Applies the steps of a plan to the store. Each step is atomic, and after a crash the next plan contains the remaining ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,10 +24,10 @@ use crate::{
     report::{Effect, SyncReport},
 };
 
-/// Commands that are committed together: few enough that mail does not wait long for the committer.
+/// How many commands are committed together: few enough that mail does not wait long for the committer.
 const USUAL_BATCH: usize = MAX_BATCH / 4;
 
-/// Entries with their source.
+/// The entries of people and groups, with the source that they come from.
 pub(crate) struct Feed {
     pub(crate) source: Source,
     pub(crate) entries: Vec<Entry>,
@@ -45,7 +45,8 @@ pub(crate) async fn plan(context: &AdminContext, feed: &Arc<Feed>) -> Result<Pla
         .await
 }
 
-/// Takes the steps of a plan, and plans once more after a suspension, or if they may have freed an address that another entry needs.
+/// Applies the steps of a plan, and plans once more after a suspension, or if the steps may have freed an address that another entry
+/// needs.
 pub(crate) async fn apply_until_settled(
     context: &AdminContext,
     feed: &Arc<Feed>,
@@ -97,7 +98,8 @@ impl Writer<'_> {
     async fn write_all(&mut self, steps: Vec<Step>) -> Result<(), Problem> {
         let mut commands = 0;
         for mut step in steps {
-            // A rename and a handover are worked out from the store as it is then.
+            // Commit the pending steps when the batch is full, and before a rename or the handover of an address, which are worked out
+            // from the current store.
             if commands >= USUAL_BATCH || step.renamed_from.is_some() || step.has_predecessor {
                 self.flush().await?;
                 commands = 0;
@@ -171,7 +173,7 @@ impl Writer<'_> {
             written => return Ok(written?),
         }
 
-        // One account must not keep the others out.
+        // The batch has failed, so write its steps one by one: one bad account must not keep the others out.
         for step in steps.chunks(1) {
             match (self.write(step).await, step) {
                 (Err(ProposeError::Rejected(why)), [step]) => {
@@ -187,7 +189,7 @@ impl Writer<'_> {
         if steps.is_empty() {
             return Ok(());
         }
-        // There are none if a provider has only sent the current password again.
+        // There may be no commands at all, if a provider has only sent the current password again.
         let commands = Vec::from_iter(steps.iter().flat_map(|step| step.commands.iter().cloned()));
         if !commands.is_empty() {
             commit(self.context, Command::Batch(Batch(commands))).await?;

@@ -1,4 +1,4 @@
-//! Accounts in CSV files: `account import`, and `account csv`, which writes what that reads.
+//! Accounts in CSV files: `account import`, and `account csv`, which writes the format that the import reads.
 
 mod passwords;
 mod proxy_addresses;
@@ -93,7 +93,8 @@ impl Operation for AccountImport {
     }
 }
 
-/// A file does nothing that its caller could not do by the route for one account. `checked_groups` has those that were checked.
+/// Checks that the caller of an import could also make this change through the REST route for a single account. `checked_groups` has
+/// the groups that were checked already.
 async fn check_rights(
     context: &AdminContext,
     call: &Call,
@@ -184,7 +185,7 @@ impl Operation for AccountCsv {
         });
         let lines = read.await?;
 
-        // The column is there only if it says something, so that programs that expect six columns keep working.
+        // The status column is written only if an account is suspended, so that programs that expect six columns keep working.
         let has_status = lines.iter().any(|(_, is_suspended)| *is_suspended);
         let mut csv = "address,name,hash,quota,aliases,groups".to_owned();
         csv += if has_status { ",status\n" } else { "\n" };
@@ -207,7 +208,7 @@ fn joined<'a>(addresses: impl Iterator<Item = &'a EmailAddress>) -> String {
 
 fn line(cells: [String; 6]) -> String {
     let cell = |text: String| {
-        // A spreadsheet would run it as a formula.
+        // Prefix an apostrophe to a text that a spreadsheet would otherwise run as a formula.
         let text = if text.starts_with(['=', '+', '-', '@']) {
             format!("'{text}")
         } else {

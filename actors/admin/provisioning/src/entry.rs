@@ -9,20 +9,20 @@ use store::record::{
     people::{GroupMail, MAX_FULL_NAME_BYTES},
 };
 
-/// A person or a group. What is `None` stays as it is.
+/// A person or a group. A field that is `None` leaves the account's value as it is.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
-    /// Identifies it in its source, also after a change of its address.
+    /// The key that identifies the entry in its source, also after a change of its address.
     pub(crate) key: String,
-    /// Where it is in the source, for reports.
+    /// Where the entry is in the source, for reports.
     pub(crate) place: String,
-    /// Its account, if the source knows that.
+    /// The entry's account, if the source knows its id.
     pub(crate) account: Option<AccountId>,
     pub(crate) address: EmailAddress,
     pub(crate) name: Option<String>,
     /// The fields of the profile for which the source has a value.
     pub(crate) details: BTreeMap<ProfileField, String>,
-    /// Set if its password is checked by a bind.
+    /// The LDAP distinguished name. It is set if the person's password is checked by an LDAP bind.
     pub(crate) distinguished_name: Option<String>,
     pub(crate) user_name: Option<String>,
     pub(crate) aliases: BTreeSet<EmailAddress>,
@@ -31,7 +31,7 @@ pub(crate) struct Entry {
     pub(crate) password: GivenPassword,
     /// Set for a group: where its mail goes, if it is new.
     pub(crate) group: Option<GroupMail>,
-    /// The keys of the groups that it is directly in.
+    /// The keys of the groups that the entry is a direct member of.
     pub(crate) groups: Option<BTreeSet<String>>,
     /// The members of a group that have no account.
     pub(crate) guests: BTreeSet<EmailAddress>,
@@ -67,7 +67,7 @@ impl Entry {
 /// Where entries come from.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
-    /// A file. It owns no account, so it only adds and suspends, and sets no password that is set already.
+    /// A CSV file. It manages no account afterwards, so it only adds and suspends, and sets no password that is set already.
     File,
     /// A SCIM client, which sends one change at a time.
     Scim(TenantId),
@@ -75,11 +75,11 @@ pub(crate) enum Source {
     Directory {
         name: String,
         tenant: TenantId,
-        /// Whether the entries are all that it has.
+        /// Whether the entries are all that the directory has, and not a partial answer.
         is_complete: bool,
-        /// The keys of entries that it has, but that cannot be used. Their accounts stay as they are.
+        /// The keys of entries that the directory has, but that cannot be used. Their accounts stay as they are.
         unusable: BTreeSet<String>,
-        /// The keys of the people whom it calls disabled or expired, also if their entries cannot be used.
+        /// The keys of the people whom the directory calls disabled or expired, also if their entries cannot be used.
         disabled: BTreeSet<String>,
         max_suspended_percent: u32,
     },
@@ -88,11 +88,11 @@ pub(crate) enum Source {
 /// The name of the SCIM client in the origins of accounts.
 pub(crate) const SCIM: &str = "scim";
 
-/// The same for a user that the client has deleted. The origin stays, so that a namesake does not get the account.
+/// The origin of a user that the SCIM client has deleted. The origin stays, so that a namesake does not get the account.
 pub(crate) const DELETED_BY_SCIM: &str = "scim (deleted)";
 
 impl Source {
-    /// Its name in the origins of its accounts, and their tenant.
+    /// The source's name in the origins of its accounts, and the tenant of those accounts. `None` for a file.
     pub(crate) fn owner(&self) -> Option<(&str, TenantId)> {
         match self {
             Self::File => None,
@@ -133,7 +133,7 @@ pub(crate) fn address_of_group(name: &str, key: Option<&str>, domain: &DomainNam
     EmailAddress::new(LocalPart::from_content(&local).ok()?, domain.clone().into()).ok()
 }
 
-/// The address in a value such as `smtp:alice@example.org`. Those of SIP and X.500 are none.
+/// The address in a value such as `smtp:alice@example.org`. SIP and X.500 addresses give `None`.
 pub(crate) fn smtp_address(value: &str) -> Option<&str> {
     match value.split_once(':') {
         Some((kind, address)) => kind.eq_ignore_ascii_case("smtp").then_some(address),

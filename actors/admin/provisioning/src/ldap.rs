@@ -28,15 +28,15 @@ pub(crate) struct Reading {
     pub(crate) unusable: BTreeSet<String>,
     /// The keys of the people who are disabled or expired.
     pub(crate) disabled: BTreeSet<String>,
-    /// Why the answer is not all that the directory has, if it is not.
+    /// Why the answer is incomplete. `None` if it has all entries of the directory.
     pub(crate) partial: Option<String>,
     pub(crate) report: SyncReport,
 }
 
-/// The objects of a directory, before they are understood.
+/// The objects of a directory, before they are converted to entries.
 pub(crate) struct Objects {
     people: Vec<LdapObject>,
-    /// Also those that are not synchronised, because they may be in one that is.
+    /// All groups, including those that are not synchronised, because they may be members of a group that is.
     groups: Vec<LdapObject>,
     /// Addresses elsewhere that groups of Active Directory may have as members.
     contacts: Vec<LdapObject>,
@@ -101,7 +101,7 @@ pub(crate) async fn fetch_person(config: &DirectoryConfig, user: &str) -> Result
 }
 
 impl Objects {
-    /// Blocks.
+    /// Converts the objects of a directory to entries of people and groups. Blocks.
     pub(crate) fn understand(mut self, config: &DirectoryConfig, now: Timestamp) -> Reading {
         let mut reading = Reading {
             partial: self.partial.take(),
@@ -136,7 +136,7 @@ impl Objects {
                     reading.report.fail(&object.name, &why);
                     match schema.key(object) {
                         Ok(key) => reading.unusable.extend([key]),
-                        // Any account may be its own.
+                        // An object without a usable key could belong to any account, so the whole answer counts as partial.
                         Err(why) => reading.partial = Some(why),
                     }
                 }
@@ -245,7 +245,7 @@ impl Objects {
     }
 }
 
-/// `None` if the person has no address in the domains of the directory.
+/// Converts an LDAP object to the entry of a person. `None` if the person has no address in the domains of the directory.
 fn person(
     schema: Schema<'_>,
     object: &LdapObject,

@@ -87,7 +87,7 @@ pub struct DirectoryRow {
     /// When its last synchronisation ended; null if there was none since the start.
     last: Option<Time>,
     result: Option<String>,
-    /// The first one; directory sync --dry-run shows all.
+    /// The first problem of the last synchronisation; directory sync --dry-run shows all.
     problem: Option<String>,
 }
 

@@ -21,7 +21,7 @@ use crate::{
     report::{Effect, SyncReport},
 };
 
-/// The steps in the order in which they are to be taken, and what needs none or can have none.
+/// The steps in the order in which they are to be taken, and a report on the entries that need no step or cannot be applied.
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
     pub(crate) report: SyncReport,
@@ -49,7 +49,7 @@ struct Planner<'a> {
     groups: HashMap<&'a str, (TenantId, AccountId)>,
     /// The lookup keys of the addresses that entries have taken so far.
     claimed: HashSet<String>,
-    /// Those that may still have something of an earlier holder, for the tenants that were asked for.
+    /// The addresses that may still have something of an earlier holder, by tenant. A tenant's addresses are read when first needed.
     used_addresses: HashMap<TenantId, HashSet<String>>,
     /// Whether people may be suspended, and taken out of groups.
     may_remove: bool,
@@ -83,7 +83,7 @@ pub(crate) fn plan(
         report: SyncReport::default(),
     };
 
-    // Those with an account come first, so that a newcomer with the same address does not displace them.
+    // Entries that have an account come first, so that a newcomer with the same address does not displace them.
     let mut ordered = Vec::from_iter(entries);
     ordered.sort_by_key(|entry| !planner.owned.contains_key(entry.key.as_str()));
     let mut matches = Vec::new();
@@ -97,7 +97,7 @@ pub(crate) fn plan(
     let missing = planner.missing(entries);
     planner.limit_suspensions(&missing);
 
-    // The end of access depends on nothing else in an entry. The next plan has the rest.
+    // Suspend disabled people first, whatever else is wrong with their entries. The next plan has their other changes.
     let mut steps = planner.steps_for_disabled()?;
     let disabled = HashSet::<AccountId>::from_iter(steps.iter().map(|step| step.account));
     matches.retain(|found| !disabled.contains(&found.id));
@@ -138,7 +138,7 @@ fn owned<'a>(snapshot: &'a DirectorySnapshot, source: &Source) -> HashMap<&'a st
 }
 
 impl Planner<'_> {
-    /// The accounts of a directory that it has not named.
+    /// The accounts that belong to a directory, but are missing from its answer.
     fn missing(&self, entries: &[Entry]) -> BTreeSet<AccountId> {
         let Source::Directory { unusable, .. } = self.source else {
             return BTreeSet::new();
@@ -157,7 +157,7 @@ impl Planner<'_> {
             .collect()
     }
 
-    /// Suspends those whom a directory calls disabled. Unlike an absence, that is true in a partial answer too.
+    /// Suspends those whom a directory calls disabled. Unlike an absence, that can be trusted in a partial answer too.
     fn steps_for_disabled(&self) -> Result<Vec<Step>, Problem> {
         let Source::Directory { disabled, tenant, .. } = self.source else {
             return Ok(Vec::new());
@@ -179,7 +179,8 @@ impl Planner<'_> {
         Ok(keys.contains(&key) || self.snapshot.is_identity(&key))
     }
 
-    /// A wrong filter or a lost permission looks like many people leaving at once.
+    /// Refuses to suspend too many accounts in one run, because a wrong filter or a lost permission looks like many people leaving at
+    /// once.
     fn limit_suspensions(&mut self, missing: &BTreeSet<AccountId>) {
         let Source::Directory {
             name,
@@ -215,7 +216,7 @@ impl Planner<'_> {
         Ok(origin.is_some_and(|origin| origin.source == *name && !unusable.contains(&origin.key)))
     }
 
-    /// Suspends an account that has left its directory, and takes it out of the groups of that.
+    /// Suspends an account that has left its directory, and takes it out of that directory's groups.
     fn step_for_missing(&self, account: AccountId) -> Result<Option<Step>, Problem> {
         let Some((tenant, address)) = self.snapshot.tenant(account).zip(self.snapshot.address(account))
         else {

@@ -26,7 +26,7 @@ pub(crate) fn parse(text: &str) -> Result<Quota, String> {
         .map_err(|_| wrong())?;
     let bytes = size.as_bytes();
 
-    // Whoever writes 500 does not mean bytes.
+    // Refuse a small number without a unit: whoever writes 500 does not mean bytes.
     if !has_unit && (1..100_000).contains(&bytes) {
         return Err(format!("the quota {text:.60?} needs a unit, such as MB or GB"));
     }

@@ -5,7 +5,7 @@ use runtime::admin::Changed;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// Lines of each list.
+/// The most lines in each list of a report.
 const MAX_LINES: usize = 1000;
 
 /// The result of a synchronisation or an import, or its plan.

@@ -29,19 +29,19 @@ use serde_json::{Value, json};
 
 use self::{filter::Filter, resources::Kind};
 
-/// The beginning of all its paths.
+/// The prefix of all SCIM paths.
 pub const PREFIX: &str = "/scim/v2/";
 
 const MEDIA_TYPE: &str = "application/scim+json";
-/// Bytes of a request: a group with about 10,000 members.
+/// The largest request body, in bytes: enough for a group with about 10,000 members.
 const MAX_BODY: usize = 1 << 20;
-/// Resources in one answer.
+/// The most resources in one answer.
 const MAX_RESULTS: usize = 200;
 
 /// The route of SCIM.
 #[derive(Clone)]
 pub struct ScimContext {
-    /// Shared with the REST API.
+    /// The limits on requests, which are shared with the REST API.
     pub limits: Arc<RequestLimits>,
 }
 
@@ -107,11 +107,11 @@ impl Route for ScimContext {
 
 /// A client whose token is valid.
 struct Client {
-    /// Limited to its tenant.
+    /// The context, limited to the client's tenant.
     context: AdminContext,
     tenant: TenantId,
     call: Call,
-    /// The URL that paths are below.
+    /// The base URL of the SCIM endpoints, for the locations of resources.
     base: String,
     is_okta: bool,
 }
@@ -123,7 +123,7 @@ impl ScimContext {
         let admission = self.limits.admit(site, &credential)?;
         let body = request.read(MAX_BODY).await?;
 
-        // The body may have taken long to arrive.
+        // Check the credential again, because it may have been revoked while the body was arriving.
         let caller = credential
             .current()
             .ok_or_else(|| Problem::unauthorized("the token is no longer valid"))?;
@@ -189,7 +189,7 @@ impl Client {
                 .map_err(|why| ScimError::invalid("invalidSyntax", format!("the body is not JSON: {why}")))
         };
 
-        // The end of access depends on nothing else in a request, although a PATCH should be all or nothing.
+        // A deactivation is applied even if the rest of the request fails, although a PATCH should be all or nothing.
         if let (Kind::User, Some(id)) = (kind, own) {
             let is_active = match request.head.method.as_str() {
                 "PUT" => resources::boolean(&sent()?, "active"),
@@ -248,7 +248,7 @@ impl Client {
         own.ok_or_else(|| Problem::not_found("there is no such resource"))
     }
 
-    /// RFC 7644 §3.4.2
+    /// Lists the users or groups that match a filter, one page at a time. RFC 7644 §3.4.2
     async fn list(
         &self,
         request: &Request,

@@ -21,26 +21,26 @@ use crate::{
     report::SyncReport,
 };
 
-/// How often it looks whether a directory is due.
+/// How often the synchroniser checks whether a directory is due.
 const TICK: Duration = Duration::from_secs(1);
 
 /// The last run for a directory.
 #[derive(Clone)]
 pub struct LastRun {
-    /// When it ended.
+    /// When the run ended.
     pub at: Timestamp,
-    /// What it has done, unless it has failed.
+    /// A summary of what the run has changed. `None` if it has failed.
     pub summary: Option<String>,
-    /// Why it has failed, or the first thing that it has left out.
+    /// Why the run has failed, or the first thing that it has left out.
     pub problem: Option<String>,
 }
 
-/// The last runs on this node, by the name of the directory. Copies share them.
+/// The last runs on this node, by the name of the directory. Clones of this handle share the same table.
 #[derive(Clone, Default)]
 pub struct Synchronisations(Arc<Mutex<BTreeMap<String, LastRun>>>);
 
 impl Synchronisations {
-    /// That of a directory, if there was one.
+    /// The last run for a directory, if there was one.
     #[must_use]
     pub fn of(&self, name: &str) -> Option<LastRun> {
         self.0.lock().get(name).cloned()
@@ -160,15 +160,15 @@ pub enum Msg {
     Tick,
 }
 
-/// The synchroniser.
+/// The actor that synchronises the LDAP directories.
 pub struct Synchroniser;
 
-/// Its state.
+/// The state of the synchroniser.
 pub struct State {
     context: AdminContext,
     /// When the next run for each directory begins; `None` while one is going on.
     due: BTreeMap<String, Option<Instant>>,
-    /// Each returns the name of its directory.
+    /// The running synchronisations. Each task returns the name of its directory.
     runs: Tasks<String>,
     timer: Timer,
 }

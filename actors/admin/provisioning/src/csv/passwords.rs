@@ -7,10 +7,10 @@ use directory::new_password::GivenPassword;
 
 use crate::entry::Entry;
 
-/// Accounts that one note names.
+/// The most accounts that one note lists by name.
 const MAX_NAMED: usize = 20;
 
-/// What spreadsheets save for a cell that begins with `=`, `+` or `-`, in the languages whose column titles are known.
+/// The error texts that spreadsheets save for a cell that begins with `=`, `+` or `-`, in the languages whose column titles are known.
 const FORMULA_ERRORS: &[&str] = &[
     "#NAME?",
     "#NOM?",
@@ -24,7 +24,7 @@ const FORMULA_ERRORS: &[&str] = &[
     "#DIV/0!",
 ];
 
-/// Whether a cell has only stood for a password.
+/// Whether a cell holds only a placeholder, such as asterisks, in place of a real password.
 pub(super) fn is_masked(password: &GivenPassword) -> bool {
     matches!(password, GivenPassword::Clear(text) if is_placeholder(&String::from_utf8_lossy(text.expose())))
 }
@@ -37,12 +37,12 @@ pub(super) fn is_ruined(cell: &str) -> bool {
         whole.len() == 1 && exponent.len() >= 2 && [whole, fraction, exponent].into_iter().all(is_digits)
     });
 
-    // LibreOffice numbers its errors.
+    // LibreOffice writes its errors as numbers, such as `Err:509`.
     let is_error = FORMULA_ERRORS.contains(&cell) || cell.strip_prefix("Err:").is_some_and(is_digits);
     is_rounded || is_error
 }
 
-/// Removes placeholders. Returns notes on these, and on weak and repeated passwords. Blocks.
+/// Removes passwords that are only placeholders. Returns notes on those, and on weak and repeated passwords. Blocks.
 pub(super) fn review(entries: &mut [Entry], policy: PasswordPolicy) -> Vec<String> {
     let mut masked = Vec::new();
     for entry in entries.iter_mut().filter(|entry| is_masked(&entry.password)) {

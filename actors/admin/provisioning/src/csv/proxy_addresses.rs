@@ -12,13 +12,13 @@ pub(super) struct ProxyAddresses<'a> {
 
 impl<'a> ProxyAddresses<'a> {
     pub(super) fn parse(cell: &'a str) -> Result<Self, String> {
-        // PowerShell exports the name of the list's type, unless the list is joined first.
+        // Refuse a cell without addresses: PowerShell exports the name of the list's type unless the list is joined first.
         if !cell.is_empty() && !cell.contains([':', '@']) {
             return Err(format!("its proxy addresses {cell:.100?} are no addresses"));
         }
 
         let mut found = Self::default();
-        // The admin centre separates entries with a plus, and scripts with one of these.
+        // The admin centre separates entries with a plus, and scripts with one of these characters.
         for entry in cell.split([',', ';', '|', ' ', '\n']).flat_map(split_at_plus) {
             // Pieces of an X.500 name, which may have spaces, have no `@`.
             let Some(address) = smtp_address(entry).filter(|text| text.contains('@')) else {

@@ -22,7 +22,7 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Column {
     Address,
-    /// Microsoft: the address, unless another column has one.
+    /// Microsoft's user principal name. It is the address, unless another column has one.
     Login,
     Name,
     FirstName,
@@ -31,13 +31,13 @@ enum Column {
     Hash,
     Quota,
     Aliases,
-    /// Microsoft: all addresses, each with its type.
+    /// Microsoft's list of all addresses of a person, each with its type.
     ProxyAddresses,
     Groups,
-    /// Google: says that the password is a hash.
+    /// Google's column that says that the password is a hash.
     HashFunction,
     Status,
-    /// Google: replaces the status.
+    /// Google's column whose value overrides the status column.
     NewStatus,
     Enabled,
     Suspended,
@@ -45,7 +45,7 @@ enum Column {
 }
 
 impl Column {
-    /// Google's template adds remarks such as "[Required]" to its titles.
+    /// Recognises a column by its title. Google's template adds remarks such as "[Required]" to its titles.
     fn of(title: &str) -> Option<Self> {
         let title = title.split(['[', '(']).next().unwrap_or_default();
         let letters: String = title
@@ -168,7 +168,7 @@ fn entry(
     let login = proxies.usable_login(login);
     let given = cell(Column::Address).filter(|text| text.contains('@') || login.is_none());
     let address = parse_address(given.or(login).ok_or("it has no address")?)?;
-    // A name without a domain is in that of the row.
+    // A name without a domain gets the domain of the row's address.
     let list = |column| {
         let words = cell(column)
             .unwrap_or_default()
@@ -277,12 +277,12 @@ fn with_scheme(function: &str, hash: &str) -> Result<String, String> {
     }
 }
 
-/// A word that is not known may mean that the person has left, so its row is left out.
+/// Whether a status means that the account is active. An unknown word may mean that the person has left, so its row is left out.
 fn is_active_status(text: &str) -> Result<bool, String> {
     let word = text.split_whitespace().next().unwrap_or_default().to_lowercase();
     match word.as_str() {
         "active" | "enabled" | "aktiv" | "actif" | "activo" => Ok(true),
-        // Okta: people who have yet to log in, or need a new password.
+        // Okta's statuses for people who have yet to log in, or who need a new password.
         "staged" | "provisioned" | "pending" | "recovery" | "locked_out" | "password_expired"
         | "password" => Ok(true),
         "suspended" | "archived" | "disabled" | "inactive" | "blocked" | "locked" | "closed"
@@ -294,7 +294,7 @@ fn is_active_status(text: &str) -> Result<bool, String> {
     }
 }
 
-/// Spreadsheets save TRUE and FALSE in their own language.
+/// Parses a yes or no. Spreadsheets save TRUE and FALSE in their own language.
 fn is_yes(text: &str) -> Result<bool, String> {
     match text.to_lowercase().as_str() {
         "true" | "yes" | "y" | "t" | "1" | "wahr" | "vrai" | "verdadero" => Ok(true),

@@ -24,7 +24,7 @@ const SECONDS_BEFORE_1970: u64 = 11_644_473_600;
 pub(super) struct LdapObject {
     /// Its distinguished name.
     pub(super) name: String,
-    /// By the name of the attribute in lower case.
+    /// The object's values, by the name of the attribute in lower case.
     pub(super) values: HashMap<String, Vec<String>>,
 }
 
@@ -37,7 +37,7 @@ impl LdapObject {
                 .map(|(name, values)| (name.to_ascii_lowercase(), values)),
         );
 
-        // These are binary, but some happen to be UTF-8.
+        // These two attributes are binary, but some of their values happen to be valid UTF-8 and so arrive as text.
         for attribute in ["objectguid", "objectsid"] {
             let binary = entry
                 .bin_attrs
@@ -70,7 +70,8 @@ impl LdapObject {
         self.all(attribute).next()
     }
 
-    /// The `objectSid` of a person's primary group, which does not list its members: their own, with another last number.
+    /// The `objectSid` of a person's primary group, which does not list its members. It is the person's own SID with another last
+    /// number.
     pub(super) fn primary_group(&self) -> Option<String> {
         let own = self.first("objectsid")?;
         let domain = own.get(..own.len().checked_sub(8)?)?;
@@ -89,7 +90,7 @@ impl LdapObject {
             .filter(|it| it.domain().name().is_some())
     }
 
-    /// Whether its end date has come. Both attributes have 0 for none.
+    /// Whether the account's expiry date has come. In both attributes, 0 means that it never expires.
     fn is_expired(&self, now: Timestamp) -> bool {
         let number = |attribute| self.first(attribute)?.parse::<u64>().ok().filter(|it| *it > 0);
         number("accountexpires")
@@ -205,7 +206,7 @@ impl<'a> Schema<'a> {
         details
     }
 
-    /// Those to ask for. Operational ones, such as `entryUUID`, are sent only if they are named.
+    /// The attributes to ask the directory for. Operational attributes, such as `entryUUID`, are sent only if they are named.
     pub(super) fn attributes(self) -> Vec<&'a str> {
         let mut names = vec!["mail", "displayName", "cn"];
         if self.is_active_directory() {
@@ -250,7 +251,7 @@ impl<'a> Schema<'a> {
         )
     }
 
-    /// A lockout after wrong passwords does not count: anybody can cause one.
+    /// Whether the directory has disabled a person. A lockout after wrong passwords does not count: anybody can cause one.
     pub(super) fn is_disabled(object: &LdapObject, now: Timestamp) -> bool {
         let flags = object
             .first("useraccountcontrol")
@@ -263,7 +264,7 @@ impl<'a> Schema<'a> {
                 .is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// Key, name and addresses; `None` if it has no address in the domains of the directory.
+    /// Builds an entry with the object's key, name and addresses; `None` if the object has no address in the domains of the directory.
     pub(super) fn entry(self, object: &LdapObject) -> Result<Option<Entry>, String> {
         let attributes = self.alias_attributes().into_iter().map(str::to_ascii_lowercase);
         let further = Vec::from_iter(attributes.flat_map(|attribute| object.all(&attribute)));

@@ -8,11 +8,11 @@ use ldap3::{
 
 use super::attributes::LdapObject;
 
-/// Active Directory allows 1,000, and OpenLDAP 500 unless it is configured otherwise.
+/// The page size of a search. Active Directory allows 1,000, and OpenLDAP 500 unless it is configured otherwise.
 const PAGE: i32 = 500;
-/// Objects of one search.
+/// The most objects that one search may return.
 const MAX_OBJECTS: usize = 1_000_000;
-/// timeLimitExceeded, sizeLimitExceeded and adminLimitExceeded. RFC 4511 §A.2
+/// The LDAP result codes timeLimitExceeded, sizeLimitExceeded and adminLimitExceeded. RFC 4511 §A.2
 const LIMITS: [u32; 3] = [3, 4, 11];
 
 /// The objects below the base, and the limit that has ended the search early, if one has.
@@ -63,7 +63,8 @@ pub(super) async fn search(
     Ok((objects, limit))
 }
 
-/// Active Directory sends 1,500 members at a time, as `member;range=0-1499`. MS-ADTS §3.1.1.3.1.3.3
+/// Reads the remaining members of a large group. Active Directory sends 1,500 members at a time, as `member;range=0-1499`. MS-ADTS
+/// §3.1.1.3.1.3.3
 async fn read_all_members(
     ldap: &mut Ldap,
     config: &DirectoryConfig,

@@ -19,12 +19,12 @@ pub(super) struct Match<'a> {
     pub(super) entry: &'a Entry,
     pub(super) tenant: TenantId,
     pub(super) id: AccountId,
-    /// `None` if it is to be added.
+    /// The account's record and profile. `None` if the account is to be added.
     pub(super) existing: Option<(Account, Profile)>,
 }
 
 impl<'a> Planner<'a> {
-    /// Fails if the entry can have no account.
+    /// Finds the account of an entry, or plans a new one. Fails if the entry can have no account.
     pub(super) fn find(&mut self, entry: &'a Entry) -> Result<Match<'a>, Problem> {
         let address = &entry.address;
         let tenant = self.tenant_of(address)?;
@@ -91,7 +91,8 @@ impl<'a> Planner<'a> {
         matches!(targets, [only] if Some(only.lookup_key()) == address)
     }
 
-    /// Whoever can add an entry must not get the mail of an earlier person, or the role of an administrator.
+    /// Checks that an entry may take over an existing account. Whoever can add an entry must not get the mail of an earlier person, or
+    /// the role of an administrator.
     fn check_adoption(
         &self,
         address: &EmailAddress,

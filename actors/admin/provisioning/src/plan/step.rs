@@ -30,25 +30,26 @@ use crate::{
     report::Effect,
 };
 
-/// Aliases of one entry: its changes must fit into a batch.
+/// The most aliases of one entry, because its changes must fit into one batch.
 const MAX_ALIASES: usize = 400;
 
 /// Changes of one account that are made together.
 pub(crate) struct Step {
     pub(crate) tenant: TenantId,
     pub(crate) account: AccountId,
-    /// Its address after the step.
+    /// The account's address after the step.
     pub(crate) address: EmailAddress,
     pub(crate) effect: Effect,
     pub(crate) what: String,
-    /// Its present address if it is renamed, and whether that stays as an alias. This comes before the commands.
+    /// The account's present address if it is renamed, and whether that address stays as an alias. The rename is applied before the
+    /// commands.
     pub(crate) renamed_from: Option<(EmailAddress, bool)>,
-    /// Whether an earlier holder of its new address may have left something.
+    /// Whether an earlier holder of the account's new address may have left something, such as aliases.
     pub(crate) has_predecessor: bool,
-    /// The lookup keys of the aliases of that holder which the source names for this account too.
+    /// The lookup keys of the aliases of the address's earlier holder which the source names for this account too.
     pub(crate) inherited_aliases: BTreeSet<String>,
     pub(crate) commands: Vec<Command>,
-    /// This comes after the commands.
+    /// The password to set. It is applied after the commands.
     pub(crate) password: GivenPassword,
 }
 
@@ -68,7 +69,7 @@ impl Step {
         }
     }
 
-    /// Only suspends an account, in the name of its source. `None` if it is suspended.
+    /// A step that only suspends an account, in the name of its source. `None` if the account is suspended already.
     pub(crate) fn suspension(
         view: &View,
         tenant: TenantId,
@@ -110,7 +111,7 @@ struct Draft<'a> {
 }
 
 impl Planner<'_> {
-    /// `None` if the account agrees with its entry.
+    /// Plans the changes of one account. `None` if the account agrees with its entry.
     pub(super) fn step(&mut self, found: &Match<'_>) -> Result<Option<Step>, Problem> {
         let &Match {
             entry,
@@ -153,7 +154,8 @@ impl Planner<'_> {
         if profile == before && step.commands.is_empty() && step.renamed_from.is_none() && !has_password {
             return Ok(None);
         }
-        // ResumeAccount, which comes first, clears these.
+        // The command `ResumeAccount`, which runs first, clears these fields of the profile, so the expected profile must lack them
+        // too.
         if step
             .commands
             .iter()
@@ -306,7 +308,7 @@ impl Planner<'_> {
                 {
                     step.inherited_aliases.insert(alias.lookup_key());
                 }
-                // The rename makes it an alias.
+                // The alias is the account's present address, which the rename turns into an alias anyway.
                 Some(AddressOwner::Account(id)) if id == found.id => {}
                 None if self.claimed.insert(alias.lookup_key()) => {
                     let targets = vec![entry.address.clone()];
@@ -333,7 +335,7 @@ impl Planner<'_> {
             is_main(alias) || kept.iter().any(|it| it.lookup_key() == alias.lookup_key())
         };
         for alias in origin.aliases.iter().filter(|alias| !is_kept(alias)) {
-            // An administrator may have given it another use.
+            // Remove a former alias only if it still leads only to this account: an administrator may have given it another use.
             if matches!(holder(alias)?, Some(AddressOwner::Alias(targets)) if self.leads_only_to(&targets, found.id))
             {
                 step.commands.push(Command::DeleteAlias(DeleteAlias {
@@ -367,7 +369,7 @@ impl Planner<'_> {
                     &found.entry.place,
                     &format!("the group {key} belongs to another tenant"),
                 ),
-                // Its entry has a problem, which is reported.
+                // The group's own entry has a problem, which is reported there. Keep the membership in the existing group.
                 None => wanted.extend(self.owned.get(key.as_str())),
             }
         }
@@ -396,7 +398,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// The origin has the guests that the source has named beside its aliases, so that an administrator's guests stay.
+    /// Plans a group's guests (members without an account). The origin records, beside the aliases, which guests the source has named,
+    /// so that guests added by an administrator stay.
     fn plan_guests(
         &self,
         Draft {
@@ -463,7 +466,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// A field without a value in the source stays, because the person or an administrator may have entered it here.
+    /// Plans the profile fields. A field without a value in the source stays, because the person or an administrator may have entered
+    /// it here.
     fn plan_details(&self, draft: &mut Draft<'_>) -> Result<(), Problem> {
         let found = draft.found;
         if found.entry.details.is_empty() {
@@ -490,14 +494,14 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// A file that is imported again must not undo a password that the owner has chosen since.
+    /// Plans the change of the password. A file that is imported again must not undo a password that the owner has chosen since.
     fn plan_password(
         &self,
         Draft {
             found, step, parts, ..
         }: &mut Draft<'_>,
     ) {
-        // An import of an earlier version has set it, and no owner has chosen it.
+        // The current password may be replaced if an import of an earlier version has set it, and no owner has chosen it.
         if matches!(self.source, Source::File)
             && self
                 .snapshot

@@ -101,7 +101,8 @@ impl Client {
 
     /// The account of a user whom the client has deleted, and adds again.
     fn returning(&self, snapshot: &DirectorySnapshot, entry: &Entry) -> Option<AccountId> {
-        // Entra ID sends a nickname as externalId unless it is told otherwise, and the next J. Smith gets that too.
+        // Only a key that is really unique identifies a returning user. Entra ID sends a nickname as externalId by default, and the
+        // next J. Smith gets that nickname too.
         if !resources::is_uuid(&entry.key) && !resources::is_id_of_okta(&entry.key) {
             return None;
         }
@@ -143,7 +144,7 @@ impl Client {
         change.make(&self.context, work).await.map(drop)
     }
 
-    /// Clients find their resources again by these names.
+    /// Checks that a user's `userName` or a group's name is unique, because clients find their resources again by these names.
     fn check_unique(&self, snapshot: &DirectorySnapshot, kind: Kind, entry: &Entry) -> Result<(), ScimError> {
         let (attribute, name) = match kind {
             Kind::User => ("username", &entry.user_name),
@@ -168,7 +169,7 @@ impl Client {
         Ok(())
     }
 
-    /// A group is deleted so that it can come back. A user is only suspended, and its mail stays.
+    /// Handles a DELETE. A group is deleted, but can be undeleted. A user is only suspended, and its mail stays.
     pub(super) async fn delete(&self, snapshot: &DirectorySnapshot, id: AccountId) -> Result<(), Problem> {
         let address = snapshot
             .address(id)

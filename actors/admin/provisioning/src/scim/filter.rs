@@ -22,7 +22,7 @@ impl Filter {
         comparisons.map(Self).ok_or_else(unknown)
     }
 
-    /// Whether it holds for something that has these values. Only `externalId` is compared with its case.
+    /// Whether the filter matches a resource whose attributes `values` returns. Only `externalId` is compared case-sensitively.
     pub(super) fn matches(&self, values: &dyn Fn(&str) -> Vec<String>) -> bool {
         self.0.iter().all(|(attribute, wanted)| {
             let is_same = |value: &String| {
@@ -84,7 +84,7 @@ fn word<'a>(text: &'a str, wanted: &str) -> Option<&'a str> {
     first.eq_ignore_ascii_case(wanted).then(|| rest.trim_start())
 }
 
-/// Reads `eq` and a value, and returns that as text with what follows it.
+/// Reads `eq` and a value, and returns the value as text, and the rest of the filter.
 fn equals(text: &str) -> Option<(String, &str)> {
     let text = word(text, "eq ")?;
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<Value>();

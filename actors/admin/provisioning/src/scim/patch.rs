@@ -34,7 +34,7 @@ pub(super) fn apply(resource: Value, patch: &Value) -> Result<Value, ScimError> 
     };
 
     for operation in operations {
-        // Entra ID writes them with a capital.
+        // Compare the operation's name in lower case, because Entra ID writes it with a capital.
         let action = match text(operation, "op").map(str::to_ascii_lowercase).as_deref() {
             Some("add") => Action::Add,
             Some("replace") => Action::Replace,
@@ -90,7 +90,7 @@ fn change(
     value: &Value,
 ) -> Result<(), ScimError> {
     let path = without_schema(path);
-    // Nothing of an extension is stored.
+    // Ignore the attributes of schema extensions, none of which are stored.
     if path.starts_with("urn:") {
         return Ok(());
     }
@@ -114,7 +114,7 @@ fn change(
     Ok(())
 }
 
-/// The value of an attribute, whose name has any case. It is added as null if it is missing.
+/// The value of an attribute, whose name is matched ignoring case. It is added as null if it is missing.
 fn slot<'a>(object: &'a mut Map<String, Value>, name: &str) -> &'a mut Value {
     let known = object
         .keys()

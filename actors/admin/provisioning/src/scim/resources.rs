@@ -9,7 +9,7 @@ use store::record::people::{GroupMail, Origin};
 use super::ScimError;
 use crate::entry::{Entry, SCIM, address_of_group, fitting_name};
 
-/// Bytes of `userName` and `externalId`.
+/// The longest `userName` and `externalId`, in bytes.
 const MAX_IDENTIFIER: usize = 512;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl Kind {
             .find(|kind| name.strip_suffix('s') == Some(kind.name()))
     }
 
-    /// `None` for an account that SCIM has not added.
+    /// Whether an account is a SCIM user or a SCIM group. `None` for an account that SCIM has not added.
     pub(super) fn of(snapshot: &DirectorySnapshot, id: AccountId) -> Option<Self> {
         origin(snapshot, id).map(|_| {
             if snapshot.group(id).is_some() {
@@ -56,7 +56,7 @@ fn origin(snapshot: &DirectorySnapshot, id: AccountId) -> Option<&Origin> {
         .filter(|origin| origin.source == SCIM)
 }
 
-/// An attribute that is not null. Its name has any case. RFC 7643 §2.1
+/// An attribute that is not null. Its name is matched ignoring case. RFC 7643 §2.1
 pub(super) fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
     let found = object
         .as_object()?
@@ -69,7 +69,7 @@ pub(super) fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
     field(object, name)?.as_str().filter(|text| !text.is_empty())
 }
 
-/// Entra ID sends "False" as a string, and its older versions send `[{"value": "False"}]`.
+/// Reads a boolean attribute. Entra ID sends "False" as a string, and its older versions send `[{"value": "False"}]`.
 pub(super) fn boolean(object: &Value, name: &str) -> Option<bool> {
     match field(object, name)? {
         Value::Bool(value) => Some(*value),
@@ -182,7 +182,7 @@ fn invalid(why: impl Into<String>) -> ScimError {
     ScimError::invalid("invalidValue", why)
 }
 
-/// Reads what a client sends, beside the resource as it is: null for a new one.
+/// The resource that a client has sent, beside the current resource, which is null for a new one.
 pub(super) struct Sent<'a> {
     pub(super) snapshot: &'a DirectorySnapshot,
     pub(super) tenant: TenantId,
@@ -277,7 +277,8 @@ impl Sent<'_> {
         })
     }
 
-    /// Okta sends a password that nobody has chosen with each new user. It is also known by the form of its ids.
+    /// The password that the client has sent. For a new user from Okta it is ignored, because Okta sends one that nobody has chosen.
+    /// Okta is also recognised by the form of its ids.
     fn password(&self) -> Option<&str> {
         let id = text(self.new, "externalId").unwrap_or_default();
 
@@ -287,7 +288,7 @@ impl Sent<'_> {
         text(self.new, "password").filter(|password| !is_placeholder(password))
     }
 
-    /// One name is stored, so the first of its three forms that has changed counts.
+    /// The full name to store. SCIM has three forms of a name, but only one name is stored, so the first form that has changed counts.
     fn full_name(&self) -> Option<String> {
         let stored = text(self.old, "displayName").unwrap_or_default();
         let is_family_first = stored.contains(", ");

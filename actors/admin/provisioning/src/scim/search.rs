@@ -9,9 +9,9 @@ use super::{
 };
 
 pub(super) struct Page {
-    /// The oldest first.
+    /// The ids on this page, the oldest first.
     pub(super) ids: Vec<AccountId>,
-    /// The matches on all pages.
+    /// The number of matches on all pages.
     pub(super) total: usize,
 }
 
@@ -65,7 +65,7 @@ fn candidates(
     }
 }
 
-/// Like [`resources::values`], with those members of a group that the filter asks for. A group may have everybody.
+/// Like [`resources::values`], but lists only the members of a group that the filter asks for, because a group may be very large.
 fn values(snapshot: &DirectorySnapshot, id: AccountId, attribute: &str, filter: &Filter) -> Vec<String> {
     if !matches!(attribute, "members" | "members.value") {
         return resources::values(snapshot, id, attribute);
