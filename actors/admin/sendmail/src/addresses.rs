@@ -56,16 +56,16 @@ fn with_commas(value: &[u8]) -> Vec<u8> {
 /// An address as it was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Written {
-    /// A name on this machine.
+    /// The name of a user on this machine, without a domain.
     Local(LocalPart),
     Complete(EmailAddress),
 }
 
-/// The sender that is used for a written one.
+/// The sender address that is used, given the one that the program has written.
 pub(crate) enum Sender {
-    /// What was meant. The session checks whether the user may use it.
+    /// The address that the program has meant. The session checks whether the user may send from it.
     Meant(EmailAddress),
-    /// The user's own address, instead of this one of another server.
+    /// The written address, which belongs to another server. The user's own address is used instead.
     InsteadOf(EmailAddress),
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct User<'a> {
     pub(crate) users: LocalUsers<'a>,
     pub(crate) login: &'a Login,
     pub(crate) address: EmailAddress,
-    /// The name of the machine in its kernel.
+    /// The machine's host name, as the kernel reports it.
     pub(crate) machine: Option<&'a str>,
 }
 
@@ -116,7 +116,8 @@ impl<'a> User<'a> {
         let is_machine = self
             .machine
             .is_some_and(|machine| machine.eq_ignore_ascii_case(&domain));
-        // A web server may be named after a domain whose mail is elsewhere.
+        // A web server's host name may be a domain whose mail is hosted elsewhere, so at such a name only root and the user count as
+        // local.
         let is_user = is_root(address.local()) || address.local() == self.address.local();
 
         if self.users.is_of_machine(&address) || (is_machine && (is_user || !domain.contains('.'))) {
@@ -138,7 +139,7 @@ impl<'a> User<'a> {
         Some(match written {
             Written::Local(name) => {
                 let address = self.users.sender(&name)?;
-                // Cron calls itself root in the mail about the jobs of all users.
+                // Cron names root as the sender of its mail, whichever user's job it ran. Use that user's own address then.
                 if is_root(&name) && right(&address) != SenderRight::Granted {
                     Sender::Meant(self.address.clone())
                 } else {

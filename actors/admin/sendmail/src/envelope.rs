@@ -16,7 +16,7 @@ use crate::{
     request::{NO_RECIPIENTS, Options, exit},
 };
 
-/// Recipients of a request. If they are more than `smtp.max_recipients`, each gets a message of its own.
+/// The most recipients of a request. If there are more than `smtp.max_recipients`, each gets a message of its own.
 const MAX_RECIPIENTS: usize = 10_000;
 
 /// Why a message does not go to a recipient, or to anybody.
@@ -35,10 +35,10 @@ impl Failure {
     }
 }
 
-/// A message that a session can take.
+/// A message that is ready for a submission session.
 pub(crate) struct Prepared {
     from: ReversePath,
-    /// In the same order in each attempt, whatever the directory says meanwhile.
+    /// The recipients, in the same order in each attempt, even if the directory changes meanwhile.
     pub(crate) recipients: Vec<Result<EmailAddress, Failure>>,
     text: Bytes,
     mail_parameters: String,
@@ -65,7 +65,7 @@ impl Prepared {
         };
         let text = completion.complete(&text).into();
 
-        // As in Postfix, a wrong wish about reports does not stop the message.
+        // As in Postfix, an invalid option for delivery status notifications does not stop the message.
         let mut parameter = |name: &str, value: Option<&str>, is_valid: fn(&[u8]) -> bool| match value {
             Some(value) if is_valid(value.as_bytes()) => format!(" {name}={value}"),
             Some(value) => {
@@ -132,7 +132,7 @@ fn sender(user: &User<'_>, options: &Options, warnings: &mut Vec<String>) -> Res
         return Ok(ReversePath::Null);
     }
 
-    // It may come from a form on the web.
+    // Parse the sender strictly, because it may come from a form on the web.
     let written = match addresses::list(given.as_bytes()).as_deref() {
         Some([only]) if !given.contains(char::is_control) => user.read(only),
         _ => None,
@@ -158,7 +158,7 @@ fn recipients(
         .map(|list| list.clone().into())
         .collect();
     if options.reads_recipients {
-        // A message that is sent on must not go to its first recipients again. RFC 5322 §3.6.6
+        // A resent message goes only to its Resent- recipients, not to its original ones again. RFC 5322 §3.6.6
         let resent = text.values(&["resent-to", "resent-cc", "resent-bcc"]);
         lists.extend(if resent.is_empty() {
             text.values(&["to", "cc", "bcc"])
@@ -207,7 +207,7 @@ fn shown(element: &ImapAddress) -> Option<String> {
     }
 }
 
-/// RFC 3461 §4
+/// Encodes a text as xtext, for an SMTP parameter. RFC 3461 §4
 fn xtext(text: &str) -> String {
     let encoded = text.bytes().map(|byte| match byte {
         b'!'..=b'~' if !matches!(byte, b'+' | b'=') => char::from(byte).to_string(),

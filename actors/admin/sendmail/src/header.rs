@@ -114,7 +114,7 @@ impl Completion<'_> {
             (None, [only]) if let Some(local @ Written::Local(_)) = self.user.read(only) => vec![local],
             (None, _) if text.contains(&b'@') => return None,
             (None, _) => {
-                // Only a name, or nothing at all.
+                // The field has no address, only a name or nothing at all, so complete it with the sender's address.
                 name = text.split(|byte| *byte == b'<').next().unwrap_or_default();
                 vec![Written::Complete(self.sender.clone())]
             }

@@ -44,7 +44,7 @@ pub use self::{queue::list_spool, serve::serve};
 /// The usual value of `server.sendmail`.
 pub const SOCKET: &str = "/run/angarium/sendmail.sock";
 
-/// How long the system may take to look up a user: names may come from another host.
+/// The timeout for looking up a user in the system, whose user database may be on another host.
 const LOOK_UP_LIMIT: Duration = Duration::from_secs(5);
 
 /// The socket for requests, beside that of `server.sendmail`, which speaks SMTP.
@@ -66,7 +66,7 @@ pub struct LocalMail {
     pub admin: AdminContext,
     /// Makes what a submission session needs.
     pub submission: Arc<dyn Fn(&Config) -> Parts + Send + Sync>,
-    /// Where mail waits.
+    /// The directory in which mail waits while it cannot be submitted.
     pub spool: Spool,
 }
 
@@ -74,7 +74,7 @@ impl LocalMail {
     /// What a session of a user needs, with its login.
     ///
     /// # Errors
-    /// Why the user is not known at present.
+    /// Fails with the reason if the user cannot be looked up at present.
     pub async fn session_parts(&self, uid: u32) -> Result<(Parts, Login), String> {
         let looked_up = blocking(move || User::from_uid(Uid::from_raw(uid)));
         let Ok(Ok(user)) = timeout(LOOK_UP_LIMIT, looked_up).await else {
@@ -84,7 +84,8 @@ impl LocalMail {
         let mut parts = (self.submission)(&self.admin.config());
         let directory = parts.logins.directory.snapshot();
         let users = parts.local_users(&directory);
-        // A user may send from each address that belongs to nobody, which only the whole tenant shows.
+        // The tenant must be loaded: a user may send from any address that belongs to nobody, and only the tenant's complete directory
+        // can tell that.
         for domain in [users.domain, users.host] {
             if let Some(tenant) = directory.tenant_of_domain(domain) {
                 directory.require_loaded(tenant).map_err(|error| error.message)?;

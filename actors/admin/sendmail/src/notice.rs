@@ -1,4 +1,5 @@
-//! The message that tells a user whom its mail has not reached, when the command cannot: it has ended long ago, or with success.
+//! The notice that tells a user which recipients their mail has not reached, when the `sendmail` command cannot, because it has long
+//! since exited or has reported success.
 
 use message::{
     ReversePath,
@@ -9,13 +10,13 @@ use smtp_server::direct::DirectMail;
 
 use crate::{addresses::User, envelope::Failure};
 
-/// Bytes of the text that are returned.
+/// The most bytes of the original message that a notice returns.
 const MAX_RETURNED: usize = 256 << 10;
 
-/// Failures that are listed.
+/// The most failures that a notice lists.
 const MAX_FAILURES: usize = 100;
 
-/// A notice with the text, because programs keep no copy of it.
+/// Builds a failure notice. It includes the message's text, because programs keep no copy of it.
 pub(crate) fn notice(user: &User<'_>, failures: &[Failure], text: &[u8]) -> DirectMail {
     let mut explanation = "A message that a program gave to sendmail was not sent:\n\n".to_owned();
     for failure in failures.iter().take(MAX_FAILURES) {
@@ -32,7 +33,7 @@ pub(crate) fn notice(user: &User<'_>, failures: &[Failure], text: &[u8]) -> Dire
         "\nIt is attached.\n"
     };
 
-    // As text: what is wrong with the message must not stop the notice.
+    // Attach the message as plain text, so that whatever is wrong with it cannot stop the notice too.
     let kind = "Content-Type: text/plain; charset=utf-8\r\n";
     let attachment = format!("{kind}Content-Disposition: attachment; filename=\"message.txt\"\r\n");
     let parts = vec![

@@ -15,27 +15,27 @@ use crate::{
     spool::{Entry, Spool},
 };
 
-/// How often the spool is listed, and the first wait of a file. It doubles with each attempt.
+/// How often the spool is listed, and the delay before a file's first retry. That delay doubles with each attempt.
 const INTERVAL: Duration = Duration::from_secs(2);
 const MAX_WAIT: Duration = Duration::from_mins(15);
 
 /// Mail that is this old is returned if it is still deferred. The store remembers its commands for a week longer.
 const MAX_AGE: Duration = Duration::from_hours(14 * 24);
-/// Attempts that mail gets even if the server was down for longer than that: about an hour.
+/// The fewest attempts that mail gets, even if the server was down for longer than [`MAX_AGE`]. They take about an hour.
 const MIN_ATTEMPTS: u32 = 12;
 
 /// Messages to the actor.
 pub enum Msg {
-    /// Sent by its timer: try the next file, or list the spool.
+    /// Sent by the actor's timer: try the next file, or list the spool.
     Next,
-    /// `sendmail -q`: no file waits any longer.
+    /// `sendmail -q`: retry all waiting files now.
     Flush,
 }
 
-/// The actor.
+/// The actor that sends the mail in the spool.
 pub struct Pickup;
 
-/// Its state.
+/// The state of the pickup actor.
 pub struct State {
     mail: LocalMail,
     /// The files of this round, the oldest last.
@@ -46,7 +46,7 @@ pub struct State {
     timer: Timer,
 }
 
-/// A file that was tried.
+/// A file in the spool that was tried, and waits for its next attempt.
 struct Waiting {
     attempts: u32,
     until: Instant,
@@ -218,7 +218,7 @@ impl State {
     }
 }
 
-/// What an attempt has made of a file.
+/// The result of one attempt to send a file of the spool.
 enum Fate {
     Gone,
     Stays,

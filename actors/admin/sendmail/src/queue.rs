@@ -17,10 +17,10 @@ use crate::{
     spool::{Entry, Spool},
 };
 
-/// Messages that are listed of the queue, and of the spool.
+/// The most messages that are listed from the queue, and the most from the spool.
 const MAX_LISTED: usize = 10_000;
 
-/// What is used of the answer to `queue list`.
+/// The part of the answer to `queue list` that is needed here.
 #[derive(Deserialize)]
 struct Page {
     items: Vec<Row>,
@@ -40,8 +40,8 @@ struct Row {
     size: u64,
 }
 
-/// The queue and the spool. The last line is that of Postfix, which monitoring programs read. Users without a role in the shell get
-/// only that line.
+/// Lists the queue and the spool. The last line is a summary in Postfix's format, which monitoring programs read. Users without a role
+/// in the shell get only that line.
 pub(crate) async fn list(mail: &LocalMail, peer: PeerUser) -> Result<Answer, String> {
     let caller = role::caller(peer, &mail.admin.config().shell).await;
     let sees_rows = caller.is_some();
@@ -77,7 +77,7 @@ async fn queued(mail: &LocalMail, caller: Caller) -> Result<Page, String> {
 pub fn list_spool(spool: &Spool) -> std::io::Result<Vec<String>> {
     spool.names()?;
     let rows = spooled(spool, std::time::SystemTime::now().into());
-    // The queue of the server is not known, so it is not called empty.
+    // Print nothing for an empty spool: the server's queue cannot be read now, so it must not be reported as empty.
     Ok(if rows.is_empty() {
         Vec::new()
     } else {
@@ -85,7 +85,7 @@ pub fn list_spool(spool: &Spool) -> std::io::Result<Vec<String>> {
     })
 }
 
-/// The pickup actor reports a spool that cannot be read.
+/// The rows for the mail in the spool. Errors are ignored here, because the pickup actor reports a spool that cannot be read.
 fn spooled(spool: &Spool, now: message::Timestamp) -> Vec<Row> {
     let row = |name: String| {
         let Ok(Entry::Mail { uid, submission, .. }) = spool.read(&name, 0, now) else {
@@ -141,7 +141,7 @@ fn lines(rows: &[Row], sees_rows: bool) -> Vec<String> {
     lines
 }
 
-/// Tries deferred mail at once if an administrator asks. Other users could wear out the patience of other servers.
+/// Tries deferred mail at once if an administrator asks. Other users may not, because frequent retries could annoy other mail servers.
 pub(crate) async fn flush(mail: &LocalMail, peer: PeerUser) -> Result<Answer, String> {
     let caller = role::caller(peer, &mail.admin.config().shell).await;
     let Some(caller) = caller.filter(|caller| caller.role == Role::Administrator) else {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use message::{CommandId, NodeId, Timestamp, id::Id};
 use serde::{Deserialize, Serialize};
 
-/// Bytes of the first line of a request.
+/// The longest first line of a request, in bytes.
 pub const MAX_HEAD: u64 = 1 << 20;
 
-/// What is wrong with a message for nobody.
+/// The error text for a message without recipients.
 pub const NO_RECIPIENTS: &str = "there are no recipients: name them, or use -t if they are in To, Cc or Bcc";
 
 /// How long after a request the store remembers what was done for it.
@@ -43,7 +43,7 @@ pub enum Request {
     Send(Submission),
     /// `-bv`: tell whether the recipients would be accepted.
     Verify(Submission),
-    /// `mailq`.
+    /// `mailq`: list the waiting mail.
     List,
     /// `-q`: try now what is waiting.
     Flush,
@@ -54,11 +54,11 @@ pub enum Request {
 pub struct Submission {
     /// When the command was run, in milliseconds since 1970.
     pub created: u64,
-    /// Tells it from all others of this time. Other users cannot guess it.
+    /// A random number that distinguishes the request from all others with the same time. Other users cannot guess it.
     pub random: u64,
-    /// Bytes of the text. A request that ends earlier was cut off.
+    /// The size of the message's text, in bytes. A request that ends earlier was cut off.
     pub size: u64,
-    /// How it is to be sent.
+    /// The command's options, which say how the message is to be sent.
     pub options: Options,
 }
 
@@ -66,30 +66,30 @@ pub struct Submission {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Options {
-    /// Each is a list of addresses.
+    /// The recipient arguments. Each is a list of addresses.
     pub recipients: Vec<String>,
     /// `-t`: the header has further recipients.
     pub reads_recipients: bool,
-    /// `-f`
+    /// `-f`: the envelope sender.
     pub sender: Option<String>,
-    /// `-F`
+    /// `-F`: the sender's full name.
     pub name: Option<String>,
     /// The full name of the user, for a message without From and `-F`.
     pub user_name: Option<String>,
-    /// The name of the machine in its kernel, which need not be `server.hostname`.
+    /// The machine's host name as the kernel reports it, which need not be `server.hostname`.
     pub machine: Option<String>,
     /// `-N`: NOTIFY of RFC 3461.
     pub notify: Option<String>,
-    /// `-R`: RET.
+    /// `-R`: the RET parameter of RFC 3461, which says how much of the message a bounce returns.
     pub ret: Option<String>,
-    /// `-V`: ENVID, not encoded.
+    /// `-V`: the ENVID parameter of RFC 3461, not yet encoded.
     pub envelope_id: Option<String>,
     /// `-XV`: the two delimiters of XVERP.
     pub verp: Option<String>,
 }
 
 impl Request {
-    /// The first line.
+    /// The request's first line: the JSON that precedes the text of the message.
     #[must_use]
     pub fn head(&self) -> String {
         operation_schema::protocol::to_line(self)
@@ -101,7 +101,8 @@ impl Submission {
         Timestamp::from_millis(self.created)
     }
 
-    /// The id of one of its commands to the store, the same in each attempt. Outcomes expire by the time in their id.
+    /// The id of one of this request's commands to the store, which is the same in each attempt. Outcomes expire by the time in their
+    /// id.
     pub(crate) fn command(&self, number: u64) -> CommandId {
         let tail = self.random.wrapping_add(number);
         CommandId::new(Id::compose(self.created() + REMEMBERED, NodeId::new(0), tail))
@@ -111,11 +112,11 @@ impl Submission {
 /// What the command prints, and how it ends.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Answer {
-    /// One of [`exit`].
+    /// The exit code, one of [`exit`].
     pub exit: u8,
-    /// For standard output.
+    /// The lines for standard output.
     pub output: Vec<String>,
-    /// For standard error.
+    /// The lines for standard error.
     pub errors: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! One attempt to send a request. It can be repeated at any point without doubling a message.
+//! One attempt to send a request. It can be repeated at any point without duplicating a message.
 //!
 //! Usually all recipients get one message. If one of them must wait, each gets a message of its own, so that the others need not.
 //! Each such group has its own command ids, by which the store tells what an earlier attempt has done.
@@ -21,31 +21,31 @@ use crate::{
     request::{Answer, Submission, exit},
 };
 
-/// How far the time of a request may be ahead. Its commands are remembered for that much longer.
+/// How far in the future a request may be dated. The store remembers the request's commands for that much longer.
 const MAX_AHEAD: Duration = Duration::from_hours(24);
 
-/// The group of all recipients. That of one recipient is its position plus one.
+/// The number of the group of all recipients. The group of a single recipient has that recipient's position plus one.
 const ALL: u64 = 0;
 
-/// The commands of a group.
+/// The store commands that are sent for a group of recipients.
 #[derive(Clone, Copy)]
 enum Step {
-    /// Accepts its message.
+    /// Accepts the group's message.
     Message,
-    /// Accepts the notice about those who do not get the message.
+    /// Accepts the notice about the recipients who do not get the message.
     Notice,
-    /// Accepts the notice that nobody gets it.
+    /// Accepts the notice that nobody gets the message.
     Return,
 }
 
 /// The circumstances of an attempt.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
-    /// The command waits for the answer.
+    /// The first attempt, while the `sendmail` command waits for the answer.
     First,
-    /// The request is from the spool.
+    /// A retry of a request from the spool.
     Again,
-    /// It has waited too long: what is refused now is refused for good.
+    /// The last attempt, because the request has waited too long. A temporary refusal now counts as permanent.
     Last,
 }
 
@@ -57,7 +57,7 @@ pub(crate) enum Outcome {
     Refused,
     /// Try again, for this reason.
     Deferred(String),
-    /// The same because of a recipient.
+    /// Try again, because a recipient was refused temporarily, for this reason.
     RecipientDeferred(String),
 }
 
@@ -73,9 +73,10 @@ pub(crate) struct Report {
 pub(crate) struct Attempt<'a> {
     pub(crate) uid: u32,
     pub(crate) submission: &'a Submission,
-    /// Cut off if it is larger than the server allows.
+    /// The text of the message. It is cut off if it is larger than the server allows.
     pub(crate) text: &'a [u8],
-    /// When the request was made, by the word of the kernel or the server. Its own time is only the word of its user.
+    /// When the request was made, according to the kernel or the server. The time in the request itself comes from its user, and is not
+    /// trusted.
     pub(crate) written: Timestamp,
     pub(crate) occasion: Occasion,
     /// Whether a recipient had to wait in an earlier attempt.
@@ -203,7 +204,7 @@ impl Sending<'_> {
                 Outcome::Refused if matches!(outcome, Outcome::RecipientDeferred(_)) => {}
                 Outcome::Refused => outcome = Outcome::Refused,
                 Outcome::RecipientDeferred(why) => outcome = Outcome::RecipientDeferred(why),
-                // It is not about this recipient, so the others would have to wait, too.
+                // The deferral is not about this recipient, so the remaining recipients would be deferred too.
                 Outcome::Deferred(why) => return Ok(Outcome::RecipientDeferred(why)),
             }
         }
@@ -243,7 +244,7 @@ impl Sending<'_> {
             .await
         {
             Ok(transaction) => transaction,
-            // Also at the last attempt, it must not take the others with it.
+            // Even at the last attempt, one deferred recipient must not make the other recipients fail.
             Err(refused) if recipient(&refused).is_some() && recipients.len() > 1 => {
                 return Ok(Outcome::RecipientDeferred(refused.reply));
             }
@@ -259,7 +260,8 @@ impl Sending<'_> {
             return self.give_up(group, failures).await;
         }
 
-        // The notice first: after the message no later attempt would write it. Its failure does not hold up the others.
+        // Send the notice before the message, because once the message is accepted no later attempt would write the notice. A failure
+        // of the notice does not hold up the others.
         if !failures.is_empty() {
             if let Err(refused) = self.notify(group, Step::Notice, &failures).await? {
                 let reason = refused.reply;
@@ -278,7 +280,7 @@ impl Sending<'_> {
         }
     }
 
-    /// Logs what does not get to a session. A session logs its own refusals.
+    /// Logs a refusal that happens before the submission session. A session logs its own refusals.
     fn log_refusal(&self, failure: &Failure) {
         let peer = (Ipv4Addr::LOCALHOST, 0).into();
         RefusedMail::before_session(self.user.login.clone(), peer, "localhost", failure.why.clone())
@@ -302,7 +304,7 @@ impl Sending<'_> {
         }
     }
 
-    /// Nobody in the group gets the message. Unless the exit code says so, a notice does.
+    /// Gives up on a group of recipients. The user learns of that from the exit code if possible, and else from a notice.
     async fn give_up(&mut self, group: u64, failures: Vec<Failure>) -> Result<Outcome, String> {
         let occasion = self.attempt.occasion;
         let outcome = if group == ALL && occasion == Occasion::First {

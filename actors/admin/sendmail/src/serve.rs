@@ -17,7 +17,7 @@ use crate::{
     send::{Attempt, Occasion, Outcome, Report},
 };
 
-/// The time for a request, and for taking its answer. The command has all of its text before it connects.
+/// The timeout for reading a request, and for writing its answer. The command has all of its text before it connects.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
 
 /// Reads a request and answers it.
@@ -35,7 +35,7 @@ pub async fn serve(
     timeout(TRANSFER_LIMIT, stream.write_all(line.as_bytes())).await?
 }
 
-/// Errors are reasons to try again.
+/// Handles a request. An error is a temporary failure, so the request can be tried again.
 async fn answer(
     mail: &LocalMail,
     pickup: &Address<pickup::Msg>,
@@ -91,7 +91,8 @@ async fn read(stream: &mut UnixStream, settings: &Settings) -> io::Result<(Reque
     Ok((request, text))
 }
 
-/// The command succeeds if somebody gets the message: a program that tried again would double it.
+/// Turns the outcome into the command's answer. The command succeeds if any recipient gets the message, because a program that tried
+/// again would duplicate it.
 fn describe(outcome: Outcome, report: Report) -> Answer {
     let refusal = report.failures.last().map_or(exit::OK, |failure| failure.exit);
     let accepted = report.accepted.iter();

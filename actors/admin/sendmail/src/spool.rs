@@ -32,23 +32,23 @@ use crate::{
     with_suffix,
 };
 
-/// Where the mail for the usual socket waits.
+/// The spool directory for the default socket.
 const USUAL: &str = "/var/spool/angarium";
 
 const DIRECTORY_MODE: u32 = 0o3733;
 const WRITING_MODE: u32 = 0o600;
 const COMPLETE_MODE: u32 = 0o740;
 
-/// The end of the name of a file that is left to the administrator.
+/// The suffix of a spool file that is set aside for the administrator.
 const FAILED: &str = ".failed";
 
-/// Entries that are looked at in one listing.
+/// The most directory entries that are examined in one listing.
 const MAX_ENTRIES: usize = 100_000;
 
 /// After this time nobody is writing an incomplete file any more.
 const ABANDONED: Duration = Duration::from_hours(24);
 
-/// The directory.
+/// The spool directory, in which requests wait while the server is down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spool {
     path: PathBuf,
@@ -74,8 +74,8 @@ pub(crate) enum Entry {
 }
 
 impl Spool {
-    /// Runs blocking work. A panic is listed as a crash and becomes an error: any user can put a file here, and a file must not
-    /// crash its reader again at each restart.
+    /// Runs blocking work on the spool on another thread. A panic is listed as a crash and becomes an error: any user can put a file
+    /// here, and a file must not crash its reader again at each restart.
     pub(crate) async fn on_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
@@ -104,7 +104,7 @@ impl Spool {
         Self { path }
     }
 
-    /// Its path.
+    /// The path of the spool directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -128,7 +128,7 @@ impl Spool {
         Ok(())
     }
 
-    /// Whether the directory exists as it must.
+    /// Whether the directory exists with the required mode.
     #[must_use]
     pub fn is_usable(&self) -> bool {
         self.directory().is_ok()
@@ -139,7 +139,8 @@ impl Spool {
         parent.unwrap_or(Path::new("."))
     }
 
-    /// With another mode, users could read or replace each other's mail, or the server could not read it.
+    /// Checks the directory's mode, and returns its metadata. With another mode, users could read or replace each other's mail, or the
+    /// server could not read it.
     fn directory(&self) -> io::Result<Metadata> {
         let directory = fs::metadata(&self.path)?;
         if !directory.is_dir() || directory.mode() & 0o7777 != DIRECTORY_MODE {
@@ -153,7 +154,8 @@ impl Spool {
     /// # Errors
     /// When the directory cannot be used, or the file cannot be written.
     pub fn add(&self, submission: &Submission, text: &[u8]) -> io::Result<()> {
-        // The owner of the socket's directory is the server's user, so it can do what the first start of the server would.
+        // Create a missing spool if this process owns the socket's directory. It then runs as the server's user, and can do what the
+        // server's first start would.
         let is_beside_socket = !self.path.to_string_lossy().starts_with(USUAL);
         if is_beside_socket && !self.path.exists() && fs::metadata(self.parent())?.uid() == geteuid().as_raw()
         {
@@ -219,7 +221,7 @@ impl Spool {
             return Ok(Entry::Unfit);
         }
 
-        // Its owner can have replaced it meanwhile: follow no link, wait for no FIFO, and judge what was opened.
+        // The file's owner can have replaced it meanwhile: follow no link, wait for no FIFO, and judge what was opened.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
         let file = File::from(rustix::fs::open(&path, flags, Mode::empty())?);
         let opened = file.metadata()?;
@@ -250,7 +252,7 @@ impl Spool {
         })
     }
 
-    /// Removes an entry for good. Links are not followed, and of directories only empty ones go.
+    /// Removes an entry for good. Links are not followed, and a directory is removed only if it is empty.
     pub(crate) fn remove(&self, name: &str) -> io::Result<()> {
         let path = self.path.join(name);
         match fs::remove_file(&path) {
