@@ -7,12 +7,12 @@ pub(crate) const MAX_LABEL_VALUES: usize = 80;
 
 const _: () = assert!(CLASSES.len() <= MAX_LABEL_VALUES && ReasonKind::NAMES.len() <= MAX_LABEL_VALUES);
 
-/// What distinguishes the values of a metric. Its name stands in angle brackets in that of the metric.
+/// A label, which splits a metric into several series. The metric's name contains the label's name in angle brackets.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Label {
-    /// Its name.
+    /// The label's name, such as `class`.
     pub(crate) name: &'static str,
-    /// Its values.
+    /// All values that the label can have.
     pub(crate) values: &'static [&'static str],
 }
 
@@ -35,7 +35,7 @@ const RULE: Label = Label {
 };
 
 impl Label {
-    /// The label of a metric: rules and reasons are at the end of its name, classes of actors are not.
+    /// The label of a metric, found from the end of the metric's name: `<rule>` and `<reason>` come last, `<class>` does not.
     pub(crate) const fn of(metric: &str) -> Self {
         match metric.as_bytes() {
             [.., b'e', b'>'] => RULE,
@@ -49,7 +49,7 @@ impl Label {
         self.name == CLASS.name
     }
 
-    /// The name of a metric for a value, in StatsD.
+    /// The StatsD name of a metric, with `value` in place of the label.
     pub(crate) fn replace(&self, metric: &str, value: &str) -> String {
         metric.replace(&format!("<{}>", self.name), value)
     }

@@ -1,4 +1,5 @@
-//! Counters under their names from before 1.0 (`docs/reference/old-spellings.md`). Each copies a current one whenever it is read.
+//! Counters under their names from before 1.0 (`docs/reference/old-spellings.md`). Each copies the value of a current counter
+//! whenever it is read.
 
 use crate::{
     metric::{Counter, CounterFamily, Metric, Unit, Values},

@@ -16,6 +16,6 @@ pub mod statsd;
 pub use label::CLASSES;
 pub use names::*;
 
-/// Held by tests that record timings: the process has one list of them, and the test of StatsD expects only its own there.
+/// Held by tests that record timings: the process has one list of timings, and the StatsD test expects only its own timings there.
 #[cfg(test)]
 static TIMINGS_IN_TESTS: parking_lot::Mutex<()> = parking_lot::Mutex::new(());

@@ -14,11 +14,11 @@ use crate::label::{Label, MAX_LABEL_VALUES};
 pub struct Metric {
     /// Three parts, such as `smtp.messages.accepted`. `<class>` and `<reason>` stand for each value of a label.
     pub name: &'static str,
-    /// What it is measured in.
+    /// The unit in which the metric is measured.
     pub unit: Unit,
-    /// Its description.
+    /// The metric's description, for the documentation and Prometheus.
     pub about: &'static str,
-    /// Its type and its values.
+    /// The metric's type and current values.
     pub values: Values,
 }
 
@@ -49,7 +49,7 @@ pub enum Values {
 }
 
 impl Unit {
-    /// The end of a name in StatsD.
+    /// The suffix that this unit adds to a metric's name in StatsD.
     pub const fn statsd_suffix(self) -> &'static str {
         match self {
             Self::Count | Self::Bytes => "",
@@ -89,7 +89,7 @@ impl Metric {
 #[derive(Debug)]
 pub struct Counter {
     total: AtomicU64,
-    /// The total that StatsD knows.
+    /// The total that has already been sent to StatsD.
     sent: AtomicU64,
 }
 
@@ -101,12 +101,12 @@ impl Counter {
         }
     }
 
-    /// Adds to it.
+    /// Adds `more` to the counter.
     pub fn count(&self, more: u64) {
         self.total.fetch_add(more, Relaxed);
     }
 
-    /// Sets the total. A smaller one than before is ignored.
+    /// Sets the counter's total. A total below the current one is ignored.
     pub fn reached(&self, total: u64) {
         self.total.fetch_max(total, Relaxed);
     }
@@ -115,7 +115,7 @@ impl Counter {
         self.total.load(Relaxed)
     }
 
-    /// How much it has grown since the last call.
+    /// How much the counter has grown since the last call.
     pub(crate) fn take_growth(&self) -> u64 {
         let total = self.total();
         total.saturating_sub(self.sent.swap(total, Relaxed))
@@ -135,17 +135,17 @@ impl Gauge {
         Self(AtomicU64::new(0))
     }
 
-    /// Sets it.
+    /// Sets the gauge to `value`.
     pub fn set(&self, value: u64) {
         self.0.store(value, Relaxed);
     }
 
-    /// Sets it to a time.
+    /// Sets the gauge to a duration, which is stored in microseconds.
     pub fn set_time(&self, value: Duration) {
         self.set(micros(value));
     }
 
-    /// Raises it until the share is dropped.
+    /// Adds `value` to the gauge until the returned share is dropped.
     #[must_use]
     pub fn share(&'static self, value: u64) -> GaugeShare {
         let mut share = GaugeShare {
@@ -156,7 +156,7 @@ impl Gauge {
         share
     }
 
-    /// Its value.
+    /// The gauge's current value.
     pub fn value(&self) -> u64 {
         self.0.load(Relaxed)
     }
@@ -216,14 +216,14 @@ impl CounterFamily {
         }
     }
 
-    /// Adds to that of a value.
+    /// Adds `more` to the counter for this label value.
     pub fn count(&self, value: &str, more: u64) {
         if let Some(counter) = self.get(value) {
             counter.count(more);
         }
     }
 
-    /// Sets the total of a value. A smaller one than before is ignored.
+    /// Sets the total of the counter for this label value. A total below the current one is ignored.
     pub fn reached(&self, value: &str, total: u64) {
         if let Some(counter) = self.get(value) {
             counter.reached(total);
@@ -239,14 +239,14 @@ impl GaugeFamily {
         }
     }
 
-    /// Sets that of a value.
+    /// Sets the gauge for this label value.
     pub fn set(&self, value: &str, to: u64) {
         if let Some(gauge) = self.get(value) {
             gauge.set(to);
         }
     }
 
-    /// Sets that of a value to a time.
+    /// Sets the gauge for this label value to a duration.
     pub fn set_time(&self, value: &str, to: Duration) {
         self.set(value, micros(to));
     }
@@ -331,8 +331,8 @@ impl Histogram {
     }
 }
 
-/// Values of histograms that may wait for the StatsD sender. It takes them ten times a second, so about 80,000 a second
-/// can be sent.
+/// The most histogram values that may wait for the StatsD sender. The sender takes them ten times a second, so about 80,000 a
+/// second can be sent.
 pub(crate) const MAX_VALUES: usize = 8_192;
 
 pub(crate) static STATSD_ENABLED: AtomicBool = AtomicBool::new(false);

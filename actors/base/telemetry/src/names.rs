@@ -132,7 +132,7 @@ table! {
 
     /// Scans by other programs that had a result.
     SCANNERS_SCANS_DONE: Counter = "scanners.scans.done", Count;
-    /// Those after which the message was not delivered as usual: junk, quarantined, discarded or refused.
+    /// Scans after which the message was not delivered as usual: junk, quarantined, discarded or refused.
     SCANNERS_SCANS_FLAGGED: Counter = "scanners.scans.flagged", Count;
     /// Scans without a result: the scanner failed, was busy, or its circuit breaker was open.
     SCANNERS_SCANS_FAILED: Counter = "scanners.scans.failed", Count;
@@ -145,7 +145,7 @@ table! {
 
     /// Messages that the spam filter has taken for good mail.
     FILTER_VERDICTS_HAM: Counter = "filter.verdicts.ham", Count;
-    /// Messages that it has taken for junk.
+    /// Messages that the spam filter has taken for junk.
     FILTER_VERDICTS_JUNK: Counter = "filter.verdicts.junk", Count;
     /// Deliveries that the built-in signals have made junk.
     FILTER_SIGNALS_JUNK: Counter = "filter.signals.junk", Count;
@@ -175,9 +175,9 @@ table! {
     WEB_CONNECTIONS_FAILED: Counter = "web.connections.failed", Count;
     /// Requests answered by web listeners.
     WEB_REQUESTS_ANSWERED: Counter = "web.requests.answered", Count;
-    /// Those answered with a status of 400 to 499.
+    /// Web requests answered with a status of 400 to 499.
     WEB_REQUESTS_REFUSED: Counter = "web.requests.refused", Count;
-    /// Those answered with a status of 500 or more.
+    /// Web requests answered with a status of 500 or more.
     WEB_REQUESTS_FAILED: Counter = "web.requests.failed", Count;
     /// Time from the header of a request to that of its response.
     WEB_REQUESTS_TIME: Histogram = "web.requests.time", Seconds;
@@ -287,9 +287,9 @@ table! {
     QUEUE_SPOOL_DUE: Gauge = "queue.spool.due", Count;
     /// Messages in the queue, up to 10,000.
     QUEUE_SPOOL_MESSAGES: Gauge = "queue.spool.messages", Count;
-    /// Held recipients of these messages.
+    /// Held recipients of the messages in the queue, counted in up to 10,000 messages.
     QUEUE_SPOOL_HELD: Gauge = "queue.spool.held", Count;
-    /// Age of the oldest of these messages.
+    /// Age of the oldest message in the queue, among up to 10,000 messages.
     QUEUE_SPOOL_OLDEST: Gauge = "queue.spool.oldest", Seconds;
 
     /// Commands committed.
@@ -314,7 +314,7 @@ table! {
     STORE_WRITES_SIZE: Counter = "store.writes.size", Bytes;
     /// Requests that wait for the committer.
     STORE_QUEUE_WAITING: Gauge = "store.queue.waiting", Count;
-    /// Size of these requests.
+    /// Size of the requests that wait for the committer.
     STORE_QUEUE_SIZE: Gauge = "store.queue.size", Bytes;
     /// Free space of the file system.
     STORE_DISK_FREE: Gauge = "store.disk.free", Bytes;
@@ -326,9 +326,9 @@ table! {
     STORE_JOURNALS_SIZE: Gauge = "store.journals.size", Bytes;
     /// Compactions to reclaim disk space.
     STORE_COMPACTIONS_MADE: Counter = "store.compactions.made", Count;
-    /// Disk space reclaimed by these compactions.
+    /// Disk space reclaimed by compactions.
     STORE_COMPACTIONS_FREED: Counter = "store.compactions.freed", Bytes;
-    /// Time of these compactions.
+    /// Time of compactions that reclaim disk space.
     STORE_COMPACTIONS_TIME: Histogram = "store.compactions.time", Seconds;
     /// Background compactions of the storage engine, including those that found nothing to do.
     STORE_MERGES_MADE: Counter = "store.merges.made", Count;
@@ -342,7 +342,7 @@ table! {
     STORE_RECORDS_DAMAGED: Counter = "store.records.damaged", Count;
     /// Objects in the bucket that are in use.
     BUCKET_OBJECTS_STORED: Gauge = "bucket.objects.stored", Count;
-    /// Size of these objects.
+    /// Size of the objects in the bucket that are in use.
     BUCKET_OBJECTS_SIZE: Gauge = "bucket.objects.size", Bytes;
     /// Objects uploaded to the bucket.
     BUCKET_OBJECTS_UPLOADED: Counter = "bucket.objects.uploaded", Count;
@@ -362,7 +362,7 @@ table! {
     BUCKET_READS_REFUSED: Counter = "bucket.reads.refused", Count;
     /// Chunks that were read from the cache instead of the bucket.
     BUCKET_CACHE_HITS: Counter = "bucket.cache.hits", Count;
-    /// Disk space used by that cache.
+    /// Disk space used by the local cache of the bucket.
     BUCKET_CACHE_SIZE: Gauge = "bucket.cache.size", Bytes;
 
     /// Resident memory.
@@ -444,7 +444,7 @@ table! {
 
     /// Spans that the collector of traces has accepted.
     OTLP_SPANS_SENT: Counter = "otlp.spans.sent", Count;
-    /// Spans that it has refused; they are not sent again.
+    /// Spans that the collector of traces has refused; they are not sent again.
     OTLP_SPANS_REFUSED: Counter = "otlp.spans.refused", Count;
     /// Steps of messages that got no spans, because otlp.backlog was full or their trail could not be read.
     OTLP_STEPS_DROPPED: Counter = "otlp.steps.dropped", Count;

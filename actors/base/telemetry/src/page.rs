@@ -22,7 +22,7 @@ If counting the queue takes more than 1 % of `statsd.interval`, `queue.spool.*` 
 users, addresses or messages.
 ";
 
-/// The text of the page.
+/// The Markdown text of the reference page on metrics.
 pub fn page() -> String {
     let mut page = HEAD.to_owned();
     let mut section = "";

@@ -7,7 +7,7 @@ use crate::{
     metric::{Metric, Unit, Values},
 };
 
-/// All metrics.
+/// Renders all metrics in the text format of Prometheus.
 pub fn render() -> String {
     let mut text = String::new();
     for metric in all_metrics() {

@@ -40,10 +40,10 @@ const TICK: Duration = Duration::from_millis(100);
 const RESOLVE_EVERY: Duration = Duration::from_secs(60);
 const RESOLVE_RETRY: Duration = Duration::from_secs(10);
 
-/// Addresses of a host name that are tried.
+/// The most addresses of the daemon's host name that are tried.
 const MAX_ADDRESSES: usize = 8;
 
-/// Bytes of one datagram: an Ethernet frame of 1,500 less the headers of IPv6 and UDP, as StatsD recommends.
+/// The most bytes of one datagram: an Ethernet frame of 1,500 less the headers of IPv6 and UDP, as StatsD recommends.
 const MAX_DATAGRAM: usize = 1_432;
 
 /// Messages to the sender, from its own timer.
@@ -52,10 +52,10 @@ pub enum Msg {
     Tick,
 }
 
-/// The actor.
+/// The actor that sends metrics to StatsD.
 pub struct StatsdSender;
 
-/// Its state.
+/// The state of the [`StatsdSender`].
 pub struct State {
     statsd: StatsdConfig,
     node: NodeId,
@@ -65,7 +65,7 @@ pub struct State {
     daemon: Option<Daemon>,
     /// When counters and gauges are sent next.
     next_metrics: Instant,
-    /// Resolves the host name. The system may need half a minute for it.
+    /// The task that resolves the daemon's host name, which can take half a minute.
     resolving: Tasks<io::Result<Vec<SocketAddr>>>,
     next_resolve: Instant,
     /// Why the host name cannot be resolved.
@@ -264,7 +264,7 @@ struct Daemon {
 static METADATA: Metadata<'static> = Metadata::new("angarium", Level::INFO, None);
 
 impl Daemon {
-    /// `prefix` is the first part of all names.
+    /// Opens a UDP socket to the daemon. `prefix` is the first part of all metric names.
     fn open(address: SocketAddr, prefix: &str) -> io::Result<Self> {
         let any = match address {
             SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
@@ -342,7 +342,7 @@ impl Daemon {
                 let name = format!("{}{}", histogram.name, histogram.unit.statsd_suffix());
                 self.exporter.register_histogram(&Key::from_name(name), &METADATA)
             });
-            // The exporter takes seconds and sends whole milliseconds. With a thousandth of the value it sends the value.
+            // The exporter takes seconds and sends whole milliseconds, so dividing by 1,000 makes it send the value unchanged.
             sent.record(value as f64 / 1_000.0);
         }
         self.datagrams().flush();
@@ -389,7 +389,7 @@ impl Datagrams {
 /// Takes the lines that the exporter writes.
 struct Sink(Arc<Mutex<Datagrams>>);
 
-/// The exporter asks this of a sink. At worst a panic leaves a line half written.
+/// The exporter requires an unwind-safe sink. At worst a panic leaves a line half written.
 impl std::panic::RefUnwindSafe for Sink {}
 
 impl MetricSink for Sink {
